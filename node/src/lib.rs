@@ -26,3 +26,7 @@ pub mod watch;
 pub use bootstrap::Error;
 pub use config::Config;
 pub use server::Server;
+
+/// The allocator of the whole program. It stands here because the root crate is not optimised.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

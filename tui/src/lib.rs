@@ -57,6 +57,7 @@ use app::runtime::{self, Runtime};
 use client::ClientOptions;
 use client::journal::Journal;
 use cluster::shared::SessionInfo;
+use futures::future::LocalBoxFuture;
 use keymap::{Keymap, KeymapError};
 use screens::learn::LearnScreen;
 use std::path::PathBuf;
@@ -207,35 +208,39 @@ impl Session {
 }
 
 /// Shows the session on the terminal until the user leaves.
-pub async fn run(session: Session) -> Result<Outcome, TuiError> {
-    let theme = session.theme()?;
-    runtime::run(session.runtime((0, 0))?, theme).await
+pub fn run(session: Session) -> LocalBoxFuture<'static, Result<Outcome, TuiError>> {
+    Box::pin(async move {
+        let theme = session.theme()?;
+        runtime::run(session.runtime((0, 0))?, theme).await
+    })
 }
 
 /// Draws one frame of a screen as text, when the cluster has answered.
-pub async fn snapshot(
+pub fn snapshot(
     session: Session,
     width: u16,
     height: u16,
     screen: &str,
-) -> Result<Picture, TuiError> {
-    if layout::is_too_small((width, height)) {
-        return Err(TuiError::Size(width, height));
-    }
-    let mut runtime = session.runtime((width, height))?;
-    let model = &mut runtime.model;
-    let Some(index) = model.index_of(screen) else {
-        let titles: Vec<String> =
-            model.numbered().iter().map(|(_, screen)| screen.title().to_lowercase()).collect();
-        return Err(TuiError::Screen(screen.to_owned(), titles.join(", ")));
-    };
-    model.current = index;
-    // Whether a local cluster has the other screens is known only when its supervisor has answered.
-    let shown = model.screen();
-    if matches!(shown.title(), "Logs" | "Learn")
-        && let Some(reason) = shown.absence(&model.shared)
-    {
-        return Err(TuiError::Absent(screen.to_owned(), reason));
-    }
-    runtime::snapshot(runtime).await
+) -> LocalBoxFuture<'_, Result<Picture, TuiError>> {
+    Box::pin(async move {
+        if layout::is_too_small((width, height)) {
+            return Err(TuiError::Size(width, height));
+        }
+        let mut runtime = session.runtime((width, height))?;
+        let model = &mut runtime.model;
+        let Some(index) = model.index_of(screen) else {
+            let titles: Vec<String> =
+                model.numbered().iter().map(|(_, screen)| screen.title().to_lowercase()).collect();
+            return Err(TuiError::Screen(screen.to_owned(), titles.join(", ")));
+        };
+        model.current = index;
+        // Whether a local cluster has the other screens is known only when its supervisor has answered.
+        let shown = model.screen();
+        if matches!(shown.title(), "Logs" | "Learn")
+            && let Some(reason) = shown.absence(&model.shared)
+        {
+            return Err(TuiError::Absent(screen.to_owned(), reason));
+        }
+        runtime::snapshot(runtime).await
+    })
 }

@@ -56,8 +56,7 @@ pub async fn serve(listener: Listener, options: AcceptOptions, service: Service)
         .http2_max_pending_accept_reset_streams(Some(PENDING_RESETS_MAX))
         // A peer whose host has failed does not close its connections.
         .http2_keepalive_interval(Some(PING_INTERVAL))
-        .add_service(peers)
-        .serve_with_incoming(ReceiverStream::new(connections))
+        .serve_with_incoming(peers, ReceiverStream::new(connections))
         .await;
     if let Err(error) = served {
         tracing::error!(%error, "the peer service has stopped");

@@ -23,6 +23,7 @@ use std::sync::atomic::AtomicBool;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -85,7 +86,11 @@ pub type Ended = String;
 impl Server {
     /// Starts a server on threads of its own. The calling runtime runs none of its tasks, so it
     /// always responds to signals.
-    pub async fn start(config: Config) -> Result<Self, Error> {
+    pub fn start(config: Config) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(Self::open(config))
+    }
+
+    async fn open(config: Config) -> Result<Self, Error> {
         let directory = DataDir::open(&config.data_dir, config.wal_dir.as_deref())?;
         for path in [directory.root(), &directory.wal()] {
             if let Some(why) = filesystem::durability_risk(path) {

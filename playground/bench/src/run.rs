@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use credentials::Wire;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use playground::PlaygroundError;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::request_op::Request;
@@ -83,8 +83,7 @@ pub async fn run(
     tell: &mut dyn FnMut(&str),
 ) -> Result<Report, BenchError> {
     let run = Measurement::new(options, members);
-    let work = whole_run(&run, connections);
-    tokio::pin!(work);
+    let mut work = whole_run(&run, connections);
     let mut ticks = tokio::time::interval(PROGRESS_INTERVAL);
     let mut before = (0, Duration::ZERO);
     loop {
@@ -96,17 +95,20 @@ pub async fn run(
     }
 }
 
-async fn whole_run(
-    run: &Arc<Measurement>,
-    connections: &[Connection],
-) -> Result<Report, BenchError> {
-    // Nothing is written before every member has answered.
-    reach(run, connections).await?;
-    let measured = measure(run, connections).await;
-    let deleted = delete_keys(run, connections).await;
-    let mut report = measured?;
-    report.keys_left = deleted.err().map(|status| (run.keys.prefix.clone(), kind(&status)));
-    Ok(report)
+/// Boxed, so that it is compiled in this crate, which is optimised.
+fn whole_run<'a>(
+    run: &'a Arc<Measurement>,
+    connections: &'a [Connection],
+) -> BoxFuture<'a, Result<Report, BenchError>> {
+    Box::pin(async move {
+        // Nothing is written before every member has answered.
+        reach(run, connections).await?;
+        let measured = measure(run, connections).await;
+        let deleted = delete_keys(run, connections).await;
+        let mut report = measured?;
+        report.keys_left = deleted.err().map(|status| (run.keys.prefix.clone(), kind(&status)));
+        Ok(report)
+    })
 }
 
 /// Sends one linearizable read over each connection. It opens the connection, logs in, and makes the

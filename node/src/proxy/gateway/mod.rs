@@ -11,6 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use nix::sys::socket::{setsockopt, sockopt};
 use parking_lot::Mutex;
 use rand::Rng as _;
@@ -73,29 +74,31 @@ impl Gateway {
     }
 
     /// Serves until it is dropped; connections run on the same runtime.
-    pub async fn run(self) -> Result<(), ProxyError> {
-        let (_, accepting) = self.listener.register()?;
-        let limit = connection_limit();
-        let retrying = retry(self.shared.clone());
-        let accepting = async {
-            // The semaphore is never closed. Each connection takes two open files.
-            while let Ok(place) = limit.clone().acquire_many_owned(2).await {
-                match accepting.accept().await {
-                    Ok(client) => {
-                        tokio::spawn(serve(self.shared.clone(), client, place));
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "accepting a connection failed");
-                        tokio::time::sleep(PAUSE).await;
+    pub fn run(self) -> BoxFuture<'static, Result<(), ProxyError>> {
+        Box::pin(async move {
+            let (_, accepting) = self.listener.register()?;
+            let limit = connection_limit();
+            let retrying = retry(self.shared.clone());
+            let accepting = async {
+                // The semaphore is never closed. Each connection takes two open files.
+                while let Ok(place) = limit.clone().acquire_many_owned(2).await {
+                    match accepting.accept().await {
+                        Ok(client) => {
+                            tokio::spawn(serve(self.shared.clone(), client, place));
+                        }
+                        Err(error) => {
+                            tracing::warn!(%error, "accepting a connection failed");
+                            tokio::time::sleep(PAUSE).await;
+                        }
                     }
                 }
+            };
+            tokio::select! {
+                () = retrying => {}
+                () = accepting => {}
             }
-        };
-        tokio::select! {
-            () = retrying => {}
-            () = accepting => {}
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 

@@ -25,6 +25,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use proto::etcdserverpb as pb;
 use tokio::time::sleep;
 
@@ -141,18 +142,25 @@ impl GrpcProxy {
     }
 
     /// Serves while it is polled; connections run on the same runtime.
-    pub async fn run(self) {
-        for listener in self.metrics {
-            tokio::spawn(listen::serve(listener, self.options.clone(), self.port.clone(), false));
-        }
-        let relay = self.port.plain.relay.clone();
-        if !self.port.register.prefix.is_empty() {
-            tokio::spawn(self.port.register.clone().keep(relay.clone()));
-        }
-        if !self.auto_sync.is_zero() {
-            tokio::spawn(sync_endpoints(relay, self.auto_sync, self.scheme));
-        }
-        listen::serve(self.listener, self.options, self.port, true).await;
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            for listener in self.metrics {
+                tokio::spawn(listen::serve(
+                    listener,
+                    self.options.clone(),
+                    self.port.clone(),
+                    false,
+                ));
+            }
+            let relay = self.port.plain.relay.clone();
+            if !self.port.register.prefix.is_empty() {
+                tokio::spawn(self.port.register.clone().keep(relay.clone()));
+            }
+            if !self.auto_sync.is_zero() {
+                tokio::spawn(sync_endpoints(relay, self.auto_sync, self.scheme));
+            }
+            listen::serve(self.listener, self.options, self.port, true).await;
+        })
     }
 }
 
