@@ -27,6 +27,7 @@ use super::{Service, access, gateway, http as plain, plain_reply, v2};
 use crate::config;
 use crate::metrics::spans::Remote;
 use crate::net::accept::{self, AcceptOptions};
+use crate::net::cork::cork;
 use crate::net::pings::PingLimited;
 use crate::net::{Connection, Listener};
 
@@ -202,6 +203,7 @@ pub async fn serve(listener: Listener, options: AcceptOptions, traffic: Traffic,
 async fn serve_connection(port: Arc<Port>, connection: Connection) {
     let member = port.services.service.member.clone();
     let rules = member.config.http.clone();
+    let (connection, cork) = cork(connection);
     let stream = PingLimited::new(CountedIo::new(connection, member), rules.ping_interval_min);
     let calls = port.calls.clone();
     let handler = hyper::service::service_fn(move |request| {
@@ -212,7 +214,7 @@ async fn serve_connection(port: Arc<Port>, connection: Connection) {
     let connection = async move {
         let io = TokioIo::new(AuthorityRepair::new(stream));
         // Errors here only mean that the client's connection has ended.
-        let _ = builder.serve_connection_with_upgrades(io, handler).await;
+        cork.around(builder.serve_connection_with_upgrades(io, handler)).await;
     };
     calls.run(connection).await;
 }
@@ -231,6 +233,7 @@ pub fn builder<E>(rules: &config::Http, executor: E) -> auto::Builder<E> {
     let pings = !rules.ping_interval.is_zero() && !rules.ping_timeout.is_zero();
     builder
         .http2()
+        .auto_date_header(false)
         .timer(TokioTimer::new())
         .initial_connection_window_size(CONNECTION_WINDOW)
         .initial_stream_window_size(STREAM_WINDOW)

@@ -11,6 +11,7 @@
 pub mod accept;
 mod address;
 mod connection;
+pub mod cork;
 mod dial;
 pub mod go_tls_errors;
 mod listener;

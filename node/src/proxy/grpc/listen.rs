@@ -24,6 +24,7 @@ use crate::api::route;
 use crate::config;
 use crate::metrics::rpc_counts::code_name;
 use crate::net::accept::{self, AcceptOptions};
+use crate::net::cork::cork;
 use crate::net::pings::PingLimited;
 use crate::net::{Connection, Listener};
 use crate::rpc_methods::{RpcMethod, unknown_method};
@@ -50,6 +51,7 @@ pub async fn serve(listener: Listener, options: AcceptOptions, port: Arc<Port>, 
 }
 
 async fn serve_connection(port: Arc<Port>, connection: Connection, grpc: bool) {
+    let (connection, cork) = cork(connection);
     let stream = AuthorityRepair::new(PingLimited::new(connection, port.rules.ping_interval_min));
     let rules = port.rules.clone();
     let handler = hyper::service::service_fn(move |request| {
@@ -57,8 +59,8 @@ async fn serve_connection(port: Arc<Port>, connection: Connection, grpc: bool) {
         async move { Ok::<_, Infallible>(port.answer(request, grpc).await) }
     });
     // Errors here only mean that the client's connection has ended.
-    let _ =
-        builder(&rules, TokioExecutor::new()).serve_connection(TokioIo::new(stream), handler).await;
+    let builder = builder(&rules, TokioExecutor::new());
+    cork.around(builder.serve_connection(TokioIo::new(stream), handler)).await;
 }
 
 impl Port {
