@@ -55,9 +55,9 @@ const fn method(
     RpcMethod { service, name, flow, permission }
 }
 
-const KV: &str = "etcdserverpb.KV";
+pub const KV: &str = "etcdserverpb.KV";
 const WATCH: &str = "etcdserverpb.Watch";
-const LEASE: &str = "etcdserverpb.Lease";
+pub const LEASE: &str = "etcdserverpb.Lease";
 const CLUSTER: &str = "etcdserverpb.Cluster";
 const MAINTENANCE: &str = "etcdserverpb.Maintenance";
 const AUTH: &str = "etcdserverpb.Auth";
@@ -66,7 +66,7 @@ const ELECTION: &str = "v3electionpb.Election";
 const HEALTH: &str = "grpc.health.v1.Health";
 
 /// Every method of every service, in the order in which `/metrics` lists them.
-pub const METHODS: &[RpcMethod] = &[
+pub static METHODS: &[RpcMethod] = &[
     method(KV, "Range", Read, ByContent),
     method(KV, "RangeStream", ServerStream, ByContent),
     method(KV, "Put", Write, ByContent),
@@ -126,6 +126,11 @@ impl RpcMethod {
     pub fn find(path: &str) -> Option<&'static Self> {
         let (service, name) = path.strip_prefix('/')?.split_once('/')?;
         METHODS.iter().find(|method| method.name == name && method.service == service)
+    }
+
+    /// The method's position in [`METHODS`]; cheaper to compare than its names.
+    pub fn index(&self) -> usize {
+        METHODS.iter().take_while(|method| !std::ptr::eq(*method, self)).count()
     }
 
     /// Whether the method has a single request and a single response.

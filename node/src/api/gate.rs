@@ -6,7 +6,7 @@ use tonic::Status;
 use super::Service;
 use super::credentials::Credentials;
 use crate::rpc_errors::to_status;
-use crate::rpc_methods::{Permission, RpcMethod, unknown_method};
+use crate::rpc_methods::{Permission, RpcMethod};
 
 /// The permission that a request requires, and its credentials.
 pub struct AccessCheck {
@@ -15,15 +15,14 @@ pub struct AccessCheck {
 }
 
 /// The check for a request; `None` if its method requires no permission, or if its handler checks
-/// the content. A method that is not in the table is refused.
-pub fn access_check<B>(request: &Request<B>) -> Result<Option<AccessCheck>, Status> {
-    let path = request.uri().path();
-    let permission = RpcMethod::find(path).ok_or_else(|| unknown_method(path))?.permission;
+/// the content.
+pub fn access_check<B>(method: &RpcMethod, request: &Request<B>) -> Option<AccessCheck> {
+    let permission = method.permission;
     if matches!(permission, Permission::Open | Permission::ByContent) {
-        return Ok(None);
+        return None;
     }
     let credentials = Credentials::of(request.headers(), request.extensions());
-    Ok(Some(AccessCheck { permission, credentials }))
+    Some(AccessCheck { permission, credentials })
 }
 
 impl Service {

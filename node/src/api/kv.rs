@@ -2,18 +2,19 @@
 
 use std::time::Instant;
 
+use prost::Message as _;
 use proto::command::command::Kind;
 use proto::etcdserverpb::kv_server::Kv;
 use proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
-    PutResponse, RangeRequest, RangeResponse, ResponseOp, TxnRequest, TxnResponse, request_op,
-    response_op,
+    PutResponse, RangeRequest, RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+    request_op, response_op,
 };
 use tonic::{Request, Response, Status};
 
 use super::credentials::Credentials;
-use super::packed::ITEMS_MAX;
-use super::{Service, check_permission, range_stream, unexpected};
+use super::packed::{self, ITEMS_MAX};
+use super::{Service, check_permission, offload, range_stream, unexpected};
 use crate::metrics::Metrics;
 use crate::rpc_errors::to_status;
 use crate::state::apply::Reply;
@@ -118,16 +119,28 @@ impl Service {
                 let found = state.kv.find(&query, &service.member.store).map_err(to_status)?;
                 (found, state.kv.revision())
             };
-            let mut response = found.into_response();
-            response.header = Some(service.header_at(revision));
-            Ok(response)
+            Ok((service.header_at(revision), found.into_result()))
         };
         if many {
-            return self.respond(true, read).await;
+            let service = self.clone();
+            return offload::on_thread(move || encode_range(read(&service)?)).await;
         }
-        let response = self.read_state(old, read).await?;
-        self.answer(response, 0).await
+        let (header, result) = self.read_state(old, read).await?;
+        if result.encoded_len() > packed::BYTES_MAX {
+            return offload::on_thread(move || encode_range((header, result))).await;
+        }
+        encode_range((header, result))
     }
+}
+
+fn encode_range(
+    (header, result): (ResponseHeader, mvcc::RangeResult),
+) -> Result<Response<RangeResponse>, Status> {
+    let head = RangeResponse { header: Some(header), ..RangeResponse::default() };
+    packed::encoded(head.encoded_len() + result.encoded_len(), |out| {
+        head.encode_raw(out);
+        result.encode(out);
+    })
 }
 
 /// Number of keys in a transaction's response.

@@ -94,7 +94,9 @@ impl Port {
             };
         }
         match (is_grpc, self.traffic) {
-            (true, Traffic::All | Traffic::Grpc) => self.services.answer(request).await,
+            (true, Traffic::All | Traffic::Grpc) => {
+                self.services.answer(request.map(Body::new)).await
+            }
             (false, Traffic::Grpc) => {
                 let text = "this port speaks gRPC only; HTTP has one of its own\n";
                 whole(plain_reply::text(StatusCode::UNSUPPORTED_MEDIA_TYPE, text))
@@ -208,7 +210,8 @@ async fn serve_connection(port: Arc<Port>, connection: Connection) {
     let calls = port.calls.clone();
     let handler = hyper::service::service_fn(move |request| {
         let port = port.clone();
-        async move { Ok::<_, Infallible>(port.answer(request).await) }
+        // Boxed: hyper moves the future several times, and keeps its room as long as a stream lives.
+        Box::pin(async move { Ok::<_, Infallible>(port.answer(request).await) })
     });
     let builder = builder(&rules, calls.clone());
     let connection = async move {

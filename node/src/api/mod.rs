@@ -42,6 +42,7 @@ pub mod route;
 mod rpc_call;
 mod snapshot;
 mod split_body;
+mod unary;
 pub mod v2;
 pub mod watch;
 

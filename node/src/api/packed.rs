@@ -1,12 +1,12 @@
-//! Large responses, produced and encoded outside the client thread.
+//! Responses that are encoded in advance: ranges, and large ones outside the client thread.
 //!
 //! tonic encodes a response in one go on the thread of its call. A large one is therefore encoded
 //! in advance on another thread and attached to an empty message, which [`unpack`] replaces.
 
 use std::convert::Infallible;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
-use http::{HeaderMap, HeaderValue};
+use bytes::{BufMut as _, Bytes};
+use http::{HeaderMap, HeaderValue, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use prost::Message;
@@ -19,9 +19,9 @@ use super::offload::{self, LargeResponse};
 /// Keys, leases or other items that the client thread processes for one request.
 pub const ITEMS_MAX: usize = 1000;
 /// Bytes that the client thread encodes for one request.
-const BYTES_MAX: usize = 256 << 10;
+pub const BYTES_MAX: usize = 512 << 10;
 /// Length of gRPC's message prefix: one byte of flags, four of length.
-const PREFIX: usize = 5;
+pub const PREFIX: usize = 5;
 
 /// An encoded message with its prefix.
 #[derive(Clone)]
@@ -64,6 +64,20 @@ fn pack<T: Message + Default>(message: T) -> Result<Response<T>, Status> {
     if length <= BYTES_MAX {
         return Ok(Response::new(message));
     }
+    encoded(length, |out| message.encode_raw(out))
+}
+
+/// A response whose message of `length` bytes is written by `encode`.
+pub fn encoded<T: Default>(
+    length: usize,
+    encode: impl FnOnce(&mut Vec<u8>),
+) -> Result<Response<T>, Status> {
+    let mut response = Response::new(T::default());
+    response.extensions_mut().insert(Packed(with_prefix(length, encode)?));
+    Ok(response)
+}
+
+fn with_prefix(length: usize, encode: impl FnOnce(&mut Vec<u8>)) -> Result<Bytes, Status> {
     // The limit of gRPC clients, with tonic's text.
     let most = i32::MAX as usize;
     if length > most {
@@ -71,27 +85,42 @@ fn pack<T: Message + Default>(message: T) -> Result<Response<T>, Status> {
             "Error, encoded message length too large: found {length} bytes, the limit is: {most} bytes"
         )));
     }
-    let mut bytes = BytesMut::with_capacity(PREFIX + length);
+    let mut bytes = Vec::with_capacity(PREFIX + length);
     bytes.put_u8(0);
     bytes.put_u32(length as u32);
-    // Cannot fail: the buffer has the capacity.
-    message.encode(&mut bytes).map_err(|error| Status::internal(error.to_string()))?;
-    let mut response = Response::new(T::default());
-    response.extensions_mut().insert(Packed(bytes.freeze()));
-    Ok(response)
+    encode(&mut bytes);
+    Ok(bytes.into())
+}
+
+/// The HTTP response for the result of a handler that sets no metadata.
+pub fn into_http<T: Message>(response: Response<T>) -> Result<http::Response<Body>, Status> {
+    let (_, message, mut extensions) = response.into_parts();
+    Ok(http_response(match extensions.remove() {
+        Some(Packed(bytes)) => bytes,
+        None => with_prefix(message.encoded_len(), |out| message.encode_raw(out))?,
+    }))
 }
 
 /// Replaces the empty message of a response by the encoded one attached to it, if any.
 pub fn unpack(mut response: http::Response<Body>) -> http::Response<Body> {
-    let Some(Packed(bytes)) = response.extensions_mut().remove() else { return response };
-    let trailers = HeaderMap::from_iter([(
-        http::HeaderName::from_static("grpc-status"),
-        HeaderValue::from_static("0"),
-    )]);
-    // Tells the gateway to decode it on another thread as well.
-    response.extensions_mut().insert(LargeResponse);
+    match response.extensions_mut().remove() {
+        Some(Packed(bytes)) => http_response(bytes),
+        None => response,
+    }
+}
+
+fn http_response(bytes: Bytes) -> http::Response<Body> {
+    let is_large = bytes.len() > BYTES_MAX;
+    let trailers = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
     let frames = [Frame::data(bytes), Frame::trailers(trailers)].map(Ok::<_, Infallible>);
-    response.map(|_| Body::new(StreamBody::new(tokio_stream::iter(frames))))
+    let body = StreamBody::new(futures::stream::iter(frames));
+    let mut response = http::Response::new(Body::new(body));
+    response.headers_mut().insert(header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+    if is_large {
+        // Tells the gateway to decode it on another thread as well.
+        response.extensions_mut().insert(LargeResponse);
+    }
+    response
 }
 
 #[cfg(test)]

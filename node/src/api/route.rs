@@ -2,14 +2,14 @@
 //!
 //! Requests of clients and requests that this member makes on a client's behalf take the same path,
 //! so every check applies to both. The service is selected by the request path, without a router:
-//! this is on the hot path of every request.
+//! this is on the hot path of every request. All request bodies have one type, so that tonic's
+//! servers are compiled once.
 
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use http::{Request, Response};
-use http_body::Body as HttpBody;
 use proto::etcdserverpb::auth_server::AuthServer;
 use proto::etcdserverpb::cluster_server::ClusterServer;
 use proto::etcdserverpb::kv_server::KvServer;
@@ -27,8 +27,9 @@ use super::body_limit::LimitedBody;
 use super::credentials::Credentials;
 use super::message_count::CountedRequest;
 use super::rpc_call::{Call, client_version};
-use super::{Service, gate, packed};
+use super::{Service, gate, packed, unary};
 use crate::rpc_errors;
+use crate::rpc_methods::{RpcMethod, unknown_method};
 
 /// As in etcd, a request message may exceed `--max-request-bytes` by this much.
 const RECEIVE_EXTRA: usize = 512 << 10;
@@ -82,71 +83,49 @@ impl Services {
 
     /// Handles and counts a client's gRPC request. While authentication is on, the size of requests
     /// from unauthenticated clients is limited.
-    pub async fn answer<B>(&self, request: Request<B>) -> Response<Body>
-    where
-        B: HttpBody + Send + 'static,
-        B::Data: Unpin + Send,
-        B::Error: Into<Box<dyn std::error::Error + Send + Sync>> + Send + 'static,
-    {
-        if !self.service.auth_enabled() {
-            return self.count(request).await;
+    pub async fn answer(&self, mut request: Request<Body>) -> Response<Body> {
+        let method = RpcMethod::find(request.uri().path());
+        let (method, version) = match (method, client_version(request.headers())) {
+            (Some(method), Ok(version)) => (method, version),
+            (_, Err(status)) => return status.into_http(),
+            (None, _) => return unknown_method(request.uri().path()).into_http(),
+        };
+        let call = Call::begin(&self.service.member, method, &request, version);
+        if self.service.auth_enabled() {
+            let credentials = Credentials::of(request.headers(), request.extensions());
+            let service = self.service.clone();
+            request = request.map(|body| Body::new(LimitedBody::new(body, service, credentials)));
         }
-        let credentials = Credentials::of(request.headers(), request.extensions());
-        let limited = |body| LimitedBody::new(body, self.service.clone(), credentials);
-        Box::pin(self.count(request.map(limited))).await
+        if let Some(count) = call.counts_requests() {
+            request = request.map(|body| Body::new(CountedRequest::new(body, count)));
+        }
+        call.answer(self.route(method, request).await)
     }
 
-    async fn count<B>(&self, request: Request<B>) -> Response<Body>
-    where
-        B: HttpBody + Send + 'static,
-        B::Error: Into<Box<dyn std::error::Error + Send + Sync>> + Send + 'static,
-    {
-        let version = match client_version(request.headers()) {
-            Ok(version) => version,
-            Err(status) => return status.into_http(),
-        };
-        let Some(call) = Call::begin(&self.service.member, &request, version) else {
-            return self.route(request).await;
-        };
-        let response = match call.counts_requests() {
-            Some(count) => {
-                let counted = |body| CountedRequest::new(Box::pin(body), count);
-                self.route(request.map(counted)).await
-            }
-            None => self.route(request).await,
-        };
-        call.answer(response)
-    }
-
-    /// Checks the permission and calls the service that the path names.
-    pub async fn route<B>(&self, request: Request<B>) -> Response<Body>
-    where
-        B: HttpBody + Send + 'static,
-        B::Error: Into<Box<dyn std::error::Error + Send + Sync>> + Send + 'static,
-    {
-        let allowed = match gate::access_check(&request) {
-            Ok(None) => Ok(()),
-            Ok(Some(check)) => self.service.authorize(check).await,
-            Err(unknown) => Err(unknown),
-        };
-        if let Err(refusal) = allowed {
+    /// Checks the permission and calls the method's handler.
+    async fn route(&self, method: &RpcMethod, mut request: Request<Body>) -> Response<Body> {
+        if let Some(check) = gate::access_check(method, &request)
+            && let Err(refusal) = Box::pin(self.service.authorize(check)).await
+        {
             return refusal.into_http();
         }
-        let path = request.uri().path();
-        let service = path.trim_start_matches('/').split('/').next().unwrap_or_default();
-        let answered = match service {
-            "etcdserverpb.Auth" => self.auth.clone().call(request).await,
-            "etcdserverpb.KV" => self.kv.clone().call(request).await,
-            "etcdserverpb.Watch" => self.watch.clone().call(request).await,
-            "etcdserverpb.Lease" => self.lease.clone().call(request).await,
-            "etcdserverpb.Cluster" => self.cluster.clone().call(request).await,
-            "etcdserverpb.Maintenance" => self.maintenance.clone().call(request).await,
-            "v3lockpb.Lock" => self.lock.clone().call(request).await,
-            "v3electionpb.Election" => self.election.clone().call(request).await,
-            "grpc.health.v1.Health" => self.health.clone().call(request).await,
-            _ => Ok(Status::unimplemented(format!("unknown service {service}")).into_http()),
+        if let Some(response) = unary::answer(&self.service, method, &mut request).await {
+            return response;
+        }
+        let answer = match method.service {
+            "etcdserverpb.Auth" => self.auth.clone().call(request),
+            "etcdserverpb.KV" => self.kv.clone().call(request),
+            "etcdserverpb.Watch" => self.watch.clone().call(request),
+            "etcdserverpb.Lease" => self.lease.clone().call(request),
+            "etcdserverpb.Cluster" => self.cluster.clone().call(request),
+            "etcdserverpb.Maintenance" => self.maintenance.clone().call(request),
+            "v3lockpb.Lock" => self.lock.clone().call(request),
+            "v3electionpb.Election" => self.election.clone().call(request),
+            "grpc.health.v1.Health" => self.health.clone().call(request),
+            _ => return unknown_method(request.uri().path()).into_http(),
         };
-        packed::unpack(map_too_large(answered.unwrap_or_else(|never| match never {})))
+        let Ok(response) = answer.await;
+        packed::unpack(map_too_large(response))
     }
 }
 
@@ -184,7 +163,10 @@ impl tower::Service<Request<Body>> for Loopback {
             if counted {
                 return Ok(services.answer(request).await);
             }
-            Ok(services.route(request).await)
+            Ok(match RpcMethod::find(request.uri().path()) {
+                Some(method) => services.route(method, request).await,
+                None => unknown_method(request.uri().path()).into_http(),
+            })
         })
     }
 }

@@ -35,40 +35,40 @@ pub struct Call {
     /// A call that is dropped before it has ended was cancelled by its client.
     code: Code,
     began: Instant,
-    /// MessageCounter received from the client; one for a unary call.
-    received: Arc<AtomicU64>,
+    /// Messages received from the client, if it sends a stream.
+    received: Option<Arc<AtomicU64>>,
     sent: u64,
     span: Option<CallSpan>,
 }
 
 impl Call {
-    /// Starts a call; `None` if the method is unknown.
+    /// Starts a call.
     pub fn begin<B>(
         member: &Arc<ServerContext>,
+        method: &'static RpcMethod,
         request: &Request<B>,
         version: &str,
-    ) -> Option<Self> {
-        let method = RpcMethod::find(request.uri().path())?;
+    ) -> Self {
         turns::set_work(method.name);
         member.metrics.rpcs.started(method, version);
         let streams = method.flow == Flow::BidiStream;
-        Some(Self {
+        Self {
             member: member.clone(),
             method,
             code: Code::Cancelled,
             began: Instant::now(),
-            received: Arc::new(AtomicU64::new(u64::from(!streams))),
+            received: streams.then(Arc::default),
             sent: 0,
             span: member.spans.as_ref().and_then(|spans| {
                 let remote = request.extensions().get::<Remote>().copied();
                 spans.begin(request.headers(), remote, (method.service, method.name))
             }),
-        })
+        }
     }
 
     /// The counter of received messages, if the client sends a stream.
     pub fn counts_requests(&self) -> Option<Arc<AtomicU64>> {
-        (self.method.flow == Flow::BidiStream).then(|| self.received.clone())
+        self.received.clone()
     }
 
     /// Records the result: now if the call has failed or is unary, else at the end of the response.
@@ -100,7 +100,7 @@ impl Drop for Call {
         let took = self.began.elapsed();
         let ended = EndedCall {
             code: self.code,
-            received: self.received.load(Ordering::Relaxed),
+            received: self.received.as_ref().map_or(1, |count| count.load(Ordering::Relaxed)),
             sent: self.sent,
             took: self.member.config.maintenance.extensive_metrics.then_some(took),
         };

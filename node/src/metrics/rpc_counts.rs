@@ -13,7 +13,8 @@ use crate::util::prometheus::page::escaped;
 /// Calls by method and result. A single lock is enough: each call takes it twice, for nanoseconds.
 #[derive(Default)]
 pub struct RpcCounts {
-    methods: Mutex<BTreeMap<(&'static str, &'static str), Counts>>,
+    /// By [`RpcMethod::index`].
+    methods: Mutex<BTreeMap<usize, Counts>>,
     /// Number of calls by kind and by the version that the client reports.
     versions: Mutex<BTreeMap<(&'static str, String), u64>>,
 }
@@ -99,14 +100,14 @@ fn labels(method: &RpcMethod) -> String {
 impl RpcCounts {
     /// Records the start of a call; `version` is the API version that the client reports.
     pub fn started(&self, method: &RpcMethod, version: &str) {
-        self.methods.lock().entry((method.service, method.name)).or_default().started += 1;
+        self.methods.lock().entry(method.index()).or_default().started += 1;
         self.count_version(if method.is_unary() { "unary" } else { "stream" }, version);
     }
 
     /// Records the end of a call.
     pub fn handled(&self, method: &RpcMethod, call: &EndedCall) {
         let mut methods = self.methods.lock();
-        let counts = methods.entry((method.service, method.name)).or_default();
+        let counts = methods.entry(method.index()).or_default();
         *counts.handled.entry(code_name(call.code)).or_default() += 1;
         counts.received += call.received;
         counts.sent += call.sent;
@@ -136,7 +137,7 @@ impl RpcCounts {
         let mut times = Vec::new();
         for method in METHODS {
             let labels = labels(method);
-            let counts = counts.get(&(method.service, method.name));
+            let counts = counts.get(&method.index());
             if counts.is_none() && method.service.starts_with("v3") {
                 continue;
             }

@@ -32,6 +32,7 @@ mod key_range;
 mod overlap;
 mod range;
 mod range_reader;
+mod range_result;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -42,6 +43,7 @@ pub use error::KvError;
 pub use key_range::KeyRange;
 pub use range::{Page, Query};
 pub use range_reader::{Chunk, Pin, RangeReader, has_revision_filters, has_sort_order};
+pub use range_result::RangeResult;
 pub use store::Kv;
 pub use txn::{read_txn, txn};
 pub use write::{LeaseAttachments, WriteEffect, delete_keys, delete_range, put};

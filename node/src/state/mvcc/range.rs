@@ -15,12 +15,12 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 
 use super::index::Located;
 use super::key_range::KeyRange;
+use super::range_result::RangeResult;
 use super::{History, HistoryError, KeyValue, Kv, KvError, Revision};
 
 /// A validated range request.
@@ -195,22 +195,20 @@ impl<'q> Page<'q> {
     }
 
     /// Builds the response, without its header.
-    pub fn into_response(mut self) -> RangeResponse {
+    pub fn into_response(self) -> RangeResponse {
+        self.into_result().to_proto()
+    }
+
+    /// Sorts the versions and applies the limit.
+    pub fn into_result(mut self) -> RangeResult {
         if let Some(order) = &self.query.order {
             self.found.sort_by(|left, right| order.compare(left, right));
         }
         let limit = self.query.limit.unwrap_or(usize::MAX);
         let more = self.found.len() > limit;
         self.found.truncate(limit);
-        let keys_only = self.query.keys_only;
-        let kvs = self.found.iter().map(|version| {
-            let mut kv = version.to_proto();
-            if keys_only {
-                kv.value = Bytes::new();
-            }
-            kv
-        });
-        RangeResponse { header: None, kvs: kvs.collect(), more, count: self.count as i64 }
+        let (count, keys_only) = (self.count as i64, self.query.keys_only);
+        RangeResult { versions: self.found, more, count, keys_only }
     }
 }
 
