@@ -18,6 +18,7 @@ use super::{Service, check_permission};
 use crate::consensus::inputs::Leadership;
 use crate::state::auth::Caller;
 use crate::util::turns;
+use crate::util::when_woken::when_woken;
 use crate::watch::WatchSpec;
 use crate::watch::service::WatchStream;
 
@@ -52,12 +53,16 @@ impl Watch for Service {
         let timeout = self.member.config.timing.election * LEADERLESS_ELECTIONS;
         let requests = request.into_inner();
         Ok(Response::new(ResponseStream::new(|replies| async move {
-            tokio::select! {
-                () = receive(requests, &creator, &stream, &replies) => {}
-                () = send(&creator.service, &stream, &replies) => {}
-                () = leader_lost(leader, timeout), if needs_leader => {
-                    replies.send(Err(rpc_errors::no_leader())).await;
+            let failure = when_woken(async {
+                tokio::select! {
+                    error = receive(requests, &creator, &stream) => error,
+                    () = leader_lost(leader, timeout), if needs_leader => rpc_errors::no_leader(),
                 }
+            });
+            tokio::select! {
+                biased;
+                error = failure => replies.send(Err(error)).await,
+                () = send(&creator.service, &stream, &replies) => {}
             }
         })))
     }
@@ -85,8 +90,7 @@ async fn receive(
     mut requests: Streaming<WatchRequest>,
     creator: &Creator,
     stream: &WatchStream,
-    replies: &Replies,
-) {
+) -> Status {
     loop {
         turns::pause().await;
         match requests.message().await {
@@ -94,7 +98,7 @@ async fn receive(
             // The client sends no more requests but may still receive events.
             Ok(None) => return std::future::pending().await,
             Err(error) => {
-                return replies.send(Err(super::route::map_decode_error(error))).await;
+                return super::route::map_decode_error(error);
             }
         }
     }

@@ -8,3 +8,4 @@ pub mod poll_times;
 pub mod prometheus;
 pub mod turns;
 pub mod wall_clock;
+pub mod when_woken;
