@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::core::FollowerProgress;
 use super::inputs::{Input, Leadership, Progress};
@@ -64,6 +64,8 @@ pub struct Handle {
 
 struct Shared {
     inbox: Sender<Input>,
+    /// Notified after a proposal was added to `inbox` without waking the raft thread.
+    proposed: Arc<Notify>,
     slots: Arc<Slots>,
     next_id: AtomicU64,
     timeout: Duration,
@@ -91,17 +93,21 @@ impl Replies {
     }
 }
 
+/// Lets raft handle its queued inputs, on the calling thread if no other thread runs it.
+pub type RunRaft = Arc<dyn Fn() + Send + Sync>;
+
 /// What [`Handle::new`] needs.
 pub struct HandleParts {
     pub inbox: Sender<Input>,
+    pub run_raft: RunRaft,
     pub timeout: Duration,
     pub leadership: watch::Receiver<Leadership>,
     pub applied: watch::Receiver<u64>,
     pub progress: Arc<Progress>,
     /// Answers to [`Input::Read`].
     pub answers: mpsc::UnboundedReceiver<(u64, Option<u64>)>,
-    /// The runtime that combines reads: that of the clients, so that a read stays on its thread.
-    pub readers: tokio::runtime::Handle,
+    /// The runtime that combines requests: that of the clients, so that they stay on their thread.
+    pub clients: tokio::runtime::Handle,
 }
 
 /// Removes the slot of a request that is dropped.
@@ -121,16 +127,21 @@ impl Handle {
         let reader = ReadTask {
             gate: ReadGate::new(first_id),
             inbox: parts.inbox.clone(),
+            run_raft: parts.run_raft.clone(),
             waiting,
             answers: parts.answers,
             leadership: parts.leadership.clone(),
             progress: parts.progress.clone(),
         };
-        parts.readers.spawn(async {
+        let proposed = Arc::new(Notify::new());
+        let proposer = pass_proposals(proposed.clone(), parts.run_raft);
+        parts.clients.spawn(async {
             turns::spawn("read index", reader.run());
+            turns::spawn("proposals", proposer);
         });
         let shared = Shared {
             inbox: parts.inbox,
+            proposed,
             slots: slots.clone(),
             next_id: AtomicU64::new(first_id),
             timeout: parts.timeout,
@@ -187,11 +198,13 @@ impl Handle {
         shared.slots.lock().insert(id, reply);
         let _guard = SlotGuard(&shared.slots, id);
         let proposal = Proposal { id, data, member_change };
-        let input = match term {
-            Some(term) => Input::ProposeInTerm { term, proposal },
-            None => Input::Propose(proposal),
+        let queued = match term {
+            // The expiry of leases must not depend on the clients' thread.
+            Some(term) => shared.inbox.send(Input::ProposeInTerm { term, proposal }),
+            None => shared.inbox.add([Input::Propose(proposal)]),
         };
-        shared.inbox.send(input).map_err(|_| ConsensusError::Stopped)?;
+        queued.map_err(|_| ConsensusError::Stopped)?;
+        shared.proposed.notify_one();
         match tokio::time::timeout(shared.timeout, outcome).await {
             Ok(Ok(outcome)) => Ok(outcome),
             Ok(Err(_)) => Err(ConsensusError::Stopped),
@@ -281,10 +294,20 @@ impl Handle {
     }
 }
 
+/// Runs raft for new proposals. This task gets its turn after the connections that are ready now,
+/// so all their proposals form one batch. If it is held up, raft finds them at its next tick.
+async fn pass_proposals(proposed: Arc<Notify>, run_raft: RunRaft) {
+    loop {
+        proposed.notified().await;
+        run_raft();
+    }
+}
+
 /// The task around [`ReadGate`]: sends ReadIndex requests and delivers the answers.
 struct ReadTask {
     gate: ReadGate<oneshot::Sender<u64>>,
     inbox: Sender<Input>,
+    run_raft: RunRaft,
     waiting: mpsc::UnboundedReceiver<oneshot::Sender<u64>>,
     answers: mpsc::UnboundedReceiver<(u64, Option<u64>)>,
     leadership: watch::Receiver<Leadership>,
@@ -303,9 +326,10 @@ impl ReadTask {
         while self.waiting.recv_many(&mut reads, usize::MAX).await > 0 {
             reads.drain(..).for_each(|read| self.gate.add(read));
             while let Some(id) = self.gate.request(|read| !read.is_closed()) {
-                if self.inbox.send(Input::Read(id)).is_err() {
+                if self.inbox.add([Input::Read(id)]).is_err() {
                     return;
                 }
+                (self.run_raft)();
                 self.wait_for_answer().await;
             }
         }

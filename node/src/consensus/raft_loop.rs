@@ -6,8 +6,8 @@
 //! waits for any of them, so heartbeats leave in time however slow the disk or the state machine
 //! is.
 //!
-//! The raft thread handles ticks, requests of clients, and everything under load. Other threads of
-//! consensus handle their input themselves if they have nothing else to do
+//! The raft thread handles ticks and everything under load. The clients' thread and the other
+//! threads of consensus handle their input themselves if they have nothing else to do
 //! ([`SharedRaft::handle_queued`]): waking the raft thread takes longer than the work.
 //!
 //! Invariant: inputs are taken from the queue only while raft is locked, so they are handled in the
@@ -115,15 +115,19 @@ impl RaftLoop {
     /// Lets raft work on its inputs, and carries out the effects.
     fn carry_out(&mut self) {
         self.router.poll();
-        let (messages, others): (Vec<_>, Vec<_>) =
+        self.publish();
+        let (messages, mut others): (Vec<_>, Vec<_>) =
             self.router.take_effects().into_iter().partition(Effect::is_message);
-        // Messages first: then the followers write to their disks at the same time as this member.
+        // A write to the disk comes after the messages, so that the followers write at the same
+        // time. Without one, the messages come last: clients wait for the other effects.
+        if !others.iter().any(|effect| matches!(effect, Effect::Persist(_))) {
+            others.drain(..).for_each(|effect| self.perform(effect));
+        }
         if !messages.is_empty() {
             messages.into_iter().for_each(|effect| self.perform(effect));
             self.transport.flush();
         }
         others.into_iter().for_each(|effect| self.perform(effect));
-        self.publish();
     }
 
     fn perform(&mut self, effect: Effect) {

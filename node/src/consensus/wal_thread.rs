@@ -93,11 +93,11 @@ impl LogThread {
         self.wal.sync()?;
         self.counts.fsync.observe(begin.elapsed());
         // Raft must be informed first: it has to know of the records before it gets an answer to
-        // the messages sent below. It works on that only after they are sent.
+        // the messages sent below. Its own messages leave in the same write as these.
         let _ = self.raft.inbox.add(done.iter().map(|(number, _)| Input::Persisted(*number)));
         done.into_iter().for_each(|(_, after)| self.transport.send(after));
+        self.raft.handle_queued(true);
         self.transport.flush();
-        self.raft.handle_queued(self.jobs.is_empty());
         if let Some(index) = release {
             self.wal.release(index)?;
             self.prune_snapshots();

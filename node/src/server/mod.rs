@@ -33,7 +33,7 @@ use crate::bootstrap::{self, Bootstrapped, Error};
 use crate::config::Config;
 use crate::config::features::Feature;
 use crate::consensus::core::RaftCore;
-use crate::consensus::handle::{Handle, HandleParts};
+use crate::consensus::handle::{Handle, HandleParts, RunRaft};
 use crate::consensus::inputs::{ApplyJob, Input, Leadership, LogJob, Progress, StopReason};
 use crate::consensus::log_view::LogView;
 use crate::consensus::logger;
@@ -375,16 +375,6 @@ fn start_threads(open: Open) -> Result<Server, Error> {
     let (leadership, leadership_seen) = watch::channel(Default::default());
     let (applied_now, applied_seen) = watch::channel(state.applied.index);
     let progress = Arc::<Progress>::default();
-    let parts = HandleParts {
-        inbox: open.inbox.clone(),
-        timeout: config.timing.request_timeout(),
-        leadership: leadership_seen,
-        applied: applied_seen,
-        progress: progress.clone(),
-        answers: answered,
-        readers: open.runtimes.clients.handle.clone(),
-    };
-    let (handle, replies) = Handle::new(parts, proposals::first_id(rand::random()));
     let member = Arc::new(ServerContext {
         lessor: Mutex::new(lessor(&config)),
         tokens: Mutex::new(Tokens::new(config.auth.token_ttl)),
@@ -408,7 +398,18 @@ fn start_threads(open: Open) -> Result<Server, Error> {
         size: Default::default(),
     });
     let inputs = (open.inbox.clone(), open.inputs);
-    let raft = shared_raft(&member, core, &queues, inputs, (answers, leadership, progress));
+    let raft = shared_raft(&member, core, &queues, inputs, (answers, leadership, progress.clone()));
+    let parts = HandleParts {
+        inbox: open.inbox.clone(),
+        run_raft: run_raft(raft.clone()),
+        timeout: member.config.timing.request_timeout(),
+        leadership: leadership_seen,
+        applied: applied_seen,
+        progress,
+        answers: answered,
+        clients: open.runtimes.clients.handle.clone(),
+    };
+    let (handle, replies) = Handle::new(parts, proposals::first_id(rand::random()));
     let wal = log_thread(&member, wal, queues.log_jobs, &raft, &queues.applier, snapshot_bytes);
     let apply_thread = Applier {
         member: member.clone(),
@@ -421,19 +422,22 @@ fn start_threads(open: Open) -> Result<Server, Error> {
     };
     let raft = spawn("raft", move || raft.run())?;
     let wal = spawn("wal", move || wal.run())?;
-    let apply = spawn("apply", move || apply_thread.run())?;
     Ok(Server {
         member,
         handle,
         inbox: open.inbox,
         log: queues.log,
         applier: queues.applier,
-        threads: vec![raft, wal, apply],
+        threads: vec![raft, wal, spawn("apply", move || apply_thread.run())?],
         stop_reasons: open.stop_reasons,
         runtimes: open.runtimes,
         ready: None,
         _directory: directory,
     })
+}
+
+fn run_raft(raft: Arc<SharedRaft>) -> RunRaft {
+    Arc::new(move || raft.handle_queued(true))
 }
 
 fn log_thread(
