@@ -82,6 +82,8 @@ pub struct Router {
     /// Proposals to append together with our own: those of other members, and those bound to a
     /// term.
     forwarded: Vec<Forwarded>,
+    /// Whether a record went to the write-ahead log since its last sync ended.
+    awaits_sync: bool,
     proposal_ticks: u64,
     retention: Retention,
     applied: u64,
@@ -107,6 +109,7 @@ impl Router {
             core,
             pending: Proposals::default(),
             forwarded: Vec::new(),
+            awaits_sync: false,
             proposal_ticks,
             retention,
             applied,
@@ -185,6 +188,7 @@ impl Router {
 
     /// The record with this number and all earlier ones are on disk.
     pub fn persisted(&mut self, number: u64) {
+        self.awaits_sync = false;
         self.core.persisted(number);
     }
 
@@ -244,7 +248,9 @@ impl Router {
 
     /// Processes a batch of inputs and collects the resulting effects.
     pub fn poll(&mut self) {
-        self.send_proposals();
+        if !self.gathers_proposals() {
+            self.send_proposals();
+        }
         while let Some(actions) = self.core.poll() {
             self.handle_ready(actions);
         }
@@ -301,6 +307,14 @@ impl Router {
                 Effect::Frame { to: member, frame: frame::Kind::ReadAnswer(answer) }
             }
         });
+    }
+
+    /// Whether proposals wait for the sync that is running. This member could not write them
+    /// earlier, and as one batch they cost all members one message and one sync. The wait also ends
+    /// when the log is committed, so that one slow disk does not slow down the cluster.
+    fn gathers_proposals(&self) -> bool {
+        let status = self.core.status();
+        self.awaits_sync && status.commit < status.last_index
     }
 
     /// Appends proposals if this member leads, otherwise forwards them to the leader.
@@ -360,6 +374,7 @@ impl Router {
         if !actions.send.is_empty() {
             self.effects.push(Effect::Send(actions.send));
         }
+        self.awaits_sync |= actions.persist.is_some();
         self.effects.extend(actions.persist.map(Effect::Persist));
         if let Some(meta) = actions.install {
             self.pending.skipped_entries();
@@ -493,5 +508,35 @@ mod tests {
             _ => None,
         });
         assert_eq!(refused, Some(peer::ProposalRefused { id: 7, term: 2 }));
+    }
+
+    #[test]
+    fn proposals_wait_for_the_running_sync_or_for_the_commit_whichever_is_first() {
+        let retention = Retention { snapshot_count: 10, catch_up: 10 };
+        let mut router = Router::new(1, leader(&[1, 2, 3]), 1, 50, retention);
+        // The number of the record that is written next, and how many entries it has.
+        let record = |router: &mut Router, ids: &[u64]| {
+            for &id in ids {
+                router.propose(Proposal { id, data: "command".into(), member_change: false });
+            }
+            router.poll();
+            router.take_effects().into_iter().find_map(|effect| match effect {
+                Effect::Persist(persist) => Some((persist.number, persist.entries.len())),
+                _ => None,
+            })
+        };
+        let (first, _) = record(&mut router, &[1]).expect("a single proposal does not wait");
+        assert_eq!((record(&mut router, &[2]), record(&mut router, &[3])), (None, None));
+        router.persisted(first);
+        assert!(matches!(record(&mut router, &[]), Some((_, 2))));
+
+        // The leader's disk hangs from here on.
+        assert_eq!(record(&mut router, &[4]), None);
+        for follower in [2, 3] {
+            let mut answer = message(MessageType::MsgAppendResponse, follower, 2);
+            answer.index = router.status().last_index;
+            router.step(answer);
+        }
+        assert!(matches!(record(&mut router, &[]), Some((_, 1))));
     }
 }
