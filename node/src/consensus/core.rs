@@ -212,6 +212,25 @@ impl RaftCore {
         self.reads.add(waiter);
     }
 
+    /// The read index for a request that `follower` sent in `term`, if it needs no round of
+    /// heartbeats.
+    ///
+    /// A round proves that a majority was still in this term after the read began (raft thesis,
+    /// section 6.4). The request proves that for its sender, and the leader knows it of itself. Of
+    /// three voters, these two are a majority.
+    pub fn read_index_confirmed_by(&self, follower: u64, term: u64) -> Option<u64> {
+        let raft = &self.node.raft;
+        let is_majority = || raft.prs().has_quorum(&[raft.id, follower].into_iter().collect());
+        (self.leads(term) && self.serves_reads() && is_majority())
+            .then_some(raft.raft_log.committed)
+    }
+
+    /// Before its first commit in its term, a leader does not know the commit index. During a
+    /// leadership transfer reads are held back as well, a rule learned from TiKV.
+    fn serves_reads(&self) -> bool {
+        self.node.raft.commit_to_current_term() && self.node.raft.lead_transferee.is_none()
+    }
+
     /// The record with this number and all earlier ones are on disk.
     pub fn persisted(&mut self, number: u64) {
         self.outstanding = self.outstanding.saturating_sub(1);
@@ -425,13 +444,10 @@ impl RaftCore {
             actions.refused_reads = self.reads.refuse_all();
             self.was_leader = true;
         }
-        let raft = &self.node.raft;
-        // Raft silently drops reads before the leader's first commit in its term. During a
-        // leadership transfer reads are held back as well, a rule learned from TiKV.
-        if !raft.commit_to_current_term() || raft.lead_transferee.is_some() {
+        if !self.serves_reads() {
             return;
         }
-        let (term, id) = (raft.term, raft.id);
+        let (term, id) = (self.node.raft.term, self.node.raft.id);
         if let Some(context) = self.reads.begin(term, id) {
             self.node.read_index(context);
         }

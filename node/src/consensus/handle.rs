@@ -390,6 +390,7 @@ mod tests {
         let reader = ReadTask {
             gate: ReadGate::new(0),
             inbox,
+            run_raft: Arc::new(|| ()),
             waiting,
             answers,
             leadership: watching,

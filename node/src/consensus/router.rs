@@ -138,7 +138,7 @@ impl Router {
         if status.is_leader {
             self.core.read(Waiter::Local(id));
         } else if status.leader != 0 {
-            let frame = frame::Kind::ReadAsk(peer::ReadIndexAsk { id });
+            let frame = frame::Kind::ReadAsk(peer::ReadIndexAsk { id, term: status.term });
             self.effects.push(Effect::Frame { to: status.leader, frame });
         } else {
             self.effects.push(Effect::Answer { id, index: None });
@@ -166,7 +166,9 @@ impl Router {
             frame::Kind::ProposalRefused(wire) => self.pending.not_appended(wire.id, wire.term),
             frame::Kind::ReadAsk(ask) => {
                 let waiter = Waiter::Peer { member: from, id: ask.id };
-                if self.core.is_leader() {
+                if let Some(index) = self.core.read_index_confirmed_by(from, ask.term) {
+                    self.answer(waiter, Some(index));
+                } else if self.core.is_leader() {
                     self.core.read(waiter);
                 } else {
                     self.answer(waiter, None);

@@ -239,3 +239,20 @@ fn a_single_voter_sends_nothing_before_its_vote_is_durable() {
     let next = core.poll().expect("something to send");
     assert!(!next.send.is_empty(), "from now on it sends while it writes");
 }
+
+#[test]
+fn a_request_confirms_a_read_only_if_its_sender_and_the_leader_are_a_majority_of_this_term() {
+    let mut core = leader(&[1, 2, 3]);
+    assert_eq!(core.read_index_confirmed_by(2, 2), None, "nothing of this term is committed");
+    acknowledge(&mut core, 2);
+    settle(&mut core);
+    assert_eq!(core.read_index_confirmed_by(3, 2), Some(2));
+    for other_term in [0, 1, 3] {
+        assert_eq!(core.read_index_confirmed_by(3, other_term), None);
+    }
+    core.apply_change(&change(ConfChangeType::AddLearnerNode, 4)).expect("a good change");
+    assert_eq!(core.read_index_confirmed_by(4, 2), None, "a learner has no vote");
+    core.apply_change(&change(ConfChangeType::AddNode, 4)).expect("a good change");
+    assert_eq!(core.read_index_confirmed_by(3, 2), None, "two of four");
+    assert_eq!(follower(true).read_index_confirmed_by(2, 2), None);
+}

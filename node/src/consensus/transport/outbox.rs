@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     fn ask(id: u64) -> frame::Kind {
-        frame::Kind::ReadAsk(ReadIndexAsk { id })
+        frame::Kind::ReadAsk(ReadIndexAsk { id, term: 0 })
     }
 
     fn acknowledgement(term: u64, index: u64, reject: bool) -> frame::Kind {

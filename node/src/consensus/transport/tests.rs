@@ -109,7 +109,7 @@ async fn frames_arrive_until_the_peer_ends_and_its_end_is_noticed() {
     })
     .await;
     for id in 0..3 {
-        assert!(one.transport.send_frame(2, frame::Kind::ReadAsk(ReadIndexAsk { id })));
+        assert!(one.transport.send_frame(2, frame::Kind::ReadAsk(ReadIndexAsk { id, term: 0 })));
     }
     one.transport.flush();
     let received: Vec<u64> = in_time(two.next())
