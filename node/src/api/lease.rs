@@ -4,6 +4,7 @@
 //! keepalives and queries for the remaining TTL, and other members forward them to it.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -62,7 +63,7 @@ impl Service {
     /// Waits until committed entries are applied here: another member may have acknowledged them
     /// already.
     async fn wait_applied(&self) {
-        let commit = self.handle.progress().commit.load(std::sync::atomic::Ordering::Relaxed);
+        let commit = self.handle.progress().commit.load(Ordering::Relaxed);
         let _ = tokio::time::timeout(APPLY_WAIT, self.handle.wait_applied(commit)).await;
     }
 
@@ -188,7 +189,7 @@ impl Lease for Service {
         self.check_quota(GRANT_COST).await?;
         // Set before proposing: applying must not depend on random numbers or on local flags.
         while request.id == 0 {
-            request.id = rand::random::<i64>() & i64::MAX;
+            request.id = self.next_lease_id.fetch_add(1, Ordering::Relaxed) & i64::MAX;
         }
         request.ttl = request.ttl.max(minimum_ttl(self.member.config.timing.election));
         match self.propose_for(caller, Kind::LeaseGrant(request)).await? {

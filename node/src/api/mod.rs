@@ -47,7 +47,7 @@ pub mod v2;
 pub mod watch;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicI64, AtomicUsize};
 
 use prost::Message as _;
 use proto::command::{Command, command::Kind};
@@ -76,6 +76,9 @@ pub struct Service {
     gateway_calls: Arc<Semaphore>,
     /// Number of open calls on all HTTP/2 connections of clients.
     open_calls: Arc<AtomicUsize>,
+    /// Lease ids count up, as in etcd, so that new leases share a page of the store. They begin at a
+    /// random number, which keeps members and restarts apart.
+    next_lease_id: Arc<AtomicI64>,
 }
 
 impl Service {
@@ -83,7 +86,8 @@ impl Service {
     pub fn new(member: Arc<ServerContext>, handle: Handle) -> Self {
         let gateway_calls = Arc::new(gateway::permits(member.config.http.streams_max));
         let open_calls = Arc::default();
-        Self { member, handle, gateway_calls, open_calls }
+        let next_lease_id = Arc::new(AtomicI64::new(rand::random()));
+        Self { member, handle, gateway_calls, open_calls, next_lease_id }
     }
 
     /// A response header at `revision`.
