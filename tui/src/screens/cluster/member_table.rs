@@ -4,77 +4,89 @@
 use super::member_note;
 use crate::cluster::member_row::{MemberRow, Reach};
 use crate::cluster::shared::Shared;
+use crate::messages::msg::MemberStatus;
 use crate::text;
 use crate::widgets::canvas::Canvas;
-use crate::widgets::hit::Hit;
-use crate::widgets::list::List;
+use crate::widgets::table::{Column, Look, Row, Table};
 use crate::widgets::theme::Tone;
 use health::rules::{LAG_HIGH, QUOTA_HIGH};
 use protocol::{NodeState, Role};
 use ratatui::layout::Rect;
-use unicode_width::UnicodeWidthStr;
 
-struct Column {
-    title: &'static str,
-    /// The column with the highest number is dropped first, and 0 never.
-    priority: u8,
-    right: bool,
-    cell: fn(&MemberRow) -> (Tone, String),
-    /// Shown even if the member does not answer.
-    identity: bool,
-    /// Only for local clusters.
-    local: bool,
+/// A member in the table.
+#[derive(Debug)]
+pub struct MemberLine {
+    pub row: MemberRow,
+    /// Why it does not answer, if it does not.
+    reason: Option<String>,
 }
 
-const fn column(
-    title: &'static str,
-    priority: u8,
-    right: bool,
-    cell: fn(&MemberRow) -> (Tone, String),
-) -> Column {
-    Column { title, priority, right, cell, identity: false, local: false }
+impl MemberLine {
+    pub fn new(shared: &Shared, row: MemberRow) -> Self {
+        Self { reason: (!row.healthy()).then(|| reason(shared, &row)), row }
+    }
+
+    fn status(&self) -> Option<&MemberStatus> {
+        self.row.status.as_ref()
+    }
+
+    fn pid(&self) -> Option<i64> {
+        self.row.node.as_ref()?.pid.map(i64::from)
+    }
 }
 
-const COLUMNS: [Column; 16] = [
-    Column { identity: true, ..column("NAME", 0, false, |row| (Tone::Title, row.name.clone())) },
-    Column { identity: true, ..column("ROLE", 0, false, role_cell) },
-    Column { identity: true, ..column("STATE", 0, false, state_cell) },
-    Column { identity: true, ..column("ID", 6, false, |row| plain(row.id.map(text::member_id))) },
-    column("TERM", 5, true, |row| plain(row.status.as_ref().map(|s| s.term.to_string()))),
-    column("APPLIED", 2, true, |row| {
-        plain(row.status.as_ref().map(|s| s.applied_index.to_string()))
-    }),
-    column("COMMIT", 7, true, |row| plain(row.status.as_ref().map(|s| s.commit_index.to_string()))),
-    column("LAG", 2, true, lag_cell),
-    column("DB", 3, true, |row| plain(row.status.as_ref().map(|s| text::size(s.db_size)))),
-    column("IN USE", 7, true, |row| plain(row.status.as_ref().map(|s| text::size(s.db_in_use)))),
-    column("QUOTA", 4, true, quota_cell),
-    column("RTT", 1, true, |row| plain(Some(text::latency(row.rtt_us)))),
-    Column {
-        local: true,
-        ..column("PID", 4, true, |row| {
-            plain(row.node.as_ref().and_then(|n| n.pid).map(|p| p.to_string()))
-        })
-    },
-    Column {
-        local: true,
-        ..column("UPTIME", 4, true, |row| {
-            plain(row.node.as_ref().map(|n| text::duration(n.uptime_seconds.unwrap_or(0))))
-        })
-    },
-    Column {
-        local: true,
-        ..column("RESTARTS", 8, true, |row| {
-            plain(row.node.as_ref().map(|n| n.restarts.to_string()))
-        })
-    },
-    column("VERSION", 8, true, |row| plain(row.status.as_ref().map(|s| s.version.clone()))),
-];
+impl Row for MemberLine {
+    /// Names can be missing or equal; a node keeps its name when its member is replaced.
+    type Id = (String, Option<u64>);
 
-fn plain(text: Option<String>) -> (Tone, String) {
-    match text {
-        Some(text) => (Tone::Text, text),
-        None => (Tone::Dim, "–".to_owned()),
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::<Self>::text("NAME", |it| it.row.name.as_str().into())
+            .cell(|it| (Tone::Title, it.row.name.clone()))
+            .flexible(24)
+            .always(),
+        Column::<Self>::text("ROLE", |it| it.row.role.as_str().into())
+            .cell(|it| role_cell(&it.row))
+            .always(),
+        Column::<Self>::text("STATE", |it| it.row.state_label().into())
+            .cell(|it| state_cell(&it.row))
+            .always(),
+        Column::<Self>::text("ID", |it| it.row.id.map(text::member_id).unwrap_or_default().into())
+            .priority(6)
+            .always(),
+        Column::<Self>::number("TERM", |it| Some(it.status()?.term as i64)).priority(5),
+        Column::<Self>::number("APPLIED", |it| Some(it.status()?.applied_index as i64)).priority(2),
+        Column::<Self>::number("COMMIT", |it| Some(it.status()?.commit_index as i64)).priority(7),
+        Column::<Self>::number("LAG", |it| Some(it.row.lag? as i64))
+            .cell(|it| lag_cell(&it.row))
+            .priority(2),
+        Column::<Self>::size("DB", |it| Some(it.status()?.db_size)).priority(3),
+        Column::<Self>::size("IN USE", |it| Some(it.status()?.db_in_use)).priority(7),
+        Column::<Self>::size("QUOTA", |it| it.status()?.quota)
+            .cell(|it| quota_cell(&it.row))
+            .priority(4),
+        Column::<Self>::duration("RTT", |it| Some(it.row.rtt_us as i64 / 1_000))
+            .cell(|it| (Tone::Text, text::latency(it.row.rtt_us)))
+            .priority(1),
+        // Without separators, so that it can be copied into a command.
+        Column::<Self>::number("PID", Self::pid)
+            .cell(|it| (Tone::Text, it.pid().map_or("–".to_owned(), |pid| pid.to_string())))
+            .priority(4),
+        Column::<Self>::duration("UPTIME", |it| {
+            Some(it.row.node.as_ref()?.uptime_seconds? as i64 * 1_000)
+        })
+        .priority(4),
+        Column::<Self>::number("RESTARTS", |it| Some(it.row.node.as_ref()?.restarts.into()))
+            .priority(8),
+        Column::<Self>::text("VERSION", |it| it.status().map_or("", |it| &it.version).into())
+            .priority(8),
+    ];
+
+    fn id(&self) -> Self::Id {
+        (self.row.name.clone(), self.row.id.filter(|_| self.row.node.is_none()))
+    }
+
+    fn note(&self) -> Option<String> {
+        self.reason.clone()
     }
 }
 
@@ -138,98 +150,15 @@ fn lag_cell(row: &MemberRow) -> (Tone, String) {
     }
 }
 
-pub fn draw(list: &List, shared: &Shared, rows: &[MemberRow], canvas: &mut Canvas<'_>, area: Rect) {
+pub fn draw(table: &Table<MemberLine>, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
     let cluster = &shared.cluster;
-    let mut title = vec![(Tone::Title, "Members".to_owned())];
+    let mut look = Look { title: "Members", ..Look::default() };
     if cluster.leader().is_none() && !cluster.members.is_empty() {
         let from = cluster.member_name(cluster.members_from);
-        title.push((Tone::Warn, format!(" as listed by {from}")));
+        look.note.push((Tone::Warn, format!(" as listed by {from}")));
     }
-    let height = usize::from(area.height.saturating_sub(4));
-    list.title(&mut title, rows.len(), height);
-    let inner = canvas.frame(area, &title, true);
-    if inner.height == 0 {
-        return;
-    }
-    let has_quota = rows.iter().any(|row| row.status.as_ref().is_some_and(|it| it.quota.is_some()));
-    let columns = COLUMNS.iter().filter(|column| {
-        (shared.session.local || !column.local) && (has_quota || column.title != "QUOTA")
-    });
-    let (columns, widths) = choose(columns.collect(), rows, usize::from(inner.width) - 2);
-    head(canvas, inner, &columns, &widths);
-    let note = rows.get(list.cursor).filter(|_| inner.height >= 4);
-    if let Some(row) = note {
-        let pieces = member_note::note(shared, row);
-        canvas.line(inner.x + 1, inner.bottom() - 1, inner.width.saturating_sub(2), &pieces);
-    }
-    let height = inner.height - 1 - u16::from(note.is_some());
-    let body = Rect { y: inner.y + 1, height, ..inner };
-    list.draw(canvas, body, rows.len(), Hit::Row, |canvas, line, index| {
-        draw_row(shared, canvas, line, &rows[index], &columns, &widths);
-    });
-}
-
-/// Drops columns until the others fit; returns their widths as well.
-fn choose<'a>(
-    mut columns: Vec<&'a Column>,
-    rows: &[MemberRow],
-    room: usize,
-) -> (Vec<&'a Column>, Vec<usize>) {
-    loop {
-        let widths: Vec<usize> = columns
-            .iter()
-            .map(|column| {
-                let cells = rows.iter().map(|row| (column.cell)(row).1.width());
-                cells.max().unwrap_or(0).max(column.title.len()).min(40)
-            })
-            .collect();
-        let total = widths.iter().sum::<usize>() + 2 * columns.len().saturating_sub(1);
-        let least = columns.iter().map(|column| column.priority).max().unwrap_or(0);
-        if total <= room || least == 0 {
-            return (columns, widths);
-        }
-        // Of equal ones the last.
-        if let Some(at) = columns.iter().rposition(|column| column.priority == least) {
-            columns.remove(at);
-        }
-    }
-}
-
-fn head(canvas: &mut Canvas<'_>, inner: Rect, columns: &[&Column], widths: &[usize]) {
-    let mut x = inner.x + 1;
-    for (column, width) in columns.iter().zip(widths) {
-        let title = if column.right {
-            format!("{:>width$}", column.title)
-        } else {
-            column.title.to_owned()
-        };
-        canvas.put(x, inner.y, inner.right().saturating_sub(x), &title, Tone::Dim);
-        x += *width as u16 + 2;
-    }
-}
-
-fn draw_row(
-    shared: &Shared,
-    canvas: &mut Canvas<'_>,
-    line: Rect,
-    row: &MemberRow,
-    columns: &[&Column],
-    widths: &[usize],
-) {
-    let mut x = line.x + 1;
-    for (column, width) in columns.iter().zip(widths) {
-        let room = line.right().saturating_sub(x);
-        if !row.healthy() && !column.identity {
-            let why = reason(shared, row);
-            canvas.put(x, line.y, room.saturating_sub(1), &why, Tone::Dim);
-            return;
-        }
-        let (tone, cell) = (column.cell)(row);
-        let padding = width.saturating_sub(cell.width());
-        let cell = if column.right { format!("{}{cell}", " ".repeat(padding)) } else { cell };
-        canvas.put(x, line.y, room, &cell, tone);
-        x += *width as u16 + 2;
-    }
+    look.footer = table.current().map(|line| member_note::note(shared, &line.row));
+    table.draw(canvas, area, &look, shared.now);
 }
 
 /// Why the member does not answer, as far as known.

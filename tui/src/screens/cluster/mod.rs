@@ -2,6 +2,8 @@
 
 mod member_note;
 mod member_table;
+#[cfg(test)]
+mod tests;
 mod view;
 
 pub use member_note::trouble;
@@ -20,23 +22,49 @@ use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
-use crate::widgets::list::List;
+use crate::widgets::table::{Table, Tabular};
 use crate::widgets::theme::Tone;
+use member_table::MemberLine;
 use protocol::{NodeAction, NodeState};
+use ratatui::layout::Rect;
 
 /// Events that a page key scrolls.
 const PAGE: i64 = 10;
 
 #[derive(Debug, Default)]
 pub struct ClusterScreen {
-    pub members: List,
+    members: Table<MemberLine>,
     /// How many newer events are scrolled out of view.
     events_scroll: usize,
 }
 
 impl ClusterScreen {
-    fn current_member(&self, shared: &Shared) -> Option<MemberRow> {
-        shared.cluster.rows().into_iter().nth(self.members.cursor)
+    fn current_member(&self) -> Option<MemberRow> {
+        self.members.current().map(|line| line.row.clone())
+    }
+
+    /// Applies the action of a key to the marked members, or else to the one under the cursor.
+    fn act_on_members(&self, shared: &Shared, out: &mut Outbox, action: Action) {
+        let chosen = self.members.chosen();
+        let first = chosen.first().map(|line| &line.row);
+        let plan = plans::for_member(action, first.and_then(|row| row.id));
+        let plan = plan.filter(|_| !shared.session.local);
+        let names: Vec<&str> = chosen.iter().map(|line| line.row.name.as_str()).collect();
+        match (plan, first.and_then(|row| member_action(action, row)), &names[..]) {
+            (None, None, _) => {}
+            (Some(kind), _, [] | [_]) => out.run(Command::OpenPlan(kind)),
+            (None, Some(action), [name]) => {
+                out.run(Command::Operate(Operation::Member(action, (*name).to_owned())));
+            }
+            (None, Some(MemberAction::Node(action)), _) if shared.session.local => {
+                if let Some(entry) = typed(shared, action.as_str(), &names.join(",")) {
+                    out.run(entry.command);
+                }
+            }
+            _ => {
+                out.notify(Tone::Text, "this applies to one member at a time: esc clears the marks")
+            }
+        }
     }
 
     fn scroll_events(&mut self, shared: &Shared, back: i64) {
@@ -137,18 +165,14 @@ impl Screen for ClusterScreen {
             Action::Refresh => out.send(Effect::PollNow),
             Action::Backup => out.run(Command::Show("Backup")),
             Action::FreeSpace => return out.run(Command::OpenPlan(PlanKind::FreeSpace)),
-            Action::Explain => {
-                if let Some(member) = self.current_member(shared) {
+            Action::Explain | Action::Open => {
+                if let Some(member) = self.current_member() {
                     out.run(Command::ExplainMember(member.name));
                 }
                 return;
             }
-            Action::Filter => {
-                let text = "this screen has no filter: keys (2) and logs (7) have one";
-                out.notify(Tone::Text, text);
-            }
             Action::MemberLogs if shared.session.local => {
-                let node = self.current_member(shared).and_then(|row| row.node);
+                let node = self.current_member().and_then(|row| row.node);
                 out.run(Command::ShowLogs(node.map(|node| node.name)));
             }
             _ => {}
@@ -157,36 +181,25 @@ impl Screen for ClusterScreen {
             let text = "the supervisor changes the members of this cluster: grow, shrink, replace";
             return out.notify(Tone::Text, text);
         }
-        let id = self.current_member(shared).and_then(|row| row.id);
-        if !shared.session.local
-            && let Some(kind) = plans::for_member(action, id)
-        {
-            return out.run(Command::OpenPlan(kind));
-        }
-        if !self.members.act(action, shared.cluster.rows().len(), 1)
-            && let Some(member) = self.current_member(shared)
-            && let Some(action) = member_action(action, &member)
-        {
-            out.run(Command::Operate(Operation::Member(action, member.name)));
-        }
+        self.act_on_members(shared, out, action);
     }
 
-    fn click(&mut self, _shared: &Shared, _out: &mut Outbox, hit: Hit) {
-        if let Hit::Row(index) = hit {
-            self.members.cursor = index;
-        }
+    fn table(&mut self, shared: &Shared) -> Option<(&mut dyn Tabular, Rect)> {
+        let area = view::members_area(shared, self.members.rows().len());
+        Some((&mut self.members, area))
     }
 
-    fn wheel(&mut self, shared: &Shared, hit: Hit, lines: i32) {
-        if hit == Hit::Pane {
-            self.scroll_events(shared, -i64::from(lines));
-        } else {
-            self.members.step(i64::from(lines.signum()), shared.cluster.rows().len());
-        }
+    fn pages_scroll_pane(&self) -> bool {
+        true
+    }
+
+    fn wheel(&mut self, shared: &Shared, _hit: Hit, lines: i32) {
+        self.scroll_events(shared, -i64::from(lines));
     }
 
     fn updated(&mut self, shared: &Shared, _out: &mut Outbox, _is_shown: bool) {
-        self.members.clamp(shared.cluster.rows().len());
+        let lines = shared.cluster.rows().into_iter().map(|row| MemberLine::new(shared, row));
+        self.members.set(lines.collect(), shared.now);
     }
 
     fn entries(&self, shared: &Shared) -> Vec<Entry> {

@@ -63,18 +63,23 @@ fn parts(size: (u16, u16), members: usize, health_lines: u16) -> Parts {
     Parts { health, members, charts: [left, right], events }
 }
 
+/// Where the table of this many members is drawn.
+pub fn members_area(shared: &Shared, members: usize) -> Rect {
+    let health = health_lines(shared, usize::from(shared.size.0).saturating_sub(2));
+    parts(shared.size, members, health.len() as u16).members
+}
+
 pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
-    let rows = shared.cluster.rows();
     let width = shared.size.0;
     let health = health_lines(shared, usize::from(width).saturating_sub(2));
-    let parts = parts(shared.size, rows.len(), health.len() as u16);
+    let parts = parts(shared.size, screen.members.rows().len(), health.len() as u16);
     for (index, pieces) in health.iter().enumerate() {
         let y = parts.health.y + index as u16;
         if y < parts.health.bottom() {
             canvas.line(parts.health.x + 1, y, width.saturating_sub(2), pieces);
         }
     }
-    member_table::draw(&screen.members, shared, &rows, canvas, parts.members);
+    member_table::draw(&screen.members, shared, canvas, parts.members);
     if parts.charts[0].height > 0 {
         charts(&shared.cluster, canvas, parts.charts);
     }

@@ -20,7 +20,7 @@ pub fn draw(screen: &LeasesScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
         return detail.draw(known, &screen.revisions, shared, canvas, area(shared));
     }
     let empty = empty_text(screen);
-    let look = Look { title: "Leases", note: note(screen), empty: &empty, inactive: false };
+    let look = Look { title: "Leases", note: note(screen), empty: &empty, ..Look::default() };
     screen.table.draw(canvas, area(shared), &look, shared.now);
 }
 

@@ -61,7 +61,6 @@ impl<R> Column<R> {
     }
 
     /// A size in bytes.
-    #[allow(dead_code, reason = "no list has such a column yet")]
     pub const fn size(title: &'static str, get: fn(&R) -> Option<i64>) -> Self {
         Self::new(title, Get::Size(get))
     }

@@ -18,6 +18,8 @@ pub struct Look<'a> {
     pub title: &'a str,
     /// Follows the title.
     pub note: Vec<Piece>,
+    /// The last line inside the frame, if there is room for it.
+    pub footer: Option<Vec<Piece>>,
     /// Shown when there are no rows.
     pub empty: &'a str,
     /// Whether another pane has the focus.
@@ -46,7 +48,11 @@ impl<R: Row> Table<R> {
             }
             return;
         }
-        let body = Rect { y: inner.y + 1, height: inner.height - 1, ..inner };
+        let mut body = Rect { y: inner.y + 1, height: inner.height - 1, ..inner };
+        if let Some(footer) = look.footer.as_ref().filter(|_| body.height >= 3) {
+            body.height -= 1;
+            canvas.line(inner.x + 1, body.bottom(), inner.width.saturating_sub(2), footer);
+        }
         let first = self.list.first_visible(usize::from(body.height));
         let visible = self.shown.iter().skip(first).take(usize::from(body.height));
         let columns = self.layout(visible.map(|at| &self.rows[*at]), inner.width, now);
