@@ -40,7 +40,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node", &["proto"]),
     ("node/credentials", &["proto"]),
     ("playground", &["advice", "credentials", "health", "proto", "protocol"]),
-    ("playground/bench", &["credentials", "playground", "proto", "protocol"]),
+    ("playground/bench", &["advice", "credentials", "playground", "proto", "protocol"]),
     (
         "playground/drills",
         &["advice", "credentials", "health", "history", "playground", "proto", "protocol"],

@@ -110,6 +110,10 @@ fn a_comparison_deletes_its_clusters_also_when_it_is_interrupted() {
     {
         assert!(report["calls"].as_u64().unwrap() > 0 && errors(report) == 0, "{report}");
     }
+    let varied =
+        machine.ok(&[&line[..], &["--duration", "200ms", "--vary", "keys=5,1000"]].concat());
+    assert!(varied.contains("put, 2 clients, 1,000 keys\n  etcd-tui"), "{varied}");
+    machine.fails(2, &[&line[..], &["--vary", "keys=0"]].concat());
     let clusters = || serde_json::from_str::<Vec<Value>>(&machine.ok(&["ls", "--json"])).unwrap();
     assert!(clusters().is_empty());
 
@@ -123,6 +127,32 @@ fn a_comparison_deletes_its_clusters_also_when_it_is_interrupted() {
     interrupt(running.id());
     assert_eq!(running.wait_with_output().unwrap().status.code(), Some(130));
     assert!(clusters().is_empty() && !is_alive(node));
+}
+
+#[test]
+fn failover_kills_leaders_and_leaves_all_members_running() {
+    let machine = Machine::new();
+    machine.ok(&["up", "one", "--detach", "--nodes", "1"]);
+    let refusal = machine.fails(1, &["bench", "failover", "--cluster", "one"]);
+    assert!(refusal.contains("three or more members"), "{refusal}");
+
+    machine.ok(&["up", "three", "--detach", "--nodes", "3"]);
+    let pids = || -> Vec<i64> {
+        machine.nodes("three").iter().filter_map(|node| node["pid"].as_i64()).collect()
+    };
+    let before = pids();
+    let line = ["bench", "failover", "--cluster", "three", "--duration", "1h", "--clients", "3"];
+    let mut running = machine.command(&[&line[..], &["--rate", "100", "--json"]].concat());
+    let running = running.stdout(Stdio::piped()).spawn().unwrap();
+    eventually("a member that was started again", || {
+        pids().into_iter().find(|pid| !before.contains(pid)).ok_or(format!("still {before:?}"))
+    });
+    interrupt(running.id());
+    let report: Value =
+        serde_json::from_slice(&running.wait_with_output().unwrap().stdout).unwrap();
+    let gap = report["failover_gaps_us"][0].as_f64().unwrap();
+    assert!(gap > 0.0 && gap <= report["longest_gap_us"].as_f64().unwrap(), "{report}");
+    machine.await_health("three", "healthy");
 }
 
 fn interrupt(pid: u32) {

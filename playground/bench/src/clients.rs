@@ -1,6 +1,7 @@
 //! The clients of all workloads except `watch`: each sends one call after another.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use credentials::Wire;
 use futures::future::join_all;
@@ -22,6 +23,9 @@ use crate::workload::Workload;
 
 /// Seconds after which the lease of a client that was killed ends.
 const TTL: i64 = 60;
+/// etcd loses the proposals that were on their way to a dead leader. Clients that waited for them
+/// would measure their own timeout instead of the election.
+const FAILOVER_TIMEOUT: Duration = Duration::from_millis(250);
 /// The share of puts in the mixed workload.
 const PUTS: f64 = 0.1;
 /// The operations of the mixed workload.
@@ -97,6 +101,10 @@ impl Client {
         match self.run.options.workload {
             // The clients of `watch` do not come here.
             Workload::Put | Workload::Watch => self.put().await?,
+            Workload::Failover => match tokio::time::timeout(FAILOVER_TIMEOUT, self.put()).await {
+                Ok(answer) => answer?,
+                Err(_) => return Err(Status::deadline_exceeded("given up after 250 ms")),
+            },
             Workload::Get => self.get().await?,
             Workload::Range => self.range().await?,
             Workload::Txn => self.txn().await?,

@@ -6,16 +6,15 @@
 
 use std::path::{Path, PathBuf};
 
-use credentials::{Session, Wire};
 use playground::launch::{self, UpRequest};
 use playground::spec::{Binary, Engine, EngineChoice};
-use playground::{Client, Home, PlaygroundError, probe};
-use protocol::ClusterView;
+use playground::{Client, Home, PlaygroundError};
 use tokio::sync::watch;
 
 use crate::comparison::{Comparison, Row};
 use crate::report::Report;
-use crate::run::{BenchError, Connection, run, stopped};
+use crate::run::{BenchError, Target, run, stopped};
+use crate::table::whole;
 use crate::workload::Options;
 
 /// How the names of the clusters begin. The pid of the comparison follows.
@@ -43,7 +42,7 @@ pub struct CompareOptions {
 pub async fn compare(
     options: &CompareOptions,
     stop: &mut watch::Receiver<bool>,
-    tell: &mut dyn FnMut(&str),
+    tell: &mut (dyn FnMut(&str) + Send),
 ) -> Result<Comparison, BenchError> {
     // Before the first cluster runs for minutes, because it may be missing.
     let binary = Binary::find(options.other.etcd_bin.as_deref())?;
@@ -57,9 +56,24 @@ pub async fn compare(
         members: options.nodes,
         processors: std::thread::available_parallelism().map_or(1, usize::from),
         rows: rows
-            .map(|(run, (first, second))| Row { title: run.title(), reports: [first, second] })
+            .map(|(run, (first, second))| Row {
+                title: title(run, &options.runs),
+                reports: [first, second],
+            })
             .collect(),
     })
+}
+
+/// The title of a run, with the sizes in which it differs from others.
+fn title(run: &Options, all: &[Options]) -> String {
+    let mut title = run.title();
+    if all.iter().any(|other| other.keys != run.keys) {
+        title += &format!(", {} keys", whole(run.keys));
+    }
+    if all.iter().any(|other| other.value_size != run.value_size) {
+        title += &format!(", {} B", whole(run.value_size as u64));
+    }
+    title
 }
 
 /// Starts a cluster, does all runs on it, and deletes it.
@@ -67,7 +81,7 @@ async fn measure(
     options: &CompareOptions,
     engine: EngineChoice,
     stop: &mut watch::Receiver<bool>,
-    tell: &mut dyn FnMut(&str),
+    tell: &mut (dyn FnMut(&str) + Send),
 ) -> Result<Vec<Report>, BenchError> {
     if *stop.borrow() {
         return Err(BenchError::Interrupted);
@@ -97,39 +111,25 @@ async fn measure_cluster(
     client: &Client,
     kind: &str,
     stop: &mut watch::Receiver<bool>,
-    tell: &mut dyn FnMut(&str),
+    tell: &mut (dyn FnMut(&str) + Send),
 ) -> Result<Vec<Report>, BenchError> {
-    let view = tokio::select! {
+    tokio::select! {
         view = launch::wait_ready(client) => view?,
         () = stopped(stop) => return Err(BenchError::Interrupted),
     };
-    let members: Vec<u32> = view.nodes.iter().filter_map(|node| node.pid).collect();
     let mut reports = Vec::new();
     for (done, options_of_run) in options.runs.iter().enumerate() {
         // Each run has connections of its own, as separate programs would.
-        let connections = connections(&view, options.connections)?;
+        let target = Target::local(client, options.connections).await?;
         let place = format!("{kind} {}/{}", done + 1, options.runs.len());
         let mut tell = |line: &str| tell(&format!("{place}  {line}"));
-        let report = run(options_of_run.clone(), &connections, &members, stop, &mut tell).await?;
+        let report = run(options_of_run.clone(), &target, stop, &mut tell).await?;
         if report.interrupted {
             return Err(BenchError::Interrupted);
         }
         reports.push(report);
     }
     Ok(reports)
-}
-
-/// Connections to all members in turn.
-fn connections(view: &ClusterView, count: u32) -> Result<Vec<Connection>, PlaygroundError> {
-    let endpoints = view.endpoints();
-    let endpoints = endpoints.iter().cycle().take(count as usize);
-    let connections = endpoints.map(|endpoint| {
-        let channel = probe::channel(endpoint).map_err(|error| {
-            PlaygroundError::Refused(format!("cannot connect to {endpoint}: {error}"))
-        })?;
-        Ok(Connection { endpoint: endpoint.clone(), wire: Wire::new(channel, Session::new(None)) })
-    });
-    connections.collect()
 }
 
 /// Deletes the clusters of comparisons that were killed.

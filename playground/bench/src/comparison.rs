@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::report::{Limit, Report};
+use crate::report::{Limit, Report, blocks};
 use crate::table::{columns, short, whole};
 
 /// The result of [`crate::compare()`].
@@ -48,6 +48,21 @@ impl Comparison {
         }
         text
     }
+
+    /// The calls per second of all rows as bars on one scale.
+    pub fn picture(&self) -> String {
+        let rate = |report: &Report| report.calls_per_second as u64;
+        let most = self.rows.iter().flat_map(|row| &row.reports).map(rate).max().unwrap_or(0);
+        let width = self.engines.iter().map(String::len).max().unwrap_or(0);
+        let mut text = String::new();
+        for row in &self.rows {
+            text += &format!("{}\n", row.title);
+            for (engine, rate) in self.engines.iter().zip(row.reports.iter().map(rate)) {
+                text += &format!("  {engine:width$}  {} {}/s\n", blocks(rate, most), whole(rate));
+            }
+        }
+        text
+    }
 }
 
 impl Row {
@@ -68,6 +83,7 @@ impl Row {
         let mut remarks = Vec::new();
         for (engine, report) in engines.iter().zip(&self.reports) {
             let mut add = |what: String| remarks.push(format!("{}, {engine}: {what}.", self.title));
+            report.gaps().into_iter().for_each(&mut add);
             let errors: u64 = report.errors.values().sum();
             if let Some(kind) = report.errors.keys().next() {
                 add(format!("{} errors, among them: {kind}", whole(errors)));

@@ -100,6 +100,11 @@ impl Pacer {
         self.stopped.get().is_some()
     }
 
+    /// Whether calls are still sent.
+    pub fn is_running(&self) -> bool {
+        self.elapsed() < self.duration && !self.is_stopped()
+    }
+
     pub fn has_rate(&self) -> bool {
         self.schedule.is_some()
     }

@@ -9,24 +9,31 @@ use crate::latency::Latencies;
 const KINDS_MAX: usize = 20;
 
 /// The results so far. Times are since the start of the run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Recorder {
     /// In the order of the workload's operations.
     pub operations: Vec<Latencies>,
     pub errors: BTreeMap<String, u64>,
     /// When the last call ended.
     pub last: Duration,
+    /// When the last call was answered, and the longest time between two answers.
+    last_answer: Duration,
+    longest_gap: Duration,
+    /// The longest time without an answer after each kill of the leader.
+    pub failovers: Vec<Duration>,
 }
 
 impl Recorder {
     pub fn new(operations: usize) -> Self {
         let operations = (0..operations).map(|_| Latencies::default()).collect();
-        Self { operations, errors: BTreeMap::new(), last: Duration::ZERO }
+        Self { operations, ..Self::default() }
     }
 
     /// A call of this operation that started, or should have started, at `start`.
     pub fn answered(&mut self, operation: usize, start: Duration, now: Duration) {
         self.last = now;
+        self.longest_gap = self.gap(now);
+        self.last_answer = now;
         if let Some(latencies) = self.operations.get_mut(operation) {
             latencies.record(now.saturating_sub(start));
         }
@@ -38,6 +45,15 @@ impl Recorder {
         let is_new = !self.errors.contains_key(kind);
         let kind = if is_new && self.errors.len() >= KINDS_MAX { "other errors" } else { kind };
         *self.errors.entry(kind.to_owned()).or_default() += calls;
+    }
+
+    /// The longest time without an answer since [`Recorder::reset_gap`], also if it still lasts.
+    pub fn gap(&self, now: Duration) -> Duration {
+        self.longest_gap.max(now.saturating_sub(self.last_answer))
+    }
+
+    pub fn reset_gap(&mut self) {
+        self.longest_gap = Duration::ZERO;
     }
 
     pub fn calls(&self) -> u64 {
@@ -70,5 +86,18 @@ mod tests {
             recorder.failed(&format!("error {number}"), 1, Duration::ZERO);
         }
         assert_eq!((recorder.errors.len(), recorder.error_count()), (KINDS_MAX + 1, 1000));
+    }
+
+    #[test]
+    fn only_an_answer_ends_a_gap() {
+        let at = Duration::from_millis;
+        let mut recorder = Recorder::new(1);
+        recorder.answered(0, at(0), at(900));
+        recorder.reset_gap();
+        recorder.failed("no leader", 1, at(950));
+        assert_eq!(recorder.gap(at(1000)), at(100));
+        recorder.answered(0, at(1190), at(1200));
+        recorder.answered(0, at(1200), at(1201));
+        assert_eq!(recorder.gap(at(1210)), at(300));
     }
 }

@@ -9,7 +9,7 @@ use crate::latency::{Bar, Latencies};
 use crate::measurement::CpuTimes;
 use crate::recorder::Recorder;
 use crate::table::{columns, short, time, whole};
-use crate::workload::Options;
+use crate::workload::{Options, Workload};
 
 /// From this share of the time on, the generator had always something to do.
 const ALWAYS: f64 = 0.9;
@@ -38,6 +38,10 @@ pub struct Report {
     pub errors: BTreeMap<String, u64>,
     /// Calls of the requested rate that could not be sent before the end.
     pub unsent: u64,
+    /// Of the workload `failover`: the longest time without an acknowledged put.
+    pub longest_gap_us: Option<f64>,
+    /// The same after each kill of the leader, in their order.
+    pub failover_gaps_us: Vec<f64>,
     pub generator: Generator,
     /// CPU time of all members per call, if they run on this machine.
     pub members_cpu_us_per_call: Option<f64>,
@@ -121,7 +125,7 @@ fn border(us: f64) -> String {
 }
 
 /// A bar in eighths of a character. Any call at all is visible.
-fn blocks(calls: u64, most: u64) -> String {
+pub(crate) fn blocks(calls: u64, most: u64) -> String {
     const PARTS: [&str; 8] = ["", "▏", "▎", "▍", "▌", "▋", "▊", "▉"];
     let eighths = (calls * BAR_WIDTH * 8).checked_div(most).unwrap_or(0).max(calls.min(1));
     "█".repeat((eighths / 8) as usize) + PARTS[(eighths % 8) as usize]
@@ -172,6 +176,8 @@ impl Report {
     ) -> Self {
         let (seconds, calls) = (length.as_secs_f64(), recorder.calls());
         let names = options.workload.operations().iter().zip(&recorder.operations);
+        let us = |gap: &Duration| gap.as_secs_f64() * 1e6;
+        let longest = recorder.failovers.iter().copied().fold(recorder.gap(length), Duration::max);
         Self {
             workload: options.workload.as_str(),
             clients: options.clients,
@@ -187,6 +193,8 @@ impl Report {
             operations: names.map(|(name, it)| Operation::new(name, it)).collect(),
             errors: recorder.errors.clone(),
             unsent: 0,
+            longest_gap_us: (options.workload == Workload::Failover).then(|| us(&longest)),
+            failover_gaps_us: recorder.failovers.iter().map(us).collect(),
             generator: Generator::new(cpu, seconds, calls),
             members_cpu_us_per_call: cpu.members.map(|time| per_call_us(time, calls)),
             keys_left: None,
@@ -222,6 +230,24 @@ impl Report {
         text + "\n" + &self.remarks().join("\n") + "\n"
     }
 
+    /// How long writes stopped, in words; only for the workload `failover`.
+    pub fn gaps(&self) -> Option<String> {
+        let longest = format!("longest gap {}", time(self.longest_gap_us?));
+        let mut gaps = self.failover_gaps_us.clone();
+        gaps.sort_by(f64::total_cmp);
+        Some(match gaps[..] {
+            [] => format!("{longest}; no kill of a leader was measured"),
+            [gap] => format!("{longest}; after the kill of the leader {}", time(gap)),
+            [least, .., most] => {
+                let [least, median, most] = [least, gaps[gaps.len() / 2], most].map(time);
+                let kills = gaps.len();
+                format!(
+                    "{longest}; after {kills} kills of the leader {least} to {most}, median {median}"
+                )
+            }
+        })
+    }
+
     /// Errors, CPU times, and what limits the meaning of the figures.
     fn remarks(&self) -> Vec<String> {
         let mut remarks = vec![match self.errors.values().sum() {
@@ -232,6 +258,7 @@ impl Report {
                 format!("{} errors: {}.", whole(count), kinds.collect::<Vec<_>>().join(", "))
             }
         }];
+        remarks.extend(self.gaps().map(|gaps| format!("Writes: {gaps}.")));
         if self.unsent > 0 {
             remarks.push(format!(
                 "{} planned calls were not sent: the answers came too slowly for this rate. With more \
@@ -261,7 +288,6 @@ impl Report {
 mod tests {
     use super::*;
     use crate::cpu::GeneratorTime;
-    use crate::workload::Workload;
 
     fn options() -> Options {
         Options {

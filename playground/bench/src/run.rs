@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use credentials::Wire;
 use futures::future::{BoxFuture, join_all};
-use playground::PlaygroundError;
+use playground::{Client, PlaygroundError, probe};
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use protocol::NodeState;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -18,7 +19,7 @@ use tonic::{Code, Status};
 use crate::measurement::{Measurement, kind};
 use crate::report::Report;
 use crate::workload::{Options, Workload};
-use crate::{clients, watchers};
+use crate::{clients, failover, watchers};
 
 /// Interval between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -40,6 +41,48 @@ pub struct Connection {
     /// For messages.
     pub endpoint: String,
     pub wire: Wire,
+}
+
+/// The cluster that is measured.
+#[derive(Debug)]
+pub struct Target<'a> {
+    pub connections: Vec<Connection>,
+    /// Pids of its members, if they run on this machine.
+    pub members: Vec<u32>,
+    /// Kills the leaders in the workload `failover`. Without it, that is left to the user.
+    pub supervisor: Option<&'a Client>,
+}
+
+impl<'a> Target<'a> {
+    /// `connections` to the running nodes of a local cluster, in turn.
+    ///
+    /// # Errors
+    /// If no node runs, or if the supervisor has no user for a cluster with authentication.
+    pub async fn local(supervisor: &'a Client, connections: u32) -> Result<Self, PlaygroundError> {
+        let view = supervisor.view().await?;
+        if let Some(advice) = view.login_advice() {
+            return Err(PlaygroundError::Refused(advice));
+        }
+        let running = || view.nodes.iter().filter(|node| node.state == NodeState::Running);
+        if running().next().is_none() {
+            let name = &view.cluster;
+            let why = format!("no node of cluster {name} runs: {}", advice::start("all", name));
+            return Err(PlaygroundError::Refused(why));
+        }
+        let session = supervisor.session();
+        let connections = running().cycle().take(connections as usize).map(|node| {
+            let endpoint = node.client_url.clone();
+            let channel = probe::channel(&endpoint).map_err(|error| {
+                PlaygroundError::Refused(format!("cannot connect to {endpoint}: {error}"))
+            })?;
+            Ok(Connection { endpoint, wire: Wire::new(channel, session.clone()) })
+        });
+        Ok(Self {
+            connections: connections.collect::<Result<_, PlaygroundError>>()?,
+            members: running().filter_map(|node| node.pid).collect(),
+            supervisor: Some(supervisor),
+        })
+    }
 }
 
 /// Why a run could not begin, or a comparison could not be made.
@@ -69,7 +112,8 @@ pub async fn stopped(stop: &mut watch::Receiver<bool>) {
     }
 }
 
-/// Measures one workload. `members` are the processes of the cluster if they run on this machine;
+/// Measures one workload.
+///
 /// `tell` gets a line about the progress now and then. After a stop, calls that are under way are
 /// still awaited, so that none of them writes a key after the deletion.
 ///
@@ -77,13 +121,12 @@ pub async fn stopped(stop: &mut watch::Receiver<bool>) {
 /// If a member does not answer before the first call; later errors are part of the report.
 pub async fn run(
     options: Options,
-    connections: &[Connection],
-    members: &[u32],
+    target: &Target<'_>,
     stop: &mut watch::Receiver<bool>,
-    tell: &mut dyn FnMut(&str),
+    tell: &mut (dyn FnMut(&str) + Send),
 ) -> Result<Report, BenchError> {
-    let run = Measurement::new(options, members);
-    let mut work = whole_run(&run, connections);
+    let run = Measurement::new(options, &target.members);
+    let mut work = whole_run(&run, target);
     let mut ticks = tokio::time::interval(PROGRESS_INTERVAL);
     let mut before = (0, Duration::ZERO);
     loop {
@@ -98,12 +141,17 @@ pub async fn run(
 /// Boxed, so that it is compiled in this crate, which is optimised.
 fn whole_run<'a>(
     run: &'a Arc<Measurement>,
-    connections: &'a [Connection],
+    target: &'a Target<'_>,
 ) -> BoxFuture<'a, Result<Report, BenchError>> {
     Box::pin(async move {
+        let connections = &target.connections;
+        let killer = target.supervisor.filter(|_| run.options.workload == Workload::Failover);
+        if let Some(supervisor) = killer {
+            failover::check(supervisor).await?;
+        }
         // Nothing is written before every member has answered.
         reach(run, connections).await?;
-        let measured = measure(run, connections).await;
+        let measured = measure(run, connections, killer).await;
         let deleted = delete_keys(run, connections).await;
         let mut report = measured?;
         report.keys_left = deleted.err().map(|status| (run.keys.prefix.clone(), kind(&status)));
@@ -126,7 +174,11 @@ fn refused(connection: &Connection, status: Status) -> BenchError {
     BenchError::Member { endpoint: connection.endpoint.clone(), status }
 }
 
-async fn measure(run: &Arc<Measurement>, connections: &[Connection]) -> Result<Report, BenchError> {
+async fn measure(
+    run: &Arc<Measurement>,
+    connections: &[Connection],
+    killer: Option<&Client>,
+) -> Result<Report, BenchError> {
     create_keys(run, connections).await?;
     reach(run, connections).await?;
     let wires: Vec<Wire> = connections.iter().map(|connection| connection.wire.clone()).collect();
@@ -138,7 +190,12 @@ async fn measure(run: &Arc<Measurement>, connections: &[Connection]) -> Result<R
     } else {
         let ready = clients::open(run, &wires).await.map_err(BenchError::Clients)?;
         run.begin()?;
-        let finished = clients::send(ready).await;
+        let killing = async {
+            let Some(supervisor) = killer else { return Ok(()) };
+            failover::kill_leaders(run, supervisor).await.inspect_err(|_| run.pacer.stop())
+        };
+        let (finished, killed) = tokio::join!(clients::send(ready), killing);
+        killed?;
         let cpu = run.cpu_used();
         clients::close(finished).await;
         cpu

@@ -20,12 +20,22 @@ pub enum Workload {
     Watch,
     /// Each client renews a lease of its own.
     Lease,
+    /// Puts, while the leader is killed again and again; see [`crate::run::Target`].
+    Failover,
 }
 
 impl Workload {
     /// All workloads.
-    pub const ALL: [Self; 7] =
-        [Self::Put, Self::Get, Self::Range, Self::Txn, Self::Mixed, Self::Watch, Self::Lease];
+    pub const ALL: [Self; 8] = [
+        Self::Put,
+        Self::Get,
+        Self::Range,
+        Self::Txn,
+        Self::Mixed,
+        Self::Watch,
+        Self::Lease,
+        Self::Failover,
+    ];
 
     /// The name on the command line.
     pub fn as_str(self) -> &'static str {
@@ -37,13 +47,14 @@ impl Workload {
             Self::Mixed => "mixed",
             Self::Watch => "watch",
             Self::Lease => "lease",
+            Self::Failover => "failover",
         }
     }
 
     /// What is measured, each with latencies of its own.
     pub fn operations(self) -> &'static [&'static str] {
         match self {
-            Self::Put => &["put"],
+            Self::Put | Self::Failover => &["put"],
             Self::Get => &["get"],
             Self::Range => &["range"],
             Self::Txn => &["txn"],

@@ -9,6 +9,10 @@ use crate::client_arguments::ClientArguments;
 use crate::commands::engine_arguments::EngineArguments;
 use crate::etcd_flags::values;
 
+const CLIENTS_MAX: u32 = 100_000;
+const KEYS_MAX: u32 = 10_000_000;
+const VALUE_SIZE_MAX: u32 = 1_000_000;
+
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Put values under random keys
@@ -25,6 +29,9 @@ pub enum Command {
     Watch(Run),
     /// Renew leases, one for each client
     Lease(Run),
+    /// Put, and measure how long writes stop: with --cluster the leader is killed and started again
+    /// and again, with --endpoints you cause the failure
+    Failover(Run),
     /// Measure a local cluster of this program and one of etcd, one after the other
     Compare(Compare),
 }
@@ -55,7 +62,7 @@ pub struct Load {
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = positive_duration)]
     pub duration: Duration,
     /// Clients, each of which sends one call at a time
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u32).range(1..=100_000))]
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u32).range(1..=i64::from(CLIENTS_MAX)))]
     pub clients: u32,
     /// Connections that the clients share, to all endpoints in turn
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = value_parser!(u32).range(1..=10_000))]
@@ -65,10 +72,10 @@ pub struct Load {
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1_000_000))]
     pub rate: Option<u32>,
     /// Number of keys
-    #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = value_parser!(u64).range(1..=10_000_000))]
+    #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = value_parser!(u64).range(1..=u64::from(KEYS_MAX)))]
     pub keys: u64,
     /// Bytes of each value
-    #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = value_parser!(u32).range(0..=1_000_000))]
+    #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = value_parser!(u32).range(0..=i64::from(VALUE_SIZE_MAX)))]
     pub value_size: u32,
     /// Keys that a range reads
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u64).range(1..))]
@@ -83,6 +90,10 @@ pub struct Compare {
     /// Members of each cluster
     #[arg(short, long, value_name = "N", default_value_t = 3)]
     pub nodes: usize,
+    /// Repeat each workload for several values of clients, keys or value-size, and draw the results:
+    /// clients=1,10,100
+    #[arg(long, value_name = "FLAG=N,N", value_parser = series)]
+    pub vary: Option<Series>,
     #[command(flatten)]
     pub load: Load,
     /// Print JSON
@@ -90,6 +101,28 @@ pub struct Compare {
     pub json: bool,
     #[command(flatten)]
     pub engine: EngineArguments,
+}
+
+/// The values of one option that a comparison goes through.
+#[derive(Clone, Debug)]
+pub struct Series {
+    with: fn(Options, u32) -> Options,
+    values: Vec<u32>,
+}
+
+fn series(text: &str) -> Result<Series, String> {
+    let (flag, values) = text.split_once('=').unwrap_or_default();
+    let (most, with): (_, fn(Options, u32) -> Options) = match flag {
+        "clients" => (CLIENTS_MAX, |run, clients| Options { clients, ..run }),
+        "keys" => (KEYS_MAX, |run, keys| Options { keys: keys.into(), ..run }),
+        "value-size" => (VALUE_SIZE_MAX, |run, size| Options { value_size: size as usize, ..run }),
+        _ => return Err("name clients, keys or value-size, as in clients=1,10,100".to_owned()),
+    };
+    let value = |text: &str| {
+        let value = text.parse().ok().filter(|value| (1..=most).contains(value));
+        value.ok_or_else(|| format!("`{text}` is not a number from 1 to {most}"))
+    };
+    Ok(Series { with, values: values.split(',').map(value).collect::<Result<_, _>>()? })
 }
 
 fn positive_duration(text: &str) -> Result<Duration, String> {
@@ -120,11 +153,16 @@ impl Compare {
     /// The runs on each cluster. Puts and reads also show what is different with one client, and
     /// without a quorum.
     pub fn runs(&self, timeout: Duration) -> Vec<Options> {
-        let all = Workload::ALL.to_vec();
+        let mut all = Workload::ALL.to_vec();
+        all.retain(|workload| *workload != Workload::Failover || self.nodes >= 3);
         let workloads = if self.workloads.is_empty() { all } else { self.workloads.clone() };
         let mut runs = Vec::new();
         for workload in workloads {
             let run = self.load.options(workload, false, timeout);
+            if let Some(Series { with, values }) = &self.vary {
+                runs.extend(values.iter().map(|value| with(run.clone(), *value)));
+                continue;
+            }
             if workload == Workload::Put && run.clients > 1 {
                 runs.push(Options { clients: 1, ..run.clone() });
             }

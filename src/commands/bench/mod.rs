@@ -7,15 +7,13 @@
 pub mod arguments;
 
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Duration;
 
 use arguments::{Command, Compare, Run};
 use bench::compare::CompareOptions;
-use bench::{BenchError, Connection, Workload};
-use credentials::{Session, Wire};
-use playground::{Engine, PlaygroundError, probe};
-use protocol::NodeState;
+use bench::{BenchError, Connection, Target, Workload};
+use credentials::Wire;
+use playground::{Engine, PlaygroundError};
 use tokio::sync::watch;
 
 use super::{interrupt, supervisor};
@@ -35,21 +33,26 @@ pub async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Mixed(arguments) => (Workload::Mixed, arguments),
         Command::Watch(arguments) => (Workload::Watch, arguments),
         Command::Lease(arguments) => (Workload::Lease, arguments),
+        Command::Failover(arguments) => (Workload::Failover, arguments),
         Command::Compare(arguments) => return compare(arguments).await,
     };
     run(workload, &arguments).await
 }
 
 async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
-    let Target { connections, members } = match &arguments.cluster {
-        Some(name) => local(name, arguments).await?,
+    let client;
+    let target = match &arguments.cluster {
+        Some(name) => {
+            client = supervisor(&state_dir::open()?, name).await?;
+            Target::local(&client, arguments.load.connections).await?
+        }
         None => remote(arguments).await?,
     };
     let timeout = arguments.client.command_timeout()?.unwrap_or(TIMEOUT);
     let options = arguments.load.options(workload, arguments.serializable, timeout);
     let mut meter = output::Meter::default();
     let mut tell = |line: &str| meter.print(line);
-    let report = bench::run(options, &connections, &members, &mut stop(), &mut tell).await;
+    let report = bench::run(options, &target, &mut stop(), &mut tell).await;
     drop(meter);
     let report = report.map_err(explained)?;
     let json = || serde_json::to_string_pretty(&report).map(|json| json + "\n");
@@ -61,31 +64,7 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// The cluster that is measured.
-struct Target {
-    connections: Vec<Connection>,
-    /// Pids of its members, if they run on this machine.
-    members: Vec<u32>,
-}
-
-async fn local(name: &str, arguments: &Run) -> anyhow::Result<Target> {
-    let client = supervisor(&state_dir::open()?, name).await?;
-    let view = client.view().await?;
-    if let Some(advice) = view.login_advice() {
-        return Err(PlaygroundError::Refused(advice).into());
-    }
-    let running = || view.nodes.iter().filter(|node| node.state == NodeState::Running);
-    if running().next().is_none() {
-        let why = format!("no node of cluster {name} runs: {}", advice::start("all", name));
-        return Err(PlaygroundError::Refused(why).into());
-    }
-    let urls: Vec<String> = running().map(|node| node.client_url.clone()).collect();
-    let dial = |url: &str| probe::channel(url).map_err(|error| error.to_string());
-    let connections = connect(&urls, arguments.load.connections, &client.session(), &dial)?;
-    Ok(Target { connections, members: running().filter_map(|node| node.pid).collect() })
-}
-
-async fn remote(arguments: &Run) -> anyhow::Result<Target> {
+async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
     let urls = arguments.client.urls().await?;
     if !arguments.write {
         let why = format!(
@@ -97,23 +76,13 @@ async fn remote(arguments: &Run) -> anyhow::Result<Target> {
     }
     let dial = arguments.client.connector(DIAL_TIMEOUT)?;
     let session = arguments.client.session()?;
-    let connections = connect(&urls, arguments.load.connections, &session, &*dial)?;
-    Ok(Target { connections, members: Vec::new() })
-}
-
-/// Connections to all endpoints in turn.
-fn connect(
-    urls: &[String],
-    count: u32,
-    session: &Arc<Session>,
-    dial: &dyn Fn(&str) -> Result<tonic::transport::Channel, String>,
-) -> anyhow::Result<Vec<Connection>> {
-    let urls = urls.iter().cycle().take(count as usize);
+    let urls = urls.iter().cycle().take(arguments.load.connections as usize);
     let connections = urls.map(|url| {
         let channel = dial(url).map_err(|why| anyhow::anyhow!("cannot connect to {url}: {why}"))?;
         Ok(Connection { endpoint: url.clone(), wire: Wire::new(channel, session.clone()) })
     });
-    connections.collect()
+    let connections = connections.collect::<anyhow::Result<_>>()?;
+    Ok(Target { connections, members: Vec::new(), supervisor: None })
 }
 
 async fn compare(arguments: Compare) -> anyhow::Result<ExitCode> {
@@ -138,6 +107,9 @@ async fn compare(arguments: Compare) -> anyhow::Result<ExitCode> {
     let comparison = comparison.map_err(explained)?;
     let json = || serde_json::to_string_pretty(&comparison).map(|json| json + "\n");
     output::print(&if arguments.json { json()? } else { comparison.text() })?;
+    if arguments.vary.is_some() && !arguments.json {
+        output::print(&format!("\n{}", comparison.picture()))?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 
