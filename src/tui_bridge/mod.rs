@@ -6,6 +6,7 @@
 
 mod clusters;
 mod drills;
+mod load;
 
 use std::{
     io::IsTerminal,
@@ -23,7 +24,7 @@ use protocol::{DrillSummary, Request};
 use tokio::{sync::mpsc, task::JoinHandle};
 use tui::{OpenSnapshot, Place, SupervisorCommand, SupervisorPort, SupervisorUpdate, link};
 
-use self::{clusters::KnownClusters, drills::DrillRunner};
+use self::{clusters::KnownClusters, drills::DrillRunner, load::Load};
 use crate::{
     client_arguments::explain,
     contexts::{self, Connection},
@@ -243,8 +244,10 @@ async fn local_session(
     let session = with_settings(session)?;
     let mut drills = DrillRunner::new(home.clone(), view.cluster.clone());
     let bridge = tokio::spawn(async move {
-        bridge(Arc::new(client), port, course, &mut drills).await;
+        let mut load = Load::default();
+        bridge(Arc::new(client), port, course, &mut drills, &mut load).await;
         drills.close().await;
+        load.close().await;
     });
     Ok((session, bridge))
 }
@@ -255,6 +258,7 @@ async fn bridge(
     port: SupervisorPort,
     course: Option<CourseProgress>,
     drills: &mut DrillRunner,
+    load: &mut Load,
 ) {
     let SupervisorPort { mut commands, updates } = port;
     // All events that the supervisor still has, so that the feed shows what happened before.
@@ -272,7 +276,7 @@ async fn bridge(
         let sent = tokio::select! {
             command = commands.recv() => {
                 let Some(command) = command else { return };
-                match execute(command, &client, &course, drills, &updates) {
+                match execute(command, &client, &course, drills, load, &updates) {
                     Ok(()) => Ok(()),
                     Err(text) => updates.send(SupervisorUpdate::CommandFailed(text)).await,
                 }
@@ -308,6 +312,7 @@ fn execute(
     client: &Arc<Client>,
     course: &Option<CourseProgress>,
     drills: &mut DrillRunner,
+    load: &mut Load,
     updates: &mpsc::Sender<SupervisorUpdate>,
 ) -> Result<(), String> {
     match command {
@@ -321,6 +326,14 @@ fn execute(
         }
         SupervisorCommand::StopDrill => {
             drills.stop();
+            Ok(())
+        }
+        SupervisorCommand::StartLoad => {
+            load.start(Arc::clone(client), updates.clone());
+            Ok(())
+        }
+        SupervisorCommand::StopLoad => {
+            load.stop();
             Ok(())
         }
         SupervisorCommand::SaveCourse(pages) => match course {

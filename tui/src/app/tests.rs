@@ -91,6 +91,7 @@ fn a_read_only_session_never_writes() {
         Effect::MoveLeader { name: "n1".into(), endpoint: url(1), target: 1 },
         Effect::Supervisor(SupervisorCommand::Perform(vec![act(NodeAction::Kill, "n1")])),
         Effect::Supervisor(SupervisorCommand::StopDrill),
+        Effect::Supervisor(SupervisorCommand::StartLoad),
         Effect::Access(1, AccessRequest::Enable(Secret::default())),
         Effect::Access(1, AccessRequest::Disable),
         Effect::Access(1, AccessRequest::Change { title: "x".into(), changes: Vec::new() }),

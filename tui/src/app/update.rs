@@ -150,6 +150,7 @@ impl Model {
                 self.shared.drills.on_progress(*progress);
                 Vec::new()
             }
+            SupervisorUpdate::Load(progress) => return self.shared.load = progress,
             SupervisorUpdate::DrillEnded(report) => {
                 self.on_drill_ended(*report);
                 vec![Effect::PollNow]

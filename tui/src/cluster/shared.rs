@@ -16,6 +16,8 @@ pub struct Shared {
     pub identity: Option<Identity>,
     pub cluster: Cluster,
     pub drills: Drills,
+    /// The progress of the load, while it runs.
+    pub load: Option<String>,
     pub now: Now,
     /// Columns and rows of the terminal.
     pub size: (u16, u16),

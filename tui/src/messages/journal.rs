@@ -91,6 +91,12 @@ pub fn describe(effect: &Effect, cluster: &str) -> Option<(String, String)> {
         Effect::Supervisor(SupervisorCommand::StopDrill) => {
             ("stop the drill, and roll it back".to_owned(), String::new())
         }
+        Effect::Supervisor(SupervisorCommand::StartLoad) => {
+            local("bench mixed --rate 1000 --keys 100 --duration 15m".to_owned())
+        }
+        Effect::Supervisor(SupervisorCommand::StopLoad) => {
+            ("stop the load, and delete its keys".to_owned(), String::new())
+        }
         // Known by its name alone.
         other => (name(&format!("{other:?}")), String::new()),
     })

@@ -17,6 +17,10 @@ pub enum SupervisorCommand {
     StartDrill { id: String, application: Option<ApplicationKind>, own_cluster: bool },
     /// Stop the running drill and roll back its changes.
     StopDrill,
+    /// Send reads and writes to all members.
+    StartLoad,
+    /// Stop that, and delete its keys.
+    StopLoad,
     /// Save which pages of the course have been completed.
     SaveCourse(Vec<String>),
 }
@@ -31,6 +35,8 @@ pub enum SupervisorUpdate {
     /// The state of the running drill.
     Drill(Box<DrillProgress>),
     DrillEnded(Box<DrillOutcome>),
+    /// The progress of the load in one line; `None` when it has ended.
+    Load(Option<String>),
     /// Something that happened to the cluster, possibly before this session.
     Event(ClusterEvent),
     /// What the supervisor measured before this session, oldest first, one for each second.

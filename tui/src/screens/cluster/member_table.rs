@@ -152,7 +152,7 @@ fn lag_cell(row: &MemberRow) -> (Tone, String) {
 
 pub fn draw(table: &Table<MemberLine>, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
     let cluster = &shared.cluster;
-    let mut look = Look { title: "Members", ..Look::default() };
+    let mut look = Look { title: "Members", count_only: true, ..Look::default() };
     if cluster.leader().is_none() && !cluster.members.is_empty() {
         let from = cluster.member_name(cluster.members_from);
         look.note.push((Tone::Warn, format!(" as listed by {from}")));

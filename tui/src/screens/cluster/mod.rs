@@ -20,6 +20,7 @@ use crate::commands::typed::typed;
 use crate::commands::{Command, Entry, Outbox, nodes};
 use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
+use crate::messages::supervisor::SupervisorCommand;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::table::{Table, Tabular};
@@ -95,6 +96,19 @@ fn member_action(action: Action, member: &MemberRow) -> Option<MemberAction> {
     })
 }
 
+fn toggle_load(shared: &Shared, out: &mut Outbox) {
+    if !shared.session.local {
+        let text =
+            "a load runs only in a cluster started here; the command `bench` measures others";
+        return out.notify(Tone::Text, text);
+    }
+    match (shared.supervisor_refusal(), &shared.load) {
+        (Some(refusal), _) => out.notify(Tone::Warn, refusal),
+        (None, None) => out.send(Effect::Supervisor(SupervisorCommand::StartLoad)),
+        (None, Some(_)) => out.send(Effect::Supervisor(SupervisorCommand::StopLoad)),
+    }
+}
+
 impl Screen for ClusterScreen {
     fn title(&self) -> &'static str {
         "Cluster"
@@ -126,6 +140,7 @@ impl Screen for ClusterScreen {
                 Action::Start,
                 Action::Restart,
                 Action::Pause,
+                Action::Load,
                 Action::Replace,
                 Action::MoveLeader,
                 Action::Backup,
@@ -164,6 +179,7 @@ impl Screen for ClusterScreen {
             Action::Back => self.events_scroll = 0,
             Action::Refresh => out.send(Effect::PollNow),
             Action::Backup => out.run(Command::Show("Backup")),
+            Action::Load => return toggle_load(shared, out),
             Action::FreeSpace => return out.run(Command::OpenPlan(PlanKind::FreeSpace)),
             Action::Explain | Action::Open => {
                 if let Some(member) = self.current_member() {

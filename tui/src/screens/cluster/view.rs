@@ -157,6 +157,9 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
     if let Some(operation) = &cluster.view.operation {
         found.push((Tone::Accent, operation.to_string()));
     }
+    if let Some(progress) = &shared.load {
+        found.push((Tone::Accent, format!("load (b stops it) · {progress}")));
+    }
     found
 }
 

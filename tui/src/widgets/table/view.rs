@@ -16,6 +16,8 @@ const GAP: usize = 2;
 #[derive(Debug, Default)]
 pub struct Look<'a> {
     pub title: &'a str,
+    /// Leaves out the position of the cursor: `Members 1/3` would be read as one of three alive.
+    pub count_only: bool,
     /// Follows the title.
     pub note: Vec<Piece>,
     /// The last line inside the frame, if there is room for it.
@@ -69,7 +71,7 @@ impl<R: Row> Table<R> {
     /// `Leases 12/340`, with the filter and the number of marks.
     fn title(&self, look: &Look<'_>) -> Vec<Piece> {
         let place = match self.shown.len() {
-            0 => " 0".to_owned(),
+            shown if shown == 0 || look.count_only => format!(" {shown}"),
             shown => format!(" {}/{}", self.list.cursor + 1, text::number(shown as u64)),
         };
         let mut title = vec![(Tone::Title, look.title.to_owned()), (Tone::Dim, place)];
