@@ -24,8 +24,9 @@ const MAGIC: &[u8; 8] = b"ETUI-WAL";
 pub(super) const PREAMBLE_BYTES: usize = 16;
 /// Chain of the header record. The header contains the epoch for all other records.
 const HEADER_CHAIN: Chain = Chain { epoch: 0, previous: 0 };
-/// Size of one write of zeros.
-const ZERO_CHUNK_BYTES: usize = 1 << 20;
+/// Size of one write of zeros. Linux sizes the folios of the page cache by it, and each later sync
+/// looks at all blocks of a folio.
+const ZERO_CHUNK_BYTES: usize = 32 << 10;
 /// Zeros are synced in steps, so that a sync of the log never waits for all of them.
 const ZERO_SYNC_BYTES: u64 = 8 << 20;
 
