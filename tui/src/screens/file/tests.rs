@@ -4,7 +4,7 @@ use crate::messages::effect::{Effect, Outcome};
 use crate::messages::msg::Msg;
 use crate::messages::snapshot::{OpenProgress, OpenStep};
 use crate::testing::Scene;
-use std::path::PathBuf;
+use std::path::Path;
 
 const FILE: &str = "/backups/monday.db";
 
@@ -21,7 +21,7 @@ pub fn opening() -> Scene {
 
 fn asked(scene: &Scene) -> Option<u64> {
     scene.effects.iter().find_map(|effect| match effect {
-        Effect::OpenSnapshot { generation, file } if *file == PathBuf::from(FILE) => {
+        Effect::OpenSnapshot { generation, file } if file == Path::new(FILE) => {
             Some(*generation)
         }
         _ => None,
