@@ -180,6 +180,9 @@ fn last_batch(state: &State, records: Vec<Record>, meta_rows: Vec<MetaRow>) -> B
 /// Attaches the keys to their leases, because leases are stored without their keys.
 pub fn attach_leases(state: &mut State) {
     let State { kv, leases, .. } = state;
+    if leases.is_empty() {
+        return;
+    }
     for value in kv.current().filter(|value| value.lease != 0) {
         leases.attach(value.lease, &value.key);
     }

@@ -4,9 +4,13 @@
 //! and the key is the revision of the first. A value that is larger than a cell (a large record or
 //! meta row) is split into a head and numbered parts.
 //!
-//! | key | value | |---|---| | `r` main sub | block: consecutive records | | `r` main sub | head:
-//! total length, first bytes of one large record | | `r` main sub part | next bytes of that record
-//! | | `s` table length key part | head or part of a meta row | | `m` | the applied position |
+//! | key | value |
+//! |---|---|
+//! | `r` main sub | block: consecutive records |
+//! | `r` main sub | head: total length, first bytes of one large record |
+//! | `r` main sub part | next bytes of that record |
+//! | `s` table length key part | head or part of a meta row |
+//! | `m` | the applied position |
 //!
 //! # Invariants
 //! Every value starts with a CRC32C over its key and the rest of the value. So a flipped bit is

@@ -1,10 +1,12 @@
 //! The directory layout of a store.
 //!
-//! | path | contents | |---|---| | `<dir>/<8 digits>/` | a generation: one sled database | |
-//! `<dir>/CURRENT` | the number of the current generation, replaced by rename | | `<dir>/STARTING`
-//! | one byte for each startup that did not finish loading | | `<dir>/CONDEMNED` | why the current
-//! generation is corrupt and must not be used again | | `<dir>.bad-<n>/` | the last generation that
-//! was set aside, for analysis |
+//! | path | contents |
+//! |---|---|
+//! | `<dir>/<8 digits>/` | a generation: one sled database |
+//! | `<dir>/CURRENT` | the number of the current generation, replaced by rename |
+//! | `<dir>/STARTING` | one byte for each startup that did not finish loading |
+//! | `<dir>/CONDEMNED` | why the current generation is corrupt and must not be used again |
+//! | `<dir>.bad-<n>/` | the last generation that was set aside, for analysis |
 //!
 //! # Invariants
 //! A generation becomes the current one by one rename after its files are complete. All others are

@@ -55,6 +55,9 @@ use queue::{Command, Shared, Source};
 /// Encoded size of the records that a scan reads while it holds the lock once.
 const SCAN_BYTES: u64 = 256 << 10;
 
+/// Reads of that size by which loading may be ahead of the key index.
+const LOAD_RUNS_AHEAD: usize = 8;
+
 /// Sizes, times and metrics of a store.
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
@@ -193,21 +196,38 @@ impl Store {
         }
     }
 
+    /// Reads on a second thread: that takes about as long as `f` takes to build the key index.
     fn load_checked(&self, f: &mut dyn FnMut(Record)) -> Result<(), StoreError> {
+        let (sender, runs) = crossbeam_channel::bounded(LOAD_RUNS_AHEAD);
+        std::thread::scope(|scope| {
+            // Sending fails only after a panic of `f`.
+            let read = move || self.read_checked(&mut |records| drop(sender.send(records)));
+            let reader = std::thread::Builder::new().name("store-reader".into());
+            let reader = reader.spawn_scoped(scope, read).map_err(|error| {
+                StoreError::io("start the reader of", self.shared().engine().dir(), error)
+            })?;
+            runs.into_iter().flatten().for_each(f);
+            reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
+    }
+
+    fn read_checked(&self, f: &mut dyn FnMut(Vec<Record>)) -> Result<(), StoreError> {
         let engine = self.shared().engine();
         let expected = engine.mark()?.unwrap_or_default().sums;
         let mut sums = Checksums::default();
         let mut next = Revision::default();
         loop {
             let run = engine.read_blocks(next, SCAN_BYTES)?;
+            let mut records = Vec::new();
             for stored in run.blocks.into_iter().flat_map(|block| block.records) {
                 if stored.record.revision < next {
                     return Err(StoreError::Damaged("records are stored out of order".into()));
                 }
                 next = stored.record.revision.successor();
                 sums.add(stored.sums);
-                f(stored.record);
+                records.push(stored.record);
             }
+            f(records);
             if run.at_end {
                 break;
             }

@@ -21,9 +21,7 @@ pub fn opening() -> Scene {
 
 fn asked(scene: &Scene) -> Option<u64> {
     scene.effects.iter().find_map(|effect| match effect {
-        Effect::OpenSnapshot { generation, file } if file == Path::new(FILE) => {
-            Some(*generation)
-        }
+        Effect::OpenSnapshot { generation, file } if file == Path::new(FILE) => Some(*generation),
         _ => None,
     })
 }
