@@ -16,7 +16,7 @@ against_every_server!(
     a_lone_member_is_healthy_at_once,
     an_unknown_member_goes_before_bad_urls,
     a_negative_revision_in_a_transaction,
-    a_missing_key_goes_before_a_missing_lease_in_a_transaction,
+    a_put_that_lacks_its_key_and_its_lease,
     a_sort_without_an_order_stays_within_the_limit,
 );
 
@@ -64,15 +64,21 @@ fn a_negative_revision_in_a_transaction(engine: Engine) {
     assert_eq!(client.range(range()).unwrap().kvs.len(), 1, "outside it is the present");
 }
 
-fn a_missing_key_goes_before_a_missing_lease_in_a_transaction(engine: Engine) {
+fn a_put_that_lacks_its_key_and_its_lease(engine: Engine) {
     let (_cluster, client) = single(engine);
     let put =
         || pb::PutRequest { key: "k".into(), lease: 7, ignore_value: true, ..Default::default() };
     let inside = then(&client, Request::RequestPut(put()));
-    assert_eq!(inside.unwrap_err(), refusal(Code::InvalidArgument, "etcdserver: key not found"));
+    let no_lease = || refusal(Code::NotFound, "etcdserver: requested lease not found");
+    let expected = match engine {
+        Engine::Etcd34 | Engine::Etcd35 => {
+            refusal(Code::InvalidArgument, "etcdserver: key not found")
+        }
+        Engine::Ours | Engine::Etcd37 => no_lease(),
+    };
+    assert_eq!(inside.unwrap_err(), expected);
     let alone = client.wait(KvClient::new(client.channel()).put(put()));
-    let text = "etcdserver: requested lease not found";
-    assert_eq!(alone.unwrap_err(), refusal(Code::NotFound, text));
+    assert_eq!(alone.unwrap_err(), no_lease());
 }
 
 fn a_sort_without_an_order_stays_within_the_limit(engine: Engine) {
