@@ -6,6 +6,7 @@
 
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
@@ -41,6 +42,11 @@ impl Machine {
             .env("ETCD_NAME", "impostor")
             .env("NO_PROXY", "*")
             .stdin(Stdio::null());
+        let is_default = matches!(arguments, ["up", flag, ..] if flag.starts_with('-'));
+        if is_default && !arguments.contains(&"--base-port") && !self.directory("default").exists()
+        {
+            command.args(["--base-port", &own_ports().to_string()]);
+        }
         command
     }
 
@@ -112,6 +118,15 @@ impl Drop for Machine {
             self.run(&["down", &name, "--now"]);
         }
     }
+}
+
+/// A block of ports below those that launchers choose. While a cluster is stopped, the launcher of
+/// another test would find its ports free, and take them.
+fn own_ports() -> u16 {
+    const BLOCKS: u32 = 100;
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    let block = (std::process::id() + NEXT.fetch_add(1, Ordering::Relaxed)) % BLOCKS;
+    13_000 + block as u16 * playground::ports::BLOCK
 }
 
 /// On disk, because users do not keep data directories on tmpfs.
