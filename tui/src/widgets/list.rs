@@ -50,12 +50,13 @@ impl List {
     /// Scrolls as little as possible so that the cursor is visible in `height` rows.
     pub fn follow_cursor(&mut self, rows: usize, height: usize) {
         self.clamp(rows);
-        self.offset = self.first_visible(height).min(rows.saturating_sub(height));
+        self.offset = self.first_visible(rows, height);
     }
 
-    /// The first row that is drawn in `height` rows.
-    pub fn first_visible(&self, height: usize) -> usize {
-        self.offset.min(self.cursor).max((self.cursor + 1).saturating_sub(height))
+    /// The first of `rows` that is drawn in `height` lines. No line stays empty while a row is hidden.
+    pub fn first_visible(&self, rows: usize, height: usize) -> usize {
+        let first = self.offset.min(self.cursor).max((self.cursor + 1).saturating_sub(height));
+        first.min(rows.saturating_sub(height))
     }
 
     /// Adds the filter and, if not all rows are visible, the position to a title.
@@ -78,7 +79,7 @@ impl List {
         hit: fn(usize) -> Hit,
         mut draw_row: impl FnMut(&mut Canvas<'_>, Rect, usize),
     ) {
-        let first = self.first_visible(usize::from(area.height));
+        let first = self.first_visible(rows, usize::from(area.height));
         for (line, index) in (first..rows).take(usize::from(area.height)).enumerate() {
             let row = Rect { y: area.y + line as u16, height: 1, ..area };
             draw_row(canvas, row, index);

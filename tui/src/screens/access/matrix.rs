@@ -165,7 +165,7 @@ impl Matrix {
         }
         self.draw_heads(canvas, area, &columns, first > 0, columns.len() + first < widths.len());
         let body = Rect { y: area.y + 1, height: area.height - 1, ..area };
-        let top = self.list.first_visible(usize::from(body.height));
+        let top = self.list.first_visible(self.rows.len(), usize::from(body.height));
         for (index, row) in self.rows.iter().enumerate().skip(top).take(body.height.into()) {
             let line = Rect { y: body.y + (index - top) as u16, height: 1, ..body };
             let selected = index == self.list.cursor;

@@ -224,7 +224,7 @@ fn table(
         }
     });
     // On top of the rows, which the list makes clickable as a whole.
-    let first = screen.metrics.first_visible(usize::from(body.height));
+    let first = screen.metrics.first_visible(RULES.len(), usize::from(body.height));
     for (y, metric) in (body.y..body.bottom()).zip(first..RULES.len()) {
         for member in columns.visible(rows.len()) {
             let area = Rect { x: columns.x(inner, member), y, width: columns.width, height: 1 };

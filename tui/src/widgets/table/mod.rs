@@ -122,7 +122,7 @@ impl<R: Row> Table<R> {
     /// The rows that are visible in a table that is drawn into `area`.
     pub fn visible(&self, area: Rect) -> impl Iterator<Item = &R> {
         let height = view::body_height(area);
-        let first = self.list.first_visible(height);
+        let first = self.list.first_visible(self.shown.len(), height);
         self.shown.iter().skip(first).take(height).map(|at| &self.rows[*at])
     }
 

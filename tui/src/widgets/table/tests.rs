@@ -177,3 +177,10 @@ proptest! {
         let _ = table(1..=3).set_filter(&filter, at(0));
     }
 }
+
+#[test]
+fn rows_above_a_selected_one_stay_visible_if_all_fit() {
+    let mut table = table(1..=3);
+    table.select(&3, at(0));
+    assert_eq!(table.visible(AREA).count(), 3);
+}

@@ -55,7 +55,7 @@ impl<R: Row> Table<R> {
             body.height -= 1;
             canvas.line(inner.x + 1, body.bottom(), inner.width.saturating_sub(2), footer);
         }
-        let first = self.list.first_visible(usize::from(body.height));
+        let first = self.list.first_visible(self.shown.len(), usize::from(body.height));
         let visible = self.shown.iter().skip(first).take(usize::from(body.height));
         let columns = self.layout(visible.map(|at| &self.rows[*at]), inner.width, now);
         self.draw_heads(canvas, inner, &columns);
