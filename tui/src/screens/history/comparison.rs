@@ -27,6 +27,9 @@ pub struct Comparison {
     values: Vec<(i64, Vec<u8>)>,
     reading: Option<(RequestId, i64)>,
     pub failure: Option<Failure>,
+    /// The lowest revision that is known to be readable. A version that was written before a
+    /// compaction and still current at it cannot be read at its own revision.
+    pub readable: i64,
     /// What `lines` is about: the revisions of both versions, and the width.
     shown: Option<(Option<i64>, Option<i64>, usize)>,
     pub lines: Vec<(Tone, String)>,
@@ -75,7 +78,7 @@ impl Comparison {
         let (id, revision) = (out.next_id(), version.meta.mod_revision);
         self.reading = Some((id, revision));
         let (key, serializable) = (version.meta.key.clone(), shared.reads_serializable());
-        out.send(Effect::Get { id, key, revision, serializable });
+        out.send(Effect::Get { id, key, revision: revision.max(self.readable), serializable });
     }
 
     /// Takes the reply to a request of this module; returns any other.

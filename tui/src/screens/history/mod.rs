@@ -90,6 +90,10 @@ impl HistoryScreen {
                 }
                 self.versions.extend(history.versions);
                 self.older = Some(history.older);
+                self.comparison.readable = match history.older {
+                    Older::Unread(position) => position.readable,
+                    Older::Nothing { first } => first,
+                };
                 let is_current = |it: &KeyVersion| Some(it.meta.mod_revision) == current;
                 if let Some(at) = self.versions.iter().position(is_current) {
                     self.list.cursor = at;
@@ -247,8 +251,8 @@ impl Screen for HistoryScreen {
             Action::PutBack => self.put_back(shared, out),
             Action::Past => {
                 if let Some(version) = self.versions.get(self.list.cursor) {
-                    let (revision, key) = (version.meta.mod_revision, self.key.clone());
-                    out.run(Command::ShowPast { revision, key });
+                    let revision = version.meta.mod_revision.max(self.comparison.readable);
+                    out.run(Command::ShowPast { revision, key: self.key.clone() });
                 }
             }
             Action::Open if shared.session.read_only => self.focus_comparison = true,

@@ -134,3 +134,16 @@ fn a_read_only_session_puts_nothing_back() {
     scene.press(&["down", "u"]);
     assert!(edits(&scene).is_empty() && scene.toast().contains(":write"), "{}", scene.toast());
 }
+
+#[test]
+fn a_version_from_before_the_compaction_is_read_at_the_compacted_revision() {
+    let mut scene = Scene::remote(3, false);
+    scene.keys().press(&["G", "H"]);
+    let versions = vec![version(900, 2, 3), version(70, 1, 3)];
+    let older = Older::Nothing { first: 500 };
+    scene.answer(history, Ok(Reply::KeyHistory(KeyHistory { versions, older })));
+    read(&mut scene, "new");
+    assert!(scene.effects.iter().any(|it| matches!(it, Effect::Get { revision: 500, .. })));
+    read(&mut scene, "old");
+    assert_eq!(lines(&scene), ["- old", "+ new"]);
+}
