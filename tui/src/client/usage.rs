@@ -28,9 +28,13 @@ pub async fn largest(pool: &Pool) -> Vec<PrefixUsage> {
 
 async fn measure(pool: &Pool) -> Option<Vec<PrefixUsage>> {
     let mut found = Vec::new();
-    for prefix in prefixes(pool).await? {
+    for child in children(pool).await? {
+        let (range_end, prefix) = match child {
+            Child::Directory(prefix) => (prefix_end(&prefix), prefix),
+            Child::Key(meta) => (Vec::new(), meta.key),
+        };
         let request = RangeRequest {
-            range_end: prefix_end(&prefix).into(),
+            range_end: range_end.into(),
             key: prefix.clone().into(),
             limit: MEASURED,
             serializable: true,
@@ -47,8 +51,8 @@ async fn measure(pool: &Pool) -> Option<Vec<PrefixUsage>> {
     Some(found)
 }
 
-/// The first directories that have neighbours.
-async fn prefixes(pool: &Pool) -> Option<Vec<Vec<u8>>> {
+/// The first directories and keys that have neighbours.
+async fn children(pool: &Pool) -> Option<Vec<Child>> {
     let mut prefix = Vec::new();
     for _ in 0..DEPTH_MOST {
         let query = ListQuery {
@@ -59,20 +63,15 @@ async fn prefixes(pool: &Pool) -> Option<Vec<Vec<u8>>> {
             revision: 0,
             serializable: true,
         };
-        let Reply::Listing { children, .. } = reads::list(pool, &query).await.ok()? else {
+        let Reply::Listing { mut children, .. } = reads::list(pool, &query).await.ok()? else {
             return None;
         };
-        let directory = |child: Child| match child {
-            Child::Directory(prefix) => Some(prefix),
-            Child::Key(_) => None,
+        let [Child::Directory(only)] = &children[..] else {
+            children.sort_by_key(|child| matches!(child, Child::Key(_)));
+            children.truncate(PREFIXES_MOST);
+            return Some(children);
         };
-        let alone = children.len() == 1;
-        let mut found: Vec<Vec<u8>> = children.into_iter().filter_map(directory).collect();
-        if !alone || found.is_empty() {
-            found.truncate(PREFIXES_MOST);
-            return Some(found);
-        }
-        prefix = found.swap_remove(0);
+        prefix = only.clone();
     }
-    Some(vec![prefix])
+    Some(vec![Child::Directory(prefix)])
 }

@@ -122,6 +122,14 @@ fn after_a_lost_connection_the_size_shows_whether_the_member_was_defragmented() 
 }
 
 #[test]
+fn a_full_member_is_defragmented_even_if_it_reports_no_free_pages() {
+    let mut scene = compacted();
+    let stale = MemberStatus { db_size: 26 * MIB, db_in_use: 26 * MIB, ..status(2, 1, 3) };
+    scene.report(2, Ok(stale)).press(&["enter"]);
+    assert_eq!(requests(&scene), [defragment(2)]);
+}
+
+#[test]
 fn a_lost_answer_to_a_compaction_is_found_out() {
     let mut scene = Scene::remote(3, false);
     opened(&mut scene);

@@ -137,27 +137,8 @@ impl Compact {
         self.last = now;
         let change = format!("in use {} → {}", text::size(self.before), text::size(now));
         match self.still >= ROUNDS_STILL {
-            true => Next::Done(self.result(shared, change)),
+            true => Next::Done(change),
             false => self.ask(context, change),
-        }
-    }
-
-    /// What the compaction has brought, and what else can be done if that is not enough.
-    fn result(&self, shared: &Shared, change: String) -> String {
-        let full = shared
-            .cluster
-            .answers()
-            .any(|status| status.quota.is_some_and(|quota| status.db_in_use > quota / 10 * 9));
-        if !full {
-            return change;
-        }
-        let kept = shared.cluster.revision().unwrap_or(0) - self.revision;
-        match kept > 1 {
-            true => format!("{change}: still nearly full; e keeps less history"),
-            false => format!(
-                "{change}: the current data fills the quota; delete keys, or start the members with \
-                 a higher --quota-backend-bytes"
-            ),
         }
     }
 }

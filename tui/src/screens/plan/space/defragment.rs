@@ -1,6 +1,7 @@
 //! Defragmentation of one member. The member rewrites its database without free pages, and does not
 //! serve clients until it has finished. A leader transfers leadership first.
 
+use super::writes::is_nospace;
 use crate::cluster::member_row::MemberRow;
 use crate::cluster::quorum::{Consequence, Severity, Voters};
 use crate::cluster::shared::Shared;
@@ -9,6 +10,7 @@ use crate::messages::maintenance::Maintenance;
 use crate::messages::msg::{Failure, MemberStatus, Reply};
 use crate::screens::plan::step::{Check, Context, Event, Next, Step};
 use crate::text;
+use health::rules::QUOTA_HIGH;
 use protocol::Role;
 
 /// A member counts as caught up if it is at most this many entries behind: writes continue.
@@ -181,7 +183,11 @@ impl Step for Defragment {
         let Some(status) = row.status.as_ref().filter(|_| row.healthy()) else {
             return Check::Blocked("it does not answer; s leaves it out".to_owned());
         };
-        if free(status) < worth(status) && !self.always {
+        // etcd counts the pages that a compaction has freed only after later writes, and a full
+        // cluster has none. So the figure is trusted only where space is not short.
+        let is_short = shared.cluster.alarms.iter().any(is_nospace)
+            || status.quota_percent().is_some_and(|percent| percent >= QUOTA_HIGH);
+        if free(status) < worth(status) && !self.always && !is_short {
             return Check::Done("no free pages to give back".to_owned());
         }
         Check::Ready(effect(shared, &row))

@@ -19,11 +19,9 @@ use crate::widgets::theme::Tone;
 use compact::{Compact, Keep};
 use defragment::Defragment;
 pub use hashes::CompareHashes;
+use health::rules::QUOTA_HIGH;
 use protocol::Role;
 use writes::{Disarm, TestWrites, is_nospace};
-
-/// A member is close to its quota from here on.
-const HIGH_PERCENT: i64 = 80;
 
 /// The whole plan, or one of its steps alone.
 #[derive(Debug)]
@@ -61,14 +59,30 @@ impl Space {
     fn history(&self) -> Option<(Tone, String)> {
         let (revisions, keys) = self.history?;
         let share = (revisions - keys).max(0) as f64 / revisions.max(1) as f64;
-        let old = text::size((self.in_use as f64 * share) as i64);
+        let size = match (self.in_use as f64 * share) as i64 {
+            0 => "its size is not known".to_owned(),
+            old => format!("at least {} of {}", text::size(old), text::size(self.in_use)),
+        };
         let text = format!(
-            "History: {} revisions of {} keys, at least {old} of {}.",
+            "History: {} revisions of {} keys, {size}.",
             text::number(revisions.max(0) as u64),
             text::number(keys.max(0) as u64),
-            text::size(self.in_use)
         );
         Some((Tone::Text, text))
+    }
+
+    /// What helps if the data in use is close to the quota.
+    fn advice(&self, shared: &Shared) -> Option<&'static str> {
+        let mut members = shared.cluster.answers();
+        members.find(|it| it.quota.is_some_and(|quota| it.db_in_use > quota / 10 * 9))?;
+        Some(match self.keep {
+            Keep::Last(0) => {
+                "Nearly full. If the steps do not change that, delete keys or raise --quota-backend-bytes."
+            }
+            _ => {
+                "Nearly full. If the steps do not change that, keep no history: e, 0, then a again."
+            }
+        })
     }
 
     /// Which keys need the space.
@@ -104,7 +118,7 @@ impl Space {
         };
         let (tone, quota) = match (status.quota, status.quota_percent()) {
             (Some(quota), Some(percent)) => {
-                let tone = if percent >= HIGH_PERCENT { Tone::Warn } else { Tone::Text };
+                let tone = if percent >= QUOTA_HIGH { Tone::Warn } else { Tone::Text };
                 (tone, format!("{percent} % of the quota of {}", text::size(quota)))
             }
             _ => (Tone::Text, "quota unknown".to_owned()),
@@ -131,6 +145,8 @@ impl Plan for Space {
             let name = shared.cluster.member_name(alarm.member);
             let text = format!("Writes are refused: {name} has reached its quota.");
             facts.push((Tone::Bad, text));
+        } else if self.compacts() {
+            facts.extend(self.advice(shared).map(|text| (Tone::Warn, text.to_owned())));
         }
         let history = self.history().filter(|_| self.compacts());
         let largest = history.is_some().then(|| (Tone::Text, self.largest()));
