@@ -83,6 +83,36 @@ fn a_cluster_is_saved_tested_and_switched_to() {
 }
 
 #[test]
+fn keys_are_compared_with_and_copied_to_a_saved_cluster_unless_it_is_read_only() {
+    let [here, there] = [(); 2].map(|()| Cluster::start(Engine::Ours, 1, &[]));
+    here.client(0).put("app/a", "1").unwrap();
+    there.client(0).put("app/only-there", "2").unwrap();
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().to_str().expect("text");
+    let home = [("HOME", path), ("ETCD_TUI_HOME", path), ("XDG_CONFIG_HOME", path)];
+    for (name, cluster, write) in [("a", &here, true), ("b", &there, true), ("c", &there, false)] {
+        let mut add = std::process::Command::new(env!("CARGO_BIN_EXE_etcd-tui"));
+        add.args(["context", "add", name, &cluster.endpoints()[0]])
+            .args(write.then_some("--write"));
+        assert!(add.envs(home).output().unwrap().status.success());
+    }
+    let enter = |keys: &str| {
+        let mut terminal = Terminal::home(&home);
+        terminal.shows("Clusters 1/3");
+        terminal.press(":ctx a\r2");
+        terminal.shows("app/");
+        terminal.press(keys);
+        terminal
+    };
+    enter("=\u{15}c app/\r").shows("only-there");
+    enter("Y\u{15}c app/\r").shows("c is saved as read-only");
+    enter("Y\u{15}typo app/\r").shows("there is no cluster typo");
+    enter("Y\u{15}b app/\r").press_until("y", "open b to undo it");
+    let copied = proto::etcdserverpb::RangeRequest { key: "app/a".into(), ..Default::default() };
+    assert_eq!(there.client(0).range(copied).unwrap().count, 1);
+}
+
+#[test]
 fn printing_a_frame_without_a_cluster_fails() {
     let output = std::process::Command::new(env!("CARGO_BIN_EXE_etcd-tui"))
         .args(["connect", "--endpoints", "http://127.0.0.1:9", "--snapshot", "80x24", "cluster"])

@@ -1,7 +1,7 @@
 //! What the terminal UI can learn of other clusters: those of this machine, and the saved contexts.
 
 use credentials::User;
-use playground::{Home, launch};
+use playground::{Client, Home, launch};
 use tui::{
     Answer, ClusterList, ContextFields, ContextSummary, Credentials, LocalCluster, LocalState,
 };
@@ -33,6 +33,30 @@ impl tui::Clusters for KnownClusters {
         answer(async move {
             let connection = Connection::unasked(&context).await?;
             Ok((connection.endpoints, connection.credentials))
+        })
+    }
+
+    fn other(&self, name: String, writes: bool) -> Answer<(Vec<String>, Credentials)> {
+        answer(async move {
+            if !Contexts::open()?.names()?.contains(&name) {
+                let home = state_dir::open()?;
+                if !home.cluster_names()?.contains(&name) {
+                    anyhow::bail!("there is no cluster {name}; a space in a key is written \\x20");
+                }
+                let view = Client::connect(&home, &name).await?.view().await?;
+                return Ok((view.endpoints(), Credentials::default()));
+            }
+            let Connection { endpoints, credentials, write, .. } =
+                Connection::unasked(&name).await?;
+            if writes && !write {
+                anyhow::bail!(
+                    "{name} is saved as read-only: e in the list of clusters changes that"
+                );
+            }
+            if let Some(user) = &credentials.user_without_password {
+                anyhow::bail!("the password of {user} is not known yet: `:ctx {name}` asks for it");
+            }
+            Ok((endpoints, credentials))
         })
     }
 

@@ -172,8 +172,7 @@ pub async fn open_remote(
 pub async fn open(session: tui::Session, frame: Option<&Frame>) -> anyhow::Result<UiExit> {
     let save_snapshot = Some(download::for_terminal_ui());
     let credentials = tui::Credentials { save_snapshot, ..session.credentials };
-    // The member that shows a file ends with the session.
-    let clusters = session.file.is_none().then(known_clusters);
+    let clusters = Some(known_clusters());
     let session = with_settings(tui::Session { credentials, clusters, ..session })?;
     match frame {
         Some(frame) => return print(session, frame).await.map(UiExit::Shell),

@@ -157,6 +157,8 @@ impl Session {
 
     fn runtime(self, size: (u16, u16)) -> Result<Runtime, TuiError> {
         let is_home = self.endpoints.is_empty() && self.supervisor.is_none();
+        // The member that shows a file ends with the session, so there is no switching from there.
+        let knows_clusters = self.clusters.is_some() && self.file.is_none();
         if is_home && self.clusters.is_none() {
             return Err(TuiError::NoEndpoints);
         }
@@ -174,7 +176,7 @@ impl Session {
             utc_offset_s: time::utc_offset_s(),
             course: self.course.is_some(),
             file: self.file,
-            knows_clusters: self.clusters.is_some(),
+            knows_clusters,
         };
         key_range::set_separator(
             self.separator.and_then(|it| u8::try_from(it).ok()).unwrap_or(b'/'),

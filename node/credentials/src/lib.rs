@@ -92,14 +92,6 @@ impl Session {
         Arc::new(Self { user: RwLock::default(), login: watch::Sender::new(login) })
     }
 
-    /// The same user on another cluster, where it logs in anew. A fixed token is sent there as well.
-    pub fn elsewhere(&self) -> Arc<Self> {
-        match (self.user.read().clone(), &*self.login.borrow()) {
-            (None, Login::Token { value, .. }) => Self::with_token(value.clone()),
-            (user, _) => Self::new(user),
-        }
-    }
-
     /// Whether requests carry a token or will log in: a user is configured and was not refused.
     pub fn has_login(&self) -> bool {
         matches!(&*self.login.borrow(), Login::Token { .. } | Login::Wanted)

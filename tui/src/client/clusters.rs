@@ -29,6 +29,10 @@ pub trait Clusters: Send + Sync {
     /// the password is not known, requests are made without a user.
     fn reach(&self, context: String) -> Answer<(Vec<String>, Credentials)>;
 
+    /// The same for the other side of a comparison or a copy, which may be a local cluster, too. It is
+    /// an error if the password is not known, or if it `writes` to a cluster that is saved read-only.
+    fn other(&self, name: String, writes: bool) -> Answer<(Vec<String>, Credentials)>;
+
     /// The fields of a saved cluster, or suggestions for a new one.
     fn read(&self, context: Option<String>) -> Answer<ContextFields>;
 

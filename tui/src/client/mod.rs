@@ -103,7 +103,13 @@ impl Client {
         let mut tasks = JoinSet::new();
         tasks.spawn(poll::run(pool.clone(), messages.clone(), poll_now.clone(), every));
         Self {
-            edits: EditContext { pool: pool.clone(), journal, cluster, credentials },
+            edits: EditContext {
+                pool: pool.clone(),
+                journal,
+                cluster,
+                credentials,
+                clusters: clusters.clone(),
+            },
             comparison: None,
             pool,
             messages,

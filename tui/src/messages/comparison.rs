@@ -6,7 +6,7 @@ use super::msg::Failure;
 pub struct Comparison {
     pub here: Vec<u8>,
     pub there: Vec<u8>,
-    /// The URL of another cluster, if the second prefix is there.
+    /// The name or URL of another cluster, if the second prefix is there.
     pub cluster: Option<String>,
 }
 

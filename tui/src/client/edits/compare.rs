@@ -66,8 +66,10 @@ impl EditContext {
         messages: &mpsc::Sender<Msg>,
         compared: &mut Compared,
     ) -> Result<(), Failure> {
-        let elsewhere = comparison.cluster.as_ref().map(|url| self.elsewhere(url));
-        let other = elsewhere.as_ref().unwrap_or(self);
+        let other = match &comparison.cluster {
+            Some(cluster) => &self.elsewhere(cluster, false).await?,
+            None => self,
+        };
         let mut here = Side::new(&self.pool, &comparison.here);
         let mut there = Side::new(&other.pool, &comparison.there);
         let mut sent = Instant::now();

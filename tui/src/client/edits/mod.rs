@@ -17,12 +17,13 @@ mod saved_file;
 mod transaction;
 mod write;
 
+use crate::client::clusters::Clusters;
 use crate::client::credentials::Credentials;
 use crate::client::failure::within;
 use crate::client::journal::Journal;
-use crate::client::past;
 use crate::client::pool::Pool;
 use crate::client::reads::kv;
+use crate::client::{past, poll};
 use crate::messages::edits::{EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate};
 use crate::messages::journal::JournalEntry;
 use crate::messages::msg::{Failure, FailureKind, Msg, Reply, RequestId};
@@ -54,6 +55,7 @@ pub struct EditContext {
     pub cluster: String,
     /// For connections to other clusters.
     pub credentials: Credentials,
+    pub clusters: Option<Arc<dyn Clusters>>,
 }
 
 /// An edit that was planned. Its file is removed if it is not made.
@@ -160,7 +162,12 @@ impl EditContext {
                 return progress.send(exported.unwrap_or_else(EditUpdate::Refused)).await;
             }
             let target = match &edit.source {
-                EditSource::Copy { cluster: Some(url), .. } => self.elsewhere(url),
+                EditSource::Copy { cluster: Some(other), .. } => {
+                    match self.elsewhere(other, true).await {
+                        Ok(target) => target,
+                        Err(failure) => return progress.send(EditUpdate::Refused(failure)).await,
+                    }
+                }
                 _ => self.clone(),
             };
             let plan = target.plan(&self.pool, &edit, recent, &mut progress).await;
@@ -178,13 +185,28 @@ impl EditContext {
         (planned, task)
     }
 
-    /// The same for another cluster, with the same user and TLS files.
-    fn elsewhere(&self, url: &str) -> Self {
-        let session = self.credentials.session.elsewhere();
-        let credentials = Credentials { session, ..self.credentials.clone() };
+    /// The same for another cluster. One with a name is reached as it was saved. A URL gets the TLS
+    /// files of this session, but never its password or token: it may be mistyped, or without TLS.
+    async fn elsewhere(&self, cluster: &str, writes: bool) -> Result<Self, Failure> {
+        let (endpoints, credentials) = match &self.clusters {
+            Some(clusters) if !cluster.contains("://") => {
+                let reached = clusters.other(cluster.to_owned(), writes).await;
+                reached.map_err(|text| Failure::new(FailureKind::Address, text))?
+            }
+            _ => {
+                let anonymous = Credentials { session: Arc::default(), ..self.credentials.clone() };
+                (vec![cluster.to_owned()], anonymous)
+            }
+        };
         let pool = Arc::new(Pool::new(credentials));
-        pool.set_endpoints(&[url.to_owned()]);
-        Self { pool, cluster: url.to_owned(), ..self.clone() }
+        // No polling ranks these endpoints, so the first one that answers is used.
+        for endpoint in &endpoints {
+            pool.set_endpoints(std::slice::from_ref(endpoint));
+            if poll::status(&pool, endpoint).await.1.is_ok() {
+                break;
+            }
+        }
+        Ok(Self { pool, cluster: cluster.to_owned(), ..self.clone() })
     }
 
     /// Plans an edit of this cluster. Copied keys come from `source`.

@@ -23,7 +23,8 @@ fn session() -> Session {
     pool.set_endpoints(&[url]);
     let journal = Some(Journal::new(directory.path()));
     let credentials = Credentials::default();
-    let context = EditContext { pool, journal, cluster: "test".to_owned(), credentials };
+    let context =
+        EditContext { pool, journal, cluster: "test".to_owned(), credentials, clusters: None };
     Session { context, _directory: directory }
 }
 

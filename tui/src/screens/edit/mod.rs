@@ -153,12 +153,18 @@ impl EditScreen {
 }
 
 /// The message after an edit that changed all keys: with how to undo it.
-fn success(title: &str, done: u64) -> String {
+fn success(source: &EditSource, title: &str, done: u64) -> String {
     let keys = text::keys(done);
     if let Some(undone) = title.strip_prefix("undo: ") {
         return format!("undone: {undone} ({keys})");
     }
-    format!("done: {title} ({keys}); U undoes it")
+    match source {
+        // Each cluster has its own journal.
+        EditSource::Copy { cluster: Some(other), .. } => {
+            format!("done: {title} ({keys}); open {other} to undo it with U")
+        }
+        _ => format!("done: {title} ({keys}); U undoes it"),
+    }
 }
 
 impl Screen for EditScreen {
@@ -222,7 +228,7 @@ impl Screen for EditScreen {
                 self.edit = None;
             }
             Stage::Ended { preview, outcome } if outcome.is_clean() => {
-                out.notify(Tone::Good, success(&preview.title, outcome.done));
+                out.notify(Tone::Good, success(&edit.request.source, &preview.title, outcome.done));
                 self.edit = None;
                 if is_shown {
                     out.run(Command::Return);

@@ -67,14 +67,14 @@ impl KeysScreen {
         }
         if asked == PromptFor::Compare {
             let directory = text::escape(&self.current_directory());
-            return out.prompt(format!("compare {directory} with [URL] PREFIX: "), &directory);
+            return out.prompt(format!("compare {directory} with [CLUSTER] PREFIX: "), &directory);
         }
         let Some(Selection { prefix, .. }) = self.selection() else {
             return out.notify(Tone::Text, "put the cursor on a key or a directory");
         };
         let prefix = text::escape(&prefix);
         match asked {
-            PromptFor::Copy => out.prompt(format!("copy {prefix} to: "), &prefix),
+            PromptFor::Copy => out.prompt(format!("copy {prefix} to [CLUSTER] NAME: "), &prefix),
             PromptFor::Rename => out.prompt(format!("rename {prefix} to: "), &prefix),
             _ => {
                 let last = prefix.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
@@ -106,7 +106,7 @@ impl KeysScreen {
                 let moves = self.prompt == PromptFor::Rename;
                 let (cluster, to) = target(&from, entered, moves)?;
                 let verb = if moves { "move" } else { "copy" };
-                let place = cluster.as_ref().map(|url| format!(" on {url}")).unwrap_or_default();
+                let place = cluster.as_ref().map(|it| format!(" on {it}")).unwrap_or_default();
                 let title = format!("{verb} {name} to {}{place}", text::escape(&to));
                 (title, EditSource::Copy { ranges, from, to, moves, cluster })
             }
@@ -117,15 +117,16 @@ impl KeysScreen {
     }
 }
 
-/// The other name of a directory or key, and the URL of another cluster if one was entered before it.
+/// The other name of a directory or key, and the name or URL of another cluster if one was entered
+/// before it. A key that looks like both is written with `\x20` for its space.
 fn target(from: &[u8], entered: &str, moves: bool) -> Result<(Option<String>, Vec<u8>), String> {
     let entered = entered.trim();
     let schemes = ["http://", "https://", "unix://", "unixs://"];
-    let (cluster, name) = match schemes.iter().any(|scheme| entered.starts_with(scheme)) {
-        true => {
-            let (url, name) = entered.split_once(' ').unwrap_or((entered, ""));
-            (Some(url.to_owned()), name.trim())
-        }
+    let (first, rest) = entered.split_once(' ').unwrap_or((entered, ""));
+    let is_url = schemes.iter().any(|scheme| first.starts_with(scheme));
+    let is_word = first.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+    let (cluster, name) = match is_url || (is_word && !rest.is_empty() && !moves) {
+        true => (Some(first.to_owned()), rest.trim()),
         false => (None, entered),
     };
     let mut to = match (&cluster, name) {
@@ -180,6 +181,9 @@ mod tests {
         assert_eq!(target(b"/a/", "http://b:1", false), Ok((url.clone(), b"/a/".to_vec())));
         assert_eq!(target(b"/a/", "http://b:1 /b", false), Ok((url, b"/b/".to_vec())));
         assert!(target(b"/a/", "http://b:1", true).is_err());
+        assert_eq!(target(b"/a/", "dev /b", false), Ok((Some("dev".into()), b"/b/".to_vec())));
+        assert_eq!(target(b"a", "dev\\x20b", false), Ok((None, b"dev b".to_vec())));
+        assert_eq!(target(b"/a", "/b c", false), Ok((None, b"/b c".to_vec())));
         for to in ["/a/", "/a", "/a/b/", "/", ""] {
             assert!(target(b"/a/", to, true).is_err(), "{to}");
         }
