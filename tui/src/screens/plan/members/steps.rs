@@ -182,8 +182,8 @@ impl Step for StartProcess {
             }
             _ => Check::Ready(Consequence::new(
                 Severity::Harmless,
-                "run this command there (c copies it); members that are nodes of etcd-tui begin with \
-                 `etcd-tui node` in place of `etcd`",
+                "run this there (c copies it), with any further flags of the other members; nodes of \
+                 etcd-tui begin with `etcd-tui node`",
             )),
         }
     }
