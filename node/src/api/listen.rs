@@ -1,9 +1,8 @@
 //! Listeners for clients: gRPC (HTTP/2) and plain HTTP on one port, or on separate ones.
 //!
 //! gRPC requests go to [`Services`]; others go to [`gateway`], [`v2`] or [`plain`] if [`access`]
-//! allows them. Limits are etcd's: the number of streams per connection is unlimited unless a flag
-//! sets it. The receive window is large, because h2 closes a connection whose unread small frames
-//! exceed half of it.
+//! allows them. The receive window is large, because h2 closes a connection whose unread small
+//! frames exceed half of it.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -39,6 +38,9 @@ const STREAM_WINDOW: u32 = 8 << 20;
 pub const PENDING_RESETS_MAX: usize = 10_000;
 /// Calls that a client may have open on one connection without authentication.
 const UNAUTHENTICATED_CALLS_MAX: usize = 100;
+/// Streams of one connection, unless a flag sets another limit; etcd has none. h2 closes all streams
+/// of a connection in one poll, and keeps every response that the client does not read.
+const STREAMS_MAX: u32 = 30_000;
 /// Calls that may be open on all connections together. An idle one takes about 4 kB.
 const OPEN_CALLS_MAX: usize = 250_000;
 /// Timeout for the headers of an HTTP/1.1 request.
@@ -231,8 +233,8 @@ pub fn builder<E>(rules: &config::Http, executor: E) -> auto::Builder<E> {
         .header_read_timeout(HEADER_TIMEOUT)
         // Header names in the case that Go writes: scripts grep for `X-Etcd-Index`.
         .title_case_headers(true);
-    // As in Go, the largest number means no limit and is not sent to the client.
-    let streams_max = Some(rules.streams_max).filter(|most| *most != u32::MAX);
+    // The largest number is the flag's default.
+    let streams_max = if rules.streams_max == u32::MAX { STREAMS_MAX } else { rules.streams_max };
     let pings = !rules.ping_interval.is_zero() && !rules.ping_timeout.is_zero();
     builder
         .http2()

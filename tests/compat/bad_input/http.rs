@@ -130,3 +130,38 @@ fn bad_bytes_get_their_answers(engine: Engine) {
     }
     assert!(wrong.is_empty(), "{engine}:\n{}", wrong.join("\n"));
 }
+
+/// Responses that wait for the client take memory, although their calls have ended.
+#[test]
+fn a_client_that_accepts_no_responses_cannot_open_streams_without_end() {
+    const HEADERS: u8 = 1;
+    const RST_STREAM: u8 = 3;
+    const SETTINGS: u8 = 4;
+    const REFUSED_STREAM: [u8; 4] = [0, 0, 0, 7];
+    const LAST_STREAM: u32 = 2 * 30_000 + 1;
+    let frame = |kind: u8, flags: u8, stream: u32, payload: &[u8]| {
+        [&[0, 0, payload.len() as u8, kind, flags][..], &stream.to_be_bytes(), payload].concat()
+    };
+    let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    // The window of each stream is zero.
+    bytes.extend(frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0]));
+    for stream in (1..=LAST_STREAM).step_by(2) {
+        bytes.extend(frame(HEADERS, 5, stream, b"\x82\x86\x04\x08/version\x01\x09localhost"));
+    }
+    let cluster = Cluster::start(Engine::Ours, 1, &[]);
+    let url = cluster.nodes[0].client_url();
+    let mut writer = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
+    writer.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    let mut reader = std::io::BufReader::new(writer.try_clone().unwrap());
+    std::thread::spawn(move || writer.write_all(&bytes));
+    loop {
+        let mut head = [0; 9];
+        reader.read_exact(&mut head).unwrap();
+        let mut payload = vec![0; u16::from_be_bytes([head[1], head[2]]).into()];
+        reader.read_exact(&mut payload).unwrap();
+        if head[5..] == LAST_STREAM.to_be_bytes() {
+            return assert_eq!((head[3], &payload[..]), (RST_STREAM, &REFUSED_STREAM[..]));
+        }
+        assert_ne!(head[3], RST_STREAM, "a stream below the limit was refused");
+    }
+}
