@@ -130,6 +130,18 @@ fn a_full_member_is_defragmented_even_if_it_reports_no_free_pages() {
 }
 
 #[test]
+fn all_steps_go_on_after_a_member_was_silent_during_its_defragmentation() {
+    let mut scene = compacted();
+    let sent = asked(scene.press(&["a"]));
+    scene.report(2, Err(timeout())).report(2, Err(timeout()));
+    scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintained)));
+    answer(&mut scene, Ok(Reply::Status(small(2, 1))));
+    scene.up(2, 1, 3).round();
+    answer(&mut scene, Ok(Reply::Status(small(2, 1))));
+    assert_eq!(requests(&scene), [defragment(3)]);
+}
+
+#[test]
 fn a_lost_answer_to_a_compaction_is_found_out() {
     let mut scene = Scene::remote(3, false);
     opened(&mut scene);

@@ -117,6 +117,10 @@ impl Defragment {
         if lag > LAG_ALLOWED {
             return Next::Wait(format!("catches up, {} entries behind", text::number(lag)));
         }
+        // The next step judges the quorum by the polls, which this member has not answered.
+        if !self.row(context.shared).is_some_and(|row| row.serves(true)) {
+            return Next::Wait("waiting until it serves again".to_owned());
+        }
         Next::Done(format!("{} → {}", text::size(self.before), text::size(status.db_size)))
     }
 
