@@ -5,6 +5,7 @@
 
 mod support;
 
+use proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use support::cluster::Cluster;
 use support::terminal::Terminal;
 use support::tools::{Engine, are_there, has_etcd37};
@@ -108,8 +109,33 @@ fn keys_are_compared_with_and_copied_to_a_saved_cluster_unless_it_is_read_only()
     enter("Y\u{15}c app/\r").shows("c is saved as read-only");
     enter("Y\u{15}typo app/\r").shows("there is no cluster typo");
     enter("Y\u{15}b app/\r").press_until("y", "open b to undo it");
-    let copied = proto::etcdserverpb::RangeRequest { key: "app/a".into(), ..Default::default() };
+    let copied = pb::RangeRequest { key: "app/a".into(), ..Default::default() };
     assert_eq!(there.client(0).range(copied).unwrap().count, 1);
+}
+
+/// Only a watch finds a version that existed for one revision.
+#[test]
+fn the_history_on_a_compacted_etcd_3_7_has_short_lived_versions() {
+    if !has_etcd37() {
+        return;
+    }
+    let cluster = Cluster::start(Engine::Etcd37, 1, &[]);
+    let client = cluster.client(0);
+    let others = || (0..20).for_each(|_| _ = client.put("b", "").unwrap());
+    others();
+    client.put("a", &"x".repeat(777)).unwrap();
+    let delete = pb::DeleteRangeRequest { key: "a".into(), ..Default::default() };
+    client.wait(KvClient::new(client.channel()).delete_range(delete)).unwrap();
+    others();
+    client.put("a", "present-value").unwrap();
+    let compact = pb::CompactionRequest { revision: 5, physical: true };
+    client.wait(KvClient::new(client.channel()).compact(compact)).unwrap();
+    let mut terminal = Terminal::connect(&cluster.endpoints());
+    terminal.shows("healthy");
+    terminal.press("2");
+    terminal.shows("present-value");
+    terminal.press("H");
+    terminal.shows("777 B");
 }
 
 #[test]

@@ -10,6 +10,7 @@ use crate::client::reads::{ANSWER_WITHIN, meta};
 use crate::key_range::KeyRange;
 use crate::messages::msg::{Failure, FailureKind};
 use crate::messages::past::KeyVersion;
+use credentials::Wire;
 use proto::etcdserverpb::StatusRequest;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::watch_client::WatchClient;
@@ -84,17 +85,15 @@ pub async fn recent(
     };
     let mut from = (revision - back).max(1);
     let mut is_first = from == 1;
-    let (sender, receiver) = mpsc::channel(4);
-    let _ = sender.try_send(create(range, from, deletions_only));
-    let mut client = WatchClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MOST);
-    let mut stream = within(ANSWER_WITHIN, client.watch(ReceiverStream::new(receiver))).await?;
+    let (mut sender, mut stream) = watch(&channel, create(range, from, deletions_only)).await?;
     let mut changes = Vec::new();
     let (mut bytes, mut asked, mut is_created) = (0, 0, false);
     loop {
         let answer = next(&mut stream, &sender, &mut asked).await?;
         if answer.canceled && answer.compact_revision > from {
             (from, is_first) = (answer.compact_revision, true);
-            let _ = sender.try_send(create(range, from, deletions_only));
+            // On a new stream: etcd answers no progress request beside a compacted watcher.
+            (sender, stream) = watch(&channel, create(range, from, deletions_only)).await?;
             is_created = false;
         } else if answer.canceled {
             return Err(Failure::new(FailureKind::Server, answer.cancel_reason));
@@ -116,6 +115,18 @@ pub async fn recent(
     let known = from + 1..=revision;
     changes.retain(|change| known.contains(&change.meta.mod_revision));
     Ok(Recent { from, is_first, changes })
+}
+
+/// Opens a stream with its first request.
+async fn watch(
+    channel: &Wire,
+    first: WatchRequest,
+) -> Result<(mpsc::Sender<WatchRequest>, Streaming<WatchResponse>), Failure> {
+    let (sender, receiver) = mpsc::channel(4);
+    let _ = sender.try_send(first);
+    let mut client =
+        WatchClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MOST);
+    Ok((sender, within(ANSWER_WITHIN, client.watch(ReceiverStream::new(receiver))).await?))
 }
 
 /// The next answer. When there is none for a while, the member is asked whether it has sent
