@@ -89,6 +89,7 @@ pub enum Action {
     Hold,
     // Leases
     Revoke,
+    Resign,
     // Access
     WhoMay,
     Authentication,
@@ -247,6 +248,7 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::Parent, "parent", "up a level", "show the directory above"),
     d(Action::Changes, "changes", "changes", "show what changes under this directory or key"),
     d(Action::Hold, "hold", "pause", "stop the list, or show the newest changes again"),
+    d(Action::Resign, "resign", "resign", "pass the lock or leadership on, and keep the lease"),
     d(
         Action::Revoke,
         "revoke",

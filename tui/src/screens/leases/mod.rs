@@ -183,9 +183,9 @@ impl LeasesScreen {
         }
     }
 
-    /// Asks whether to revoke the marked leases, the one under the cursor, or in an opened lease the
-    /// one of the client under the cursor.
-    fn ask_to_revoke(&self, shared: &Shared, out: &mut Outbox) {
+    /// Asks whether to revoke, or to resign for, the marked leases, the one under the cursor, or in an
+    /// opened lease the one of the client under the cursor.
+    fn ask_to_end(&self, shared: &Shared, out: &mut Outbox, action: Action) {
         if let Some(refusal) = shared.session.write_refusal() {
             return out.notify(Tone::Warn, refusal);
         }
@@ -200,6 +200,10 @@ impl LeasesScreen {
             Some((*lease, contents?))
         };
         match leases.iter().map(contents).collect::<Option<Vec<_>>>() {
+            Some(leases) if action == Action::Resign => match leases[..] {
+                [(lease, it)] if let Some(ask) = revoke::resign_question(lease, it) => out.run(ask),
+                _ => out.notify(Tone::Text, "choose the one lease that holds a lock or leads"),
+            },
             Some(leases) if !leases.is_empty() => out.run(revoke::question(&leases)),
             Some(_) => {}
             None => out.notify(Tone::Text, "the keys have not been read yet"),
@@ -222,7 +226,11 @@ impl LeasesScreen {
         }
         self.listing = None;
         self.read_list(out);
-        // What waited for them has changed as well.
+        self.read_queues_again();
+    }
+
+    /// Clients that waited may have their locks now.
+    fn read_queues_again(&mut self) {
         self.known.values_mut().for_each(|known| known.read_at = Now::default());
         if let Some(detail) = &mut self.detail {
             detail.read_again();
@@ -250,7 +258,7 @@ impl Screen for LeasesScreen {
     fn hints(&self, shared: &Shared) -> Vec<Action> {
         let mut hints = vec![Action::Open];
         if !shared.session.read_only {
-            hints.push(Action::Revoke);
+            hints.extend([Action::Revoke, Action::Resign]);
         }
         hints.push(if self.detail.is_some() { Action::Back } else { Action::Filter });
         hints
@@ -264,7 +272,7 @@ impl Screen for LeasesScreen {
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
         match action {
             Action::Open => self.open(out),
-            Action::Revoke => self.ask_to_revoke(shared, out),
+            Action::Revoke | Action::Resign => self.ask_to_end(shared, out, action),
             Action::Back => self.detail = None,
             Action::Refresh => self.read_list(out),
             _ => {
@@ -286,6 +294,10 @@ impl Screen for LeasesScreen {
         if let Some(detail) = &mut self.detail {
             detail.step(i64::from(lines));
         }
+    }
+
+    fn edited(&mut self, _title: &str) {
+        self.read_queues_again();
     }
 
     fn opened(&mut self, _shared: &Shared, out: &mut Outbox) {

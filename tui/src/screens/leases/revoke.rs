@@ -1,15 +1,18 @@
-//! The question whether to revoke leases: what is deleted, and who gets their locks.
+//! The questions whether to revoke leases or to resign: what is deleted, and who gets the locks.
 
 use super::purpose::{Kind, kind};
 use crate::cluster::quorum::Severity;
 use crate::commands::Command;
 use crate::commands::dialog::{Confirm, Question, Subject};
+use crate::messages::edits::{EditRequest, KeyEdit};
 use crate::messages::leases::{LeaseContents, Queue};
 use crate::messages::msg::{Failure, FailureKind};
 use crate::text;
 
 /// Locks that are named.
 const QUEUES_NAMED: usize = 4;
+const HOLDER_GOES_ON: &str =
+    "The client that had it goes on: make sure that it has stopped its work.";
 
 pub fn question(revoked: &[(i64, &LeaseContents)]) -> Command {
     let leases: Vec<i64> = revoked.iter().map(|(lease, _)| *lease).collect();
@@ -24,9 +27,7 @@ pub fn question(revoked: &[(i64, &LeaseContents)]) -> Command {
     }
     let holds = |(lease, queue): (i64, &Queue)| holder(queue) == Some(lease);
     if queues.clone().any(holds) {
-        lines.push(
-            "The client that had it goes on: make sure that it has stopped its work.".to_owned(),
-        );
+        lines.push(HOLDER_GOES_ON.to_owned());
     }
     let title = match leases[..] {
         [lease] => format!("Revoke lease {lease:x}?"),
@@ -35,6 +36,22 @@ pub fn question(revoked: &[(i64, &LeaseContents)]) -> Command {
     let question = Question { title, lines, severity: Severity::Narrow };
     let revoke = Command::RevokeLeases(leases);
     Command::Ask(Confirm::cancel_or(Subject::Fixed(question), "Revoke".to_owned(), revoke))
+}
+
+/// The question whether to delete the key by which `lease` holds a lock or leads; `None` if it has
+/// none. The key of a waiting candidate is never deleted: its client would later believe that it leads.
+pub fn resign_question(lease: i64, contents: &LeaseContents) -> Option<Command> {
+    let queue = contents.queues.iter().find(|queue| holder(queue) == Some(lease))?;
+    let (meta, name) = (&queue.claims.first()?.meta, text::escape(&queue.name));
+    let lines = vec![
+        format!("This key is deleted, and its lease stays: {}", text::escape(&meta.key)),
+        outcome(lease, &[lease], queue),
+        HOLDER_GOES_ON.to_owned(),
+    ];
+    let question = Question { title: format!("Resign {name}?"), lines, severity: Severity::Narrow };
+    let delete = KeyEdit { key: meta.key.clone(), expect: meta.mod_revision, new: None };
+    let resign = Command::Edit(EditRequest::keys(format!("resign {name}"), vec![delete]));
+    Some(Command::Ask(Confirm::cancel_or(Subject::Fixed(question), "Resign".to_owned(), resign)))
 }
 
 fn holder(queue: &Queue) -> Option<i64> {

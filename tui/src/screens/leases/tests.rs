@@ -1,5 +1,6 @@
 //! Tests of the screen.
 
+use crate::messages::edits::KeyEdit;
 use crate::messages::effect::Effect;
 use crate::messages::leases::{Claim, LeaseContents, LeaseFacts, LeaseQuery, LeaseRequest, Queue};
 use crate::messages::msg::{Failure, FailureKind, Msg, PollResult, Reply, RequestId};
@@ -165,4 +166,15 @@ fn a_user_without_the_permission_is_told_which_one() {
     scene.press(&["4"]).answer(listing, Err(Failure::new(FailureKind::Denied, "denied")));
     let failure = scene.model.screens.leases.failure.clone().expect("a failure");
     assert!(super::failure_text(&failure).contains("permission to read all their keys"));
+}
+
+#[test]
+fn resigning_deletes_only_the_key_of_the_holder() {
+    let mut scene = Scene::remote(3, false);
+    assert!(!scene.leases().press(&["down", "r"]).asks(), "this lease only waits");
+    let text = format!("{:?}", scene.press(&["up", "r"]).model.overlay);
+    assert!(text.contains("The lock deploy goes to lease 20"), "{text}");
+    let delete = KeyEdit { key: "deploy/30".into(), expect: 1_100 + 0x30, new: None };
+    assert_eq!(scene.press(&["right", "enter"]).edits(), [delete]);
+    assert!(!Scene::remote(3, true).leases().press(&["r"]).asks());
 }
