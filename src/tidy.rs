@@ -29,6 +29,7 @@ const SOURCES: &[&str] = &[
     "playground/drills/src",
     "playground/health/src",
     "playground/history/src",
+    "playground/links/src",
     "playground/protocol/src",
     "tui/src",
     "tests",
@@ -39,7 +40,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/proto", &[]),
     ("node", &["proto"]),
     ("node/credentials", &["proto"]),
-    ("playground", &["advice", "credentials", "health", "proto", "protocol"]),
+    ("playground", &["advice", "credentials", "health", "link-proxies", "proto", "protocol"]),
     ("playground/bench", &["advice", "credentials", "playground", "proto", "protocol"]),
     (
         "playground/drills",
@@ -47,6 +48,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     ("playground/health", &[]),
     ("playground/history", &[]),
+    ("playground/links", &["protocol"]),
     ("playground/protocol", &["advice", "health"]),
     ("tui", &["advice", "credentials", "health", "proto", "protocol"]),
 ];
@@ -58,6 +60,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "drills",
     "health",
     "history",
+    "link-proxies",
     "node",
     "playground",
     "proto",
@@ -81,9 +84,9 @@ const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
     ),
     (
         &[
-            "playground/src/links/link_stream",
-            "playground/src/links/http_head",
-            "playground/src/links/link_selector",
+            "playground/links/src/link_stream",
+            "playground/links/src/http_head",
+            "playground/src/link_selector",
         ],
         &["tokio", "Instant::now", "rand::", "std::net"],
     ),

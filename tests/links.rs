@@ -12,7 +12,7 @@ mod support;
 
 use std::time::Duration;
 
-use playground::links::LinkProxies;
+use link_proxies::LinkProxies;
 use protocol::LinkFault;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};

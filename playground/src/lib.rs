@@ -22,7 +22,7 @@ pub mod event_log;
 pub mod exit_reason;
 pub mod faults;
 pub mod launch;
-pub mod links;
+pub mod link_selector;
 pub mod logs;
 pub mod membership;
 mod membership_client;

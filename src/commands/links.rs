@@ -9,7 +9,7 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use playground::{Home, PlaygroundError, links::LinkSelector};
+use playground::{Home, PlaygroundError, link_selector::LinkSelector};
 use protocol::{ClusterView, LinkFault, LinkView, Request};
 
 use super::{

@@ -4,10 +4,11 @@
 
 use std::time::Duration;
 
+use link_proxies::LinkProxies;
 use protocol::{Capability, ClusterView, LinkFault, NodeState, Refusal, Reply};
 
 use super::{Supervisor, requests::refuse};
-use crate::links::{LinkProxies, LinkSelector};
+use crate::link_selector::LinkSelector;
 
 /// Members that have served for this time have exchanged messages.
 const CONNECTED_AFTER: Duration = Duration::from_secs(5);

@@ -16,6 +16,7 @@ use std::{
 };
 
 use credentials::{Session, Wire};
+use link_proxies::LinkProxies;
 use protocol::{Refusal, Reply, Request};
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -27,7 +28,6 @@ use crate::{
     PlaygroundError,
     dirs::ClusterDirs,
     event_log::EventLog,
-    links::LinkProxies,
     membership::{MembershipChange, StepResult},
     nodes::{Identity, NodeEvent, Nodes, Order, Signal},
     owner_session,

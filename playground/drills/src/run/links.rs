@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use playground::PlaygroundError;
-use playground::links::LinkSelector;
+use playground::link_selector::LinkSelector;
 use playground::selector::Eligible;
 use protocol::{ClusterView, LinkFault, Request};
 
