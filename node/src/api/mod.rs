@@ -36,13 +36,13 @@ mod peer_queries;
 pub mod plain_reply;
 pub mod profiles;
 mod range_stream;
+mod request_body;
 pub mod request_extensions;
 mod response_stream;
 pub mod route;
 mod rpc_call;
 mod snapshot;
 mod split_body;
-mod unary;
 pub mod v2;
 pub mod watch;
 

@@ -27,7 +27,7 @@ use super::body_limit::LimitedBody;
 use super::credentials::Credentials;
 use super::message_count::CountedRequest;
 use super::rpc_call::{Call, client_version};
-use super::{Service, gate, packed, unary};
+use super::{Service, gate, packed, request_body};
 use crate::rpc_errors;
 use crate::rpc_methods::{RpcMethod, unknown_method};
 
@@ -109,7 +109,7 @@ impl Services {
         {
             return refusal.into_http();
         }
-        if let Some(response) = unary::answer(&self.service, method, &mut request).await {
+        if let Some(response) = request_body::answer(&self.service, method, &mut request).await {
             return response;
         }
         let answer = match method.service {
