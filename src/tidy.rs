@@ -76,7 +76,7 @@ const ROOT_ONLY: &[&str] = &["anyhow", "clap", "directories", "tracing-subscribe
 const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
     (&["node/src/state"], &["tokio", "tonic", "Instant::now", "SystemTime::now", "rand::"]),
     // Tasks of clients are measured: `turns::spawn`.
-    (&["node/src/api"], &["tokio::spawn"]),
+    (&["node/src/api"], &["tokio::spawn", "task::spawn"]),
     (&["node/src/proxy/balancer"], &["tokio", "tonic", "Instant::now", "rand::"]),
     (
         &["node/src/consensus/core", "node/src/consensus/router", "node/src/consensus/read_gate"],

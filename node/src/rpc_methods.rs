@@ -56,14 +56,14 @@ const fn method(
 }
 
 pub const KV: &str = "etcdserverpb.KV";
-const WATCH: &str = "etcdserverpb.Watch";
+pub const WATCH: &str = "etcdserverpb.Watch";
 pub const LEASE: &str = "etcdserverpb.Lease";
-const CLUSTER: &str = "etcdserverpb.Cluster";
-const MAINTENANCE: &str = "etcdserverpb.Maintenance";
-const AUTH: &str = "etcdserverpb.Auth";
-const LOCK: &str = "v3lockpb.Lock";
-const ELECTION: &str = "v3electionpb.Election";
-const HEALTH: &str = "grpc.health.v1.Health";
+pub const CLUSTER: &str = "etcdserverpb.Cluster";
+pub const MAINTENANCE: &str = "etcdserverpb.Maintenance";
+pub const AUTH: &str = "etcdserverpb.Auth";
+pub const LOCK: &str = "v3lockpb.Lock";
+pub const ELECTION: &str = "v3electionpb.Election";
+pub const HEALTH: &str = "grpc.health.v1.Health";
 
 /// Every method of every service, in the order in which `/metrics` lists them.
 pub static METHODS: &[RpcMethod] = &[

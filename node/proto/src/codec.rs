@@ -10,12 +10,12 @@
 use std::any::TypeId;
 use std::marker::PhantomData;
 
-use bytes::Buf as _;
+use bytes::{Buf as _, Bytes};
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec as TonicCodec, DecodeBuf, Decoder as TonicDecoder};
-use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
+use tonic_prost::{ProstCodec, ProstEncoder};
 
 use crate::etcdserverpb::TxnRequest;
 
@@ -57,32 +57,40 @@ where
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        Decoder(ProstCodec::<T, U>::raw_decoder(buffers()))
+        Decoder(PhantomData)
     }
 }
 
 /// Decodes messages of the type `U`.
-pub struct Decoder<U>(ProstDecoder<U>);
+pub struct Decoder<U>(PhantomData<U>);
 
 impl<U: Message + Default + 'static> TonicDecoder for Decoder<U> {
     type Item = U;
     type Error = Status;
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        if TypeId::of::<U>() == TypeId::of::<TxnRequest>() {
-            // tonic's buffer is contiguous, so `chunk` is the whole message.
-            let mut left = TXN_ENTRIES_MAX;
-            if buffer.remaining() > left && !has_few_entries(buffer.chunk(), &mut left, TXN_DEPTH) {
-                let text = "etcdserver: too many operations in txn request";
-                return Err(Status::invalid_argument(text));
-            }
-        }
-        self.0.decode(buffer)
+        decode(buffer.copy_to_bytes(buffer.remaining())).map(Some)
     }
 
     fn buffer_settings(&self) -> BufferSettings {
         buffers()
     }
+}
+
+/// Decodes one message; its `bytes` fields share `encoded`. Malformed bytes are an internal error,
+/// as gRPC prescribes.
+pub fn decode<U: Message + Default + 'static>(encoded: Bytes) -> Result<U, Status> {
+    if TypeId::of::<U>() == TypeId::of::<TxnRequest>() {
+        let mut left = TXN_ENTRIES_MAX;
+        if encoded.len() > left && !has_few_entries(&encoded, &mut left, TXN_DEPTH) {
+            return Err(Status::invalid_argument("etcdserver: too many operations in txn request"));
+        }
+    }
+    U::decode(encoded).map_err(malformed)
+}
+
+fn malformed(error: prost::DecodeError) -> Status {
+    Status::internal(error.to_string())
 }
 
 /// Whether an encoded transaction has at most `left` entries; subtracts their number from `left`.

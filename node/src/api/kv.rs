@@ -20,6 +20,7 @@ use crate::rpc_errors::to_status;
 use crate::state::apply::Reply;
 use crate::state::auth::Caller;
 use crate::state::mvcc::{self, check};
+use crate::util::task;
 
 impl Service {
     /// Reads this member's applied state. Old values may have to be read from disk; that is done on
@@ -33,7 +34,7 @@ impl Service {
             return read(self);
         }
         let service = self.clone();
-        let done = tokio::task::spawn_blocking(move || read(&service)).await;
+        let done = task::spawn_blocking(move || read(&service)).await;
         done.map_err(|_| to_status(crate::consensus::handle::ConsensusError::Stopped))?
     }
 
@@ -262,7 +263,7 @@ impl Kv for Service {
         let Reply::Compaction(mut response) = reply else { return Err(unexpected(&reply)) };
         if let Some(compacted) = physical {
             let store = self.member.store.clone();
-            let wait = tokio::task::spawn_blocking(move || store.wait_compacted(compacted));
+            let wait = task::spawn_blocking(move || store.wait_compacted(compacted));
             if let Ok(Err(error)) = wait.await {
                 return Err(Status::unknown(error.to_string()));
             }

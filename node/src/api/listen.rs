@@ -1,18 +1,17 @@
 //! Listeners for clients: gRPC (HTTP/2) and plain HTTP on one port, or on separate ones.
 //!
-//! gRPC requests go to [`Services`]; others go to [`gateway`], [`v2`] or [`plain`] if [`access`]
+//! gRPC requests go to [`super::route`]; others go to [`gateway`], [`v2`] or [`plain`] if [`access`]
 //! allows them. The receive window is large, because h2 closes a connection whose unread small
 //! frames exceed half of it.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use http::{Request, Response, StatusCode, Version, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::server::conn::auto;
+use hyper_util::rt::TokioTimer;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -20,8 +19,8 @@ use super::authority::{AuthorityRepair, LIST_MAX};
 use super::connection_task::ConnectionExecutor;
 use super::counted_io::CountedIo;
 use super::credentials::Credentials;
+use super::http_server::{self, HttpSettings};
 use super::request_extensions::ClientCertificate;
-use super::route::Services;
 use super::{Service, access, gateway, http as plain, plain_reply, v2};
 use crate::config;
 use crate::metrics::spans::Remote;
@@ -59,7 +58,7 @@ pub enum Traffic {
 
 /// Shared by all requests of a connection.
 struct Port {
-    services: Services,
+    service: Service,
     traffic: Traffic,
     secure: bool,
     certificate: Option<ClientCertificate>,
@@ -71,7 +70,7 @@ struct Port {
 
 impl Port {
     async fn answer(&self, mut request: Request<Incoming>) -> Response<Body> {
-        if self.services.service.member.config.http.print_authority {
+        if self.service.member.config.http.print_authority {
             print_authority(&request);
         }
         if let Some(certificate) = &self.certificate {
@@ -97,7 +96,7 @@ impl Port {
         }
         match (is_grpc, self.traffic) {
             (true, Traffic::All | Traffic::Grpc) => {
-                self.services.answer(request.map(Body::new)).await
+                self.service.answer_grpc(request.map(Body::new)).await
             }
             (false, Traffic::Grpc) => {
                 let text = "this port speaks gRPC only; HTTP has one of its own\n";
@@ -119,7 +118,7 @@ impl Port {
         if self.calls.open().1 > OPEN_CALLS_MAX {
             return Some(Status::resource_exhausted("too many calls are open on this member"));
         }
-        let service = &self.services.service;
+        let service = &self.service;
         let credentials = Credentials::of(request.headers(), request.extensions());
         if !service.auth_enabled()
             || service.identify(&credentials).await.is_ok_and(|caller| !caller.name.is_empty())
@@ -131,7 +130,7 @@ impl Port {
     }
 
     async fn answer_plain(&self, request: Request<Incoming>) -> Response<Body> {
-        let member = self.services.service.member.clone();
+        let member = self.service.member.clone();
         let rules = &member.config.http;
         let origin = request.headers().get(header::ORIGIN).cloned();
         let mut response = match access::refusal(rules, &request, self.secure) {
@@ -149,10 +148,10 @@ impl Port {
         if !has_valid_escapes(path) {
             return whole(plain_reply::text(StatusCode::BAD_REQUEST, "400 Bad Request"));
         }
-        if self.services.service.member.config.grpc_gateway && gateway::serves(path) {
-            return gateway::answer(&self.services, request).await;
+        if self.service.member.config.grpc_gateway && gateway::serves(path) {
+            return gateway::answer(&self.service, request).await;
         }
-        let service = &self.services.service;
+        let service = &self.service;
         if service.member.config.enable_v2 && v2::owns(request.uri().path()) {
             return v2::answer(service, request).await;
         }
@@ -168,7 +167,8 @@ fn has_valid_escapes(path: &str) -> bool {
     })
 }
 
-fn whole(reply: plain_reply::Reply) -> Response<Body> {
+/// A plain reply as a response of the server.
+pub(super) fn whole(reply: plain_reply::Reply) -> Response<Body> {
     reply.map(|body| Body::new(body.map_err(|never| match never {})))
 }
 
@@ -185,10 +185,9 @@ fn print_authority(request: &Request<Incoming>) {
 pub async fn serve(listener: Listener, options: AcceptOptions, traffic: Traffic, service: Service) {
     let asks = service.member.config.security.client.client_cert_auth;
     let traces = service.member.spans.is_some();
-    let services = Services::new(service);
     accept::run(listener, options, move |connection| {
         let port = Arc::new(Port {
-            services: services.clone(),
+            service: service.clone(),
             traffic,
             secure: connection.is_secure(),
             certificate: connection
@@ -197,7 +196,7 @@ pub async fn serve(listener: Listener, options: AcceptOptions, traffic: Traffic,
                 .filter(|_| asks)
                 .map(|common_name| ClientCertificate { common_name }),
             remote: connection.remote.filter(|_| traces).map(Remote),
-            calls: ConnectionExecutor::new(services.service.open_calls.clone()),
+            calls: ConnectionExecutor::new(service.open_calls.clone()),
         });
         serve_connection(port, connection)
     })
@@ -205,28 +204,23 @@ pub async fn serve(listener: Listener, options: AcceptOptions, traffic: Traffic,
 }
 
 async fn serve_connection(port: Arc<Port>, connection: Connection) {
-    let member = port.services.service.member.clone();
+    let member = port.service.member.clone();
     let rules = member.config.http.clone();
     let (connection, cork) = cork(connection);
     let stream = PingLimited::new(CountedIo::new(connection, member), rules.ping_interval_min);
     let calls = port.calls.clone();
-    let handler = hyper::service::service_fn(move |request| {
+    let handler = Box::new(move |request| {
         let port = port.clone();
-        // Boxed: hyper moves the future several times, and keeps its room as long as a stream lives.
-        Box::pin(async move { Ok::<_, Infallible>(port.answer(request).await) })
+        async move { port.answer(request).await }.boxed()
     });
-    let builder = builder(&rules, calls.clone());
-    let connection = async move {
-        let io = TokioIo::new(AuthorityRepair::new(stream));
-        // Errors here only mean that the client's connection has ended.
-        cork.around(builder.serve_connection_with_upgrades(io, handler)).await;
-    };
-    calls.run(connection).await;
+    let stream = Box::new(AuthorityRepair::new(stream));
+    let connection = http_server::serve(builder(&rules, calls.clone()), stream, handler);
+    calls.run(cork.around(connection)).await;
 }
 
 /// HTTP server settings for client connections; `executor` runs the calls.
-pub fn builder<E>(rules: &config::Http, executor: E) -> auto::Builder<E> {
-    let mut builder = auto::Builder::new(executor);
+pub fn builder(rules: &config::Http, executor: ConnectionExecutor) -> HttpSettings {
+    let mut builder = HttpSettings::new(executor);
     builder
         .http1()
         .timer(TokioTimer::new())

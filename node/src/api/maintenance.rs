@@ -18,6 +18,7 @@ use super::snapshot;
 use super::{Service, unexpected};
 use crate::rpc_errors::{self, to_status};
 use crate::state::apply::Reply;
+use crate::util::task;
 
 impl Service {
     /// Version of the storage format: as in etcd, the cluster version.
@@ -100,7 +101,7 @@ impl Maintenance for Service {
         _request: Request<DefragmentRequest>,
     ) -> Result<Response<DefragmentResponse>, Status> {
         let member = self.member.clone();
-        let done = tokio::task::spawn_blocking(move || member.defragment());
+        let done = task::spawn_blocking(move || member.defragment());
         match done.await {
             Ok(Ok(())) => Ok(Response::new(DefragmentResponse { header: None })),
             Ok(Err(error)) => Err(Status::unknown(error.to_string())),

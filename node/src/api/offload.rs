@@ -11,6 +11,8 @@ use std::panic::resume_unwind;
 use tokio::sync::Semaphore;
 use tokio::task::coop::consume_budget;
 
+use crate::util::task;
+
 /// Work on more bytes than this runs on another thread.
 pub const INLINE_BYTES_MAX: usize = 32 << 10;
 /// Long computations that may run at the same time.
@@ -53,7 +55,7 @@ pub async fn on_thread<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'sta
     // The semaphore is never closed. The permit is released when the computation ends, even if the
     // client has disconnected before.
     let permit = LONG.acquire().await;
-    let done = tokio::task::spawn_blocking(move || {
+    let done = task::spawn_blocking(move || {
         let _held = permit;
         work()
     });

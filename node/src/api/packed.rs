@@ -1,7 +1,7 @@
-//! Responses that are encoded in advance: ranges, and large ones outside the client thread.
+//! Encodes the responses of unary calls; large ones outside the client thread.
 //!
-//! tonic encodes a response in one go on the thread of its call. A large one is therefore encoded
-//! in advance on another thread and attached to an empty message, which [`unpack`] replaces.
+//! A handler returns a message of its method's type. One that was encoded in advance is attached to
+//! an empty message, and [`into_http`] sends it instead.
 
 use std::convert::Infallible;
 
@@ -20,6 +20,8 @@ use super::offload::{self, LargeResponse};
 pub const ITEMS_MAX: usize = 1000;
 /// Bytes that the client thread encodes for one request.
 pub const BYTES_MAX: usize = 512 << 10;
+/// The largest message that gRPC clients accept.
+pub const SEND_BYTES_MAX: usize = i32::MAX as usize;
 /// Length of gRPC's message prefix: one byte of flags, four of length.
 pub const PREFIX: usize = 5;
 
@@ -70,21 +72,25 @@ fn pack<T: Message + Default>(message: T) -> Result<Response<T>, Status> {
 /// A response whose message of `length` bytes is written by `encode`.
 pub fn encoded<T: Default>(
     length: usize,
-    encode: impl FnOnce(&mut Vec<u8>),
+    encode: impl Fn(&mut Vec<u8>),
 ) -> Result<Response<T>, Status> {
     let mut response = Response::new(T::default());
-    response.extensions_mut().insert(Packed(with_prefix(length, encode)?));
+    response.extensions_mut().insert(Packed(with_prefix(length, &encode)?));
     Ok(response)
 }
 
-fn with_prefix(length: usize, encode: impl FnOnce(&mut Vec<u8>)) -> Result<Bytes, Status> {
-    // The limit of gRPC clients, with tonic's text.
-    let most = i32::MAX as usize;
-    if length > most {
+/// Refuses a message that no client accepts, with tonic's text.
+pub fn check_length(length: usize) -> Result<(), Status> {
+    if length > SEND_BYTES_MAX {
         return Err(Status::out_of_range(format!(
-            "Error, encoded message length too large: found {length} bytes, the limit is: {most} bytes"
+            "Error, encoded message length too large: found {length} bytes, the limit is: {SEND_BYTES_MAX} bytes"
         )));
     }
+    Ok(())
+}
+
+fn with_prefix(length: usize, encode: &dyn Fn(&mut Vec<u8>)) -> Result<Bytes, Status> {
+    check_length(length)?;
     let mut bytes = Vec::with_capacity(PREFIX + length);
     bytes.put_u8(0);
     bytes.put_u32(length as u32);
@@ -94,19 +100,26 @@ fn with_prefix(length: usize, encode: impl FnOnce(&mut Vec<u8>)) -> Result<Bytes
 
 /// The HTTP response for the result of a handler that sets no metadata.
 pub fn into_http<T: Message>(response: Response<T>) -> Result<http::Response<Body>, Status> {
-    let (_, message, mut extensions) = response.into_parts();
+    let (_, message, extensions) = response.into_parts();
+    encode_response(extensions, message.encoded_len(), &|out| message.encode_raw(out))
+}
+
+fn encode_response(
+    mut extensions: http::Extensions,
+    length: usize,
+    encode: &dyn Fn(&mut Vec<u8>),
+) -> Result<http::Response<Body>, Status> {
     Ok(http_response(match extensions.remove() {
         Some(Packed(bytes)) => bytes,
-        None => with_prefix(message.encoded_len(), |out| message.encode_raw(out))?,
+        None => with_prefix(length, encode)?,
     }))
 }
 
-/// Replaces the empty message of a response by the encoded one attached to it, if any.
-pub fn unpack(mut response: http::Response<Body>) -> http::Response<Body> {
-    match response.extensions_mut().remove() {
-        Some(Packed(bytes)) => http_response(bytes),
-        None => response,
-    }
+/// A gRPC response with this body, which ends with the status.
+pub fn grpc_response(body: Body) -> http::Response<Body> {
+    let mut response = http::Response::new(body);
+    response.headers_mut().insert(header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+    response
 }
 
 fn http_response(bytes: Bytes) -> http::Response<Body> {
@@ -114,8 +127,7 @@ fn http_response(bytes: Bytes) -> http::Response<Body> {
     let trailers = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
     let frames = [Frame::data(bytes), Frame::trailers(trailers)].map(Ok::<_, Infallible>);
     let body = StreamBody::new(futures::stream::iter(frames));
-    let mut response = http::Response::new(Body::new(body));
-    response.headers_mut().insert(header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+    let mut response = grpc_response(Body::new(body));
     if is_large {
         // Tells the gateway to decode it on another thread as well.
         response.extensions_mut().insert(LargeResponse);
@@ -139,9 +151,7 @@ mod tests {
             RangeResponse { kvs: vec![kv(BYTES_MAX), kv(1)], count: 2, ..Default::default() };
         let packed = pack(message.clone()).unwrap();
         assert!(packed.get_ref().kvs.is_empty());
-        let mut response = http::Response::new(Body::empty());
-        *response.extensions_mut() = packed.extensions().clone();
-        let response = unpack(response);
+        let response = into_http(packed).unwrap();
         let body = response.into_body().collect().await.unwrap();
         assert_eq!(body.trailers().unwrap()["grpc-status"], "0");
         let bytes = body.to_bytes();

@@ -4,6 +4,9 @@
 use crate::rpc_errors;
 use std::time::Duration;
 
+use futures::FutureExt as _;
+use hyper::body::Incoming;
+use hyper_util::rt::TokioTimer;
 use proto::peer::peer_client::PeerClient;
 use proto::peer::peer_server::{Peer, PeerServer};
 use proto::peer::{
@@ -11,18 +14,18 @@ use proto::peer::{
     LeaseTimeToLiveResponse, Member, MembersRequest, MembersResponse, PromoteRequest,
     PromoteResponse, SnapshotChunk, SnapshotReceived,
 };
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::{Channel, Server};
+use tonic::body::Body;
+use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::Service;
-use super::listen::PENDING_RESETS_MAX;
+use super::connection_task::ConnectionExecutor;
+use super::http_server::{self, HttpSettings};
+use super::listen::{PENDING_RESETS_MAX, whole};
+use super::{Service, plain_reply};
 use crate::consensus::transport::{accept, receive};
-use crate::net::Listener;
 use crate::net::accept::{self as accept_loop, AcceptOptions};
+use crate::net::{Connection, Listener};
 use crate::state::lease::LeaseError;
-use crate::util::turns;
 
 const MESSAGE_BYTES_MAX: usize = 1 << 30;
 const WINDOW_BYTES: u32 = 16 << 20;
@@ -31,36 +34,45 @@ const WINDOW_BYTES: u32 = 16 << 20;
 /// dead for long; the peer itself replaces a broken connection much earlier.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 
-/// Accepted connections that may wait for the server.
-const WAITING: usize = 64;
-
 /// Serves other members. Must be called on the peers' runtime.
 pub async fn serve(listener: Listener, options: AcceptOptions, service: Service) {
-    let (admitted, connections) = mpsc::channel(WAITING);
-    let transport = service.member.transport.clone();
-    let accepting = accept_loop::run(listener, options, move |connection| {
-        let (admitted, transport) = (admitted.clone(), transport.clone());
-        async move {
-            if let Some(connection) = accept::serve(&transport, connection).await {
-                let _ = admitted.send(Ok::<_, std::io::Error>(connection)).await;
-            }
-        }
-    });
-    turns::spawn("peer listener", accepting);
+    let serve = move |connection| serve_connection(service.clone(), connection);
+    accept_loop::run(listener, options, serve).await;
+}
+
+async fn serve_connection(service: Service, connection: Connection) {
+    let Some(connection) = accept::serve(&service.member.transport, connection).await else {
+        return;
+    };
     let peers = PeerServer::new(service)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let served = Server::builder()
+    let calls = ConnectionExecutor::default();
+    let mut settings = HttpSettings::new(calls.clone());
+    settings.http1().timer(TokioTimer::new()).keep_alive(false);
+    settings
+        .http2()
+        .timer(TokioTimer::new())
         .initial_connection_window_size(WINDOW_BYTES)
         .initial_stream_window_size(WINDOW_BYTES)
-        .http2_max_pending_accept_reset_streams(Some(PENDING_RESETS_MAX))
+        .max_concurrent_streams(None)
+        .max_pending_accept_reset_streams(PENDING_RESETS_MAX)
         // A peer whose host has failed does not close its connections.
-        .http2_keepalive_interval(Some(PING_INTERVAL))
-        .serve_with_incoming(peers, ReceiverStream::new(connections))
-        .await;
-    if let Err(error) = served {
-        tracing::error!(%error, "the peer service has stopped");
+        .keep_alive_interval(PING_INTERVAL);
+    let handler = Box::new(move |request| answer(peers.clone(), request).boxed());
+    calls.run(http_server::serve(settings, Box::new(connection), handler)).await;
+}
+
+async fn answer(
+    mut peers: PeerServer<Service>,
+    request: http::Request<Incoming>,
+) -> http::Response<Body> {
+    // Any web page can make a browser send HTTP/1 to this port.
+    if request.version() != http::Version::HTTP_2 {
+        return whole(plain_reply::not_found());
     }
+    let Ok(response) = tower::Service::call(&mut peers, request.map(Body::new)).await;
+    response
 }
 
 impl Service {

@@ -13,6 +13,7 @@ use super::hash::{Coverage, HashError, Hashed, MemberHash, hash_kv};
 use crate::consensus::handle::ConsensusError;
 use crate::rpc_errors::to_status;
 use crate::state::membership::version::Version;
+use crate::util::task;
 
 /// How long a follower waits until it has applied the requested revision.
 const CATCH_UP: Duration = Duration::from_secs(1);
@@ -27,8 +28,7 @@ impl Service {
     pub async fn hash_here(&self, revision: i64, coverage: Coverage) -> Result<Hashed, Status> {
         let member = self.member.clone();
         let begin = Instant::now();
-        let hashed =
-            tokio::task::spawn_blocking(move || hash_kv(&member, revision, coverage)).await;
+        let hashed = task::spawn_blocking(move || hash_kv(&member, revision, coverage)).await;
         self.member.metrics.hash_rev.observe(begin.elapsed());
         match hashed.map_err(|_| to_status(ConsensusError::Stopped))? {
             Ok(hashed) => Ok(hashed),

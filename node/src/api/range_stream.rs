@@ -22,6 +22,7 @@ use crate::rpc_errors::to_status;
 use crate::state::auth::Caller;
 use crate::state::mvcc::{self, RangeReader};
 use crate::storage::store::Compaction;
+use crate::util::task;
 use crate::util::turns;
 
 /// How long a slow client can keep compacted revisions on disk and in the index.
@@ -66,7 +67,7 @@ impl Service {
 async fn blocking<R: Send + 'static>(
     work: impl FnOnce() -> R + Send + 'static,
 ) -> Result<R, Status> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = task::spawn_blocking(work).await;
     done.map_err(|_| to_status(ConsensusError::Stopped))
 }
 

@@ -1,64 +1,71 @@
-//! The short way to the handlers of the most frequent unary calls.
+//! Reads the gRPC messages in the body of a request.
 //!
-//! Nearly every such request arrives as one small message in one frame. It is decoded where it
-//! lies, without the streams and buffers of tonic's servers.
+//! Nearly every unary request arrives as one small message in one frame. It is taken where it lies,
+//! without tonic's streams and buffers.
 //!
 //! # Invariant
-//! Both ways call the same handlers. A request that is unusual in any respect (large, split,
-//! compressed, malformed) is left unchanged for tonic, which alone produces protocol errors.
+//! A body that is unusual in any respect (large, split, compressed, cut off) is passed unchanged to
+//! tonic's decoder, which alone produces the errors of the framing.
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
-use http::{Request, Response};
+use http::HeaderMap;
 use http_body::Frame;
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
 use prost::Message;
-use proto::etcdserverpb::kv_server::Kv as _;
-use proto::etcdserverpb::lease_server::Lease as _;
-use tonic::Status;
 use tonic::body::Body;
+use tonic::codec::Codec as _;
+use tonic::metadata::MetadataValue;
+use tonic::{Status, Streaming};
 
-use super::Service;
-use super::packed::{self, PREFIX};
-use crate::rpc_methods::{KV, LEASE, RpcMethod};
+use super::packed::PREFIX;
+use crate::util::bytes_codec::BytesCodec;
 
-/// Far below every size limit of tonic's servers and of `proto::codec`.
+/// Far below every size limit of a request.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
 
-/// The response; `None` if the request is left for tonic.
-pub async fn answer(
-    service: &Service,
-    method: &RpcMethod,
-    request: &mut Request<Body>,
-) -> Option<Response<Body>> {
-    match (method.service, method.name) {
-        (KV, "Range") => call(request, |request| service.range(request)).await,
-        (KV, "Put") => call(request, |request| service.put(request)).await,
-        (KV, "DeleteRange") => call(request, |request| service.delete_range(request)).await,
-        (KV, "Txn") => call(request, |request| service.txn(request)).await,
-        (LEASE, "LeaseGrant") => call(request, |request| service.lease_grant(request)).await,
-        _ => None,
+/// Refuses a request that announces compressed messages; etcd has no decompressor either.
+pub fn check_encoding(headers: &HeaderMap) -> Result<(), Status> {
+    let encoding = headers.get("grpc-encoding").filter(|encoding| *encoding != "identity");
+    let Some(encoding) = encoding else { return Ok(()) };
+    let name = String::from_utf8_lossy(encoding.as_bytes());
+    let mut refusal =
+        Status::unimplemented(format!("Content is compressed with `{name}` which isn't supported"));
+    refusal.metadata_mut().insert("grpc-accept-encoding", MetadataValue::from_static("identity"));
+    Err(refusal)
+}
+
+/// The encoded message of a request that has only one, of at most `limit` bytes.
+pub async fn message(mut body: Body, limit: usize) -> Result<Bytes, Status> {
+    match take_message(&mut body).await {
+        Some(message) => Ok(message),
+        // Boxed, to keep the future of the usual case small.
+        None => Box::pin(assemble_message(body, limit)).await,
     }
 }
 
-async fn call<Q: Message + Default, A: Message, F>(
-    request: &mut Request<Body>,
-    handler: impl FnOnce(tonic::Request<Q>) -> F,
-) -> Option<Response<Body>>
-where
-    F: Future<Output = Result<tonic::Response<A>, Status>>,
-{
-    if request.headers().get("grpc-encoding").is_some_and(|encoding| encoding != "identity") {
-        return None;
-    }
-    let message = take_message(request.body_mut()).await?;
-    let answer = handler(tonic::Request::from_http(std::mem::take(request).map(|_| message)));
-    Some(answer.await.and_then(packed::into_http).unwrap_or_else(Status::into_http))
+/// The messages of a client's stream, each of at most `limit` bytes.
+pub fn messages<Q: Message + Default + 'static>(body: Body, limit: usize) -> Streaming<Q> {
+    let decoder = proto::codec::Codec::<(), Q>::default().decoder();
+    Streaming::new_request(decoder, body, None, Some(limit))
+}
+
+async fn assemble_message(body: Body, limit: usize) -> Result<Bytes, Status> {
+    let mut messages = Streaming::new_request(BytesCodec, body, None, Some(limit));
+    let missing = || Status::internal("Missing request message.");
+    let message = messages.message().await?.ok_or_else(missing)?;
+    // Reads to the end, so that a request that its client resets has no effect.
+    messages.trailers().await?;
+    Ok(message)
 }
 
 /// The message, if it is the whole body. Otherwise the frames that were read are put back.
-async fn take_message<Q: Message + Default>(body: &mut Body) -> Option<Q> {
-    let first = body.frame().await?;
+async fn take_message(body: &mut Body) -> Option<Bytes> {
+    let Some(first) = body.frame().await else {
+        // A body must not be polled after its end.
+        *body = Body::empty();
+        return None;
+    };
     let mut second = None;
     if let Some(bytes) = data(&first).and_then(without_prefix) {
         second = body.frame().await;
@@ -66,14 +73,8 @@ async fn take_message<Q: Message + Default>(body: &mut Body) -> Option<Q> {
         if second.as_ref().and_then(data).is_some_and(Bytes::is_empty) {
             second = body.frame().await;
         }
-        if second.is_none()
-            && let Ok(message) = Q::decode(bytes)
-        {
-            return Some(message);
-        }
         if second.is_none() {
-            // A body must not be polled after its end.
-            *body = Body::empty();
+            return Some(bytes);
         }
     }
     let read = stream::iter(std::iter::once(first).chain(second));
@@ -94,8 +95,6 @@ fn without_prefix(data: &Bytes) -> Option<Bytes> {
 
 #[cfg(test)]
 mod tests {
-    use proto::etcdserverpb::PutRequest;
-
     use super::*;
 
     /// A put of the key `k`.
@@ -109,22 +108,41 @@ mod tests {
     #[tokio::test]
     async fn one_whole_message_is_taken() {
         for frames in [&[PUT][..], &[PUT, b""]] {
-            let put: PutRequest = take_message(&mut body(frames)).await.unwrap();
-            assert_eq!(put.key, "k");
+            assert_eq!(take_message(&mut body(frames)).await.unwrap(), PUT[PREFIX..]);
         }
     }
 
     #[tokio::test]
     async fn every_other_body_is_left_unchanged() {
         let compressed = b"\x01\0\0\0\x03\x0a\x01k";
-        let malformed = b"\0\0\0\0\x03\x0a\x02k";
+        let cut_off = b"\0\0\0\0\x04\x0a\x01k";
         let mut bodies: Vec<Vec<&[u8]>> =
-            vec![vec![compressed], vec![malformed], vec![PUT, PUT], vec![PUT, b"", b"x", b"y"]];
+            vec![vec![compressed], vec![cut_off], vec![PUT, PUT], vec![PUT, b"", b"x", b"y"]];
         bodies.extend((0..PUT.len()).map(|at| vec![&PUT[..at], &PUT[at..]]));
         for frames in bodies {
             let mut body = body(&frames);
-            assert_eq!(take_message::<PutRequest>(&mut body).await, None, "{frames:?}");
+            assert_eq!(take_message(&mut body).await, None, "{frames:?}");
             assert_eq!(body.collect().await.unwrap().to_bytes(), frames.concat());
         }
+    }
+
+    #[tokio::test]
+    async fn a_split_message_is_assembled_and_an_incomplete_one_refused() {
+        for at in 0..PUT.len() {
+            let whole = message(body(&[&PUT[..at], &PUT[at..]]), 100).await;
+            assert_eq!(whole.unwrap(), PUT[PREFIX..]);
+            assert!(message(body(&[&PUT[..at]]), 100).await.is_err(), "{at}");
+        }
+        assert!(message(body(&[]), 100).await.is_err());
+    }
+
+    #[test]
+    fn compression_is_refused() {
+        let check = |name: &str| {
+            let header = ("grpc-encoding".parse().unwrap(), name.parse().unwrap());
+            check_encoding(&HeaderMap::from_iter([header])).map_err(|status| status.code())
+        };
+        assert_eq!(check("identity"), Ok(()));
+        assert_eq!(check("gzip"), Err(tonic::Code::Unimplemented));
     }
 }

@@ -44,22 +44,13 @@ impl<T: Send + 'static> ResponseStream<T> {
 impl<T> ResponseSender<T> {
     /// Waits until the buffer has room, then adds a response.
     pub async fn send(&self, answer: T) {
-        self.fewer_than(AHEAD).await;
-        self.0.lock().push_back(answer);
-    }
-
-    /// Waits until the client has read all responses sent so far.
-    pub async fn all_taken(&self) {
-        self.fewer_than(1).await;
-    }
-
-    async fn fewer_than(&self, count: usize) {
         // Needs no waker: `ResponseStream` polls the producer again whenever the buffer is empty.
-        poll_fn(|_| match self.0.lock().len() < count {
+        poll_fn(|_| match self.0.lock().len() < AHEAD {
             true => Poll::Ready(()),
             false => Poll::Pending,
         })
-        .await
+        .await;
+        self.0.lock().push_back(answer);
     }
 }
 

@@ -1,150 +1,95 @@
 //! Dispatches gRPC requests to the services, with the checks and counters that apply to all.
 //!
 //! Requests of clients and requests that this member makes on a client's behalf take the same path,
-//! so every check applies to both. The service is selected by the request path, without a router:
-//! this is on the hot path of every request. All request bodies have one type, so that tonic's
-//! servers are compiled once.
+//! so every check applies to both. [`handlers`] has the handler of each method.
 
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use http::{Request, Response};
-use proto::etcdserverpb::auth_server::AuthServer;
-use proto::etcdserverpb::cluster_server::ClusterServer;
-use proto::etcdserverpb::kv_server::KvServer;
-use proto::etcdserverpb::lease_server::LeaseServer;
-use proto::etcdserverpb::maintenance_server::MaintenanceServer;
-use proto::etcdserverpb::watch_server::WatchServer;
-use proto::health::health_server::HealthServer;
-use proto::v3electionpb::election_server::ElectionServer;
-use proto::v3lockpb::lock_server::LockServer;
 use tonic::body::Body;
 use tonic::{Code, Status};
-use tower::Service as _;
 
 use super::body_limit::LimitedBody;
 use super::credentials::Credentials;
+use super::handlers::{self, Handler};
 use super::message_count::CountedRequest;
 use super::rpc_call::{Call, client_version};
-use super::{Service, gate, packed, request_body};
+use super::{Service, gate, request_body};
 use crate::rpc_errors;
 use crate::rpc_methods::{RpcMethod, unknown_method};
 
 /// As in etcd, a request message may exceed `--max-request-bytes` by this much.
 const RECEIVE_EXTRA: usize = 512 << 10;
 
-/// All gRPC services.
-#[derive(Clone)]
-pub struct Services {
-    kv: KvServer<Service>,
-    watch: WatchServer<Service>,
-    lease: LeaseServer<Service>,
-    cluster: ClusterServer<Service>,
-    maintenance: MaintenanceServer<Service>,
-    auth: AuthServer<Service>,
-    lock: LockServer<Service>,
-    election: ElectionServer<Service>,
-    health: HealthServer<Service>,
-    /// The state behind all of them.
-    pub service: Service,
-}
-
 /// Size limit of a request message.
 pub fn receive_limit(service: &Service) -> usize {
     service.member.config.limits.max_request_bytes + RECEIVE_EXTRA
 }
 
-impl Services {
-    /// Creates the services of a member.
-    pub fn new(service: Service) -> Self {
-        let receive = receive_limit(&service);
-        let send = i32::MAX as usize;
-        macro_rules! limited {
-            ($server:ident) => {
-                $server::new(service.clone())
-                    .max_decoding_message_size(receive)
-                    .max_encoding_message_size(send)
-            };
-        }
-        Self {
-            kv: limited!(KvServer),
-            watch: limited!(WatchServer),
-            lease: limited!(LeaseServer),
-            cluster: limited!(ClusterServer),
-            maintenance: limited!(MaintenanceServer),
-            auth: limited!(AuthServer),
-            lock: limited!(LockServer),
-            election: limited!(ElectionServer),
-            health: limited!(HealthServer),
-            service,
-        }
-    }
-
+impl Service {
     /// Handles and counts a client's gRPC request. While authentication is on, the size of requests
     /// from unauthenticated clients is limited.
-    pub async fn answer(&self, mut request: Request<Body>) -> Response<Body> {
+    pub async fn answer_grpc(&self, mut request: Request<Body>) -> Response<Body> {
         let method = RpcMethod::find(request.uri().path());
         let (method, version) = match (method, client_version(request.headers())) {
             (Some(method), Ok(version)) => (method, version),
             (_, Err(status)) => return status.into_http(),
             (None, _) => return unknown_method(request.uri().path()).into_http(),
         };
-        let call = Call::begin(&self.service.member, method, &request, version);
-        if self.service.auth_enabled() {
+        let call = Call::begin(&self.member, method, &request, version);
+        if self.auth_enabled() {
             let credentials = Credentials::of(request.headers(), request.extensions());
-            let service = self.service.clone();
+            let service = self.clone();
             request = request.map(|body| Body::new(LimitedBody::new(body, service, credentials)));
         }
         if let Some(count) = call.counts_requests() {
             request = request.map(|body| Body::new(CountedRequest::new(body, count)));
         }
-        call.answer(self.route(method, request).await)
+        call.answer(self.route(method, request).await.unwrap_or_else(Status::into_http))
     }
 
     /// Checks the permission and calls the method's handler.
-    async fn route(&self, method: &RpcMethod, mut request: Request<Body>) -> Response<Body> {
-        if let Some(check) = gate::access_check(method, &request)
-            && let Err(refusal) = Box::pin(self.service.authorize(check)).await
-        {
-            return refusal.into_http();
+    async fn route(
+        &self,
+        method: &RpcMethod,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, Status> {
+        if let Some(check) = gate::access_check(method, &request) {
+            Box::pin(self.authorize(check)).await?;
         }
-        if let Some(response) = request_body::answer(&self.service, method, &mut request).await {
-            return response;
+        request_body::check_encoding(request.headers())?;
+        let handler = handlers::find(method).ok_or_else(|| unknown_method(request.uri().path()))?;
+        let mut request = tonic::Request::from_http(request);
+        match handler {
+            Handler::Stream(handler) => handler(self, request).await,
+            Handler::Message(handler) => {
+                let body = std::mem::take(request.get_mut());
+                let message = request_body::message(body, receive_limit(self)).await;
+                let message = message.map_err(map_decode_error)?;
+                handler(self, request.map(|_| message)).await
+            }
         }
-        let answer = match method.service {
-            "etcdserverpb.Auth" => self.auth.clone().call(request),
-            "etcdserverpb.KV" => self.kv.clone().call(request),
-            "etcdserverpb.Watch" => self.watch.clone().call(request),
-            "etcdserverpb.Lease" => self.lease.clone().call(request),
-            "etcdserverpb.Cluster" => self.cluster.clone().call(request),
-            "etcdserverpb.Maintenance" => self.maintenance.clone().call(request),
-            "v3lockpb.Lock" => self.lock.clone().call(request),
-            "v3electionpb.Election" => self.election.clone().call(request),
-            "grpc.health.v1.Health" => self.health.clone().call(request),
-            _ => return unknown_method(request.uri().path()).into_http(),
-        };
-        let Ok(response) = answer.await;
-        packed::unpack(map_too_large(response))
     }
 }
 
 /// In-process channel to the services, for requests that this member makes itself.
 #[derive(Clone)]
 pub struct Loopback {
-    services: Services,
+    service: Service,
     counted: bool,
 }
 
 impl Loopback {
     /// For a client's request in another form, which is counted like a direct one.
-    pub fn of_client(services: Services) -> Self {
-        Self { services, counted: true }
+    pub fn of_client(service: Service) -> Self {
+        Self { service, counted: true }
     }
 
     /// For requests that are part of a client's request, which has been counted.
     pub fn within(service: Service) -> Self {
-        Self { services: Services::new(service), counted: false }
+        Self { service, counted: false }
     }
 }
 
@@ -158,13 +103,15 @@ impl tower::Service<Request<Body>> for Loopback {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let Self { services, counted } = self.clone();
+        let Self { service, counted } = self.clone();
         Box::pin(async move {
             if counted {
-                return Ok(services.answer(request).await);
+                return Ok(service.answer_grpc(request).await);
             }
             Ok(match RpcMethod::find(request.uri().path()) {
-                Some(method) => services.route(method, request).await,
+                Some(method) => {
+                    service.route(method, request).await.unwrap_or_else(Status::into_http)
+                }
                 None => unknown_method(request.uri().path()).into_http(),
             })
         })

@@ -20,6 +20,7 @@ use tonic::Status;
 use crate::backup;
 use crate::context::ServerContext;
 use crate::storage::files;
+use crate::util::task;
 use crate::util::turns;
 
 /// etcd's chunk size; clients rely on it.
@@ -48,7 +49,7 @@ async fn send(
     chunks: &mpsc::Sender<Result<SnapshotResponse, Status>>,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let (begin, making) = (Instant::now(), member.clone());
-    let (file, total) = tokio::task::spawn_blocking(move || write(&making)).await??;
+    let (file, total) = task::spawn_blocking(move || write(&making)).await??;
     let mut file = tokio::fs::File::from_std(file);
     file.rewind().await?;
     let mut hash = Sha256::new();

@@ -3,27 +3,34 @@
 //! Events are taken from the hub only as fast as the client reads; the hub limits how many are
 //! buffered.
 
-use crate::rpc_errors;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use http::HeaderMap;
+use http_body::Frame;
+use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::watch_server::Watch;
-use proto::etcdserverpb::{WatchRequest, WatchResponse};
 use tokio::sync::watch;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::body::Body;
+use tonic::{Request, Status, Streaming};
 
 use super::credentials::Credentials;
-use super::response_stream::{ResponseSender, ResponseStream};
-use super::{Service, check_permission};
+use super::{Service, check_permission, packed};
 use crate::consensus::inputs::Leadership;
+use crate::rpc_errors;
 use crate::state::auth::Caller;
 use crate::util::turns;
 use crate::util::when_woken::when_woken;
-use crate::watch::WatchSpec;
 use crate::watch::service::WatchStream;
+use crate::watch::{Delivery, WatchSpec};
 
-/// Bytes taken from the hub at a time.
-const TAKE_BYTES: usize = 1 << 20;
+/// Bytes taken from the hub and encoded at a time.
+const TAKE_BYTES: usize = 32 << 10;
 /// Delay before a full buffer of the stream is checked again.
 const FULL_PAUSE: Duration = Duration::from_millis(20);
 /// As in etcd, a response may exceed the request size limit by this much.
@@ -31,40 +38,96 @@ const RESPONSE_EXTRA: usize = 512 << 10;
 /// Election timeouts without a leader after which a stream with `hasleader` ends.
 const LEADERLESS_ELECTIONS: u32 = 3;
 
-type Replies = ResponseSender<Result<WatchResponse, Status>>;
-
-#[tonic::async_trait]
-impl Watch for Service {
-    type WatchStream = ResponseStream<Result<WatchResponse, Status>>;
-
-    async fn watch(
-        &self,
-        request: Request<Streaming<WatchRequest>>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
-        self.refuse_learner()?;
-        let needs_leader = wants_leader(&request);
-        if needs_leader && self.handle.leadership().leader == 0 {
-            return Err(rpc_errors::no_leader());
+/// Opens a watch stream, and returns the body of its response.
+pub fn open(service: &Service, request: Request<Streaming<WatchRequest>>) -> Result<Body, Status> {
+    service.refuse_learner()?;
+    let needs_leader = wants_leader(&request);
+    if needs_leader && service.handle.leadership().leader == 0 {
+        return Err(rpc_errors::no_leader());
+    }
+    let stream = Arc::new(service.member.watchers.open());
+    let creator =
+        Creator { service: service.clone(), credentials: Credentials::of_request(&request) };
+    let leader = service.handle.watch_leadership();
+    let timeout = service.member.config.timing.election * LEADERLESS_ELECTIONS;
+    let (requests, watched) = (request.into_inner(), stream.clone());
+    let failure = when_woken(async move {
+        tokio::select! {
+            error = receive(requests, &creator, &watched) => error,
+            () = leader_lost(leader, timeout), if needs_leader => rpc_errors::no_leader(),
         }
-        let stream = self.member.watchers.open();
-        let creator =
-            Creator { service: self.clone(), credentials: Credentials::of_request(&request) };
-        let leader = self.handle.watch_leadership();
-        let timeout = self.member.config.timing.election * LEADERLESS_ELECTIONS;
-        let requests = request.into_inner();
-        Ok(Response::new(ResponseStream::new(|replies| async move {
-            let failure = when_woken(async {
-                tokio::select! {
-                    error = receive(requests, &creator, &stream) => error,
-                    () = leader_lost(leader, timeout), if needs_leader => rpc_errors::no_leader(),
-                }
-            });
-            tokio::select! {
-                biased;
-                error = failure => replies.send(Err(error)).await,
-                () = send(&creator.service, &stream, &replies) => {}
+    });
+    let failure = Some(failure.boxed());
+    Ok(Body::new(WatchBody { service: service.clone(), stream, failure, was_large: false }))
+}
+
+/// The responses of a watch stream. The connection polls it while the client reads.
+struct WatchBody {
+    service: Service,
+    stream: Arc<WatchStream>,
+    /// Handles the requests, and completes with the error that ends the stream; `None` after that.
+    failure: Option<BoxFuture<'static, Status>>,
+    /// Whether the last frame was large enough to be part of a backlog.
+    was_large: bool,
+}
+
+impl WatchBody {
+    fn encode(&self, deliveries: Vec<Delivery>) -> Result<Bytes, Status> {
+        let member = &self.service.member;
+        let max = member.config.limits.max_request_bytes + RESPONSE_EXTRA;
+        let (header, began) = (self.service.header_at(0), Instant::now());
+        let size = deliveries.iter().map(Delivery::size).sum();
+        let events = deliveries.iter().map(Delivery::events).sum();
+        let has_control = deliveries.iter().any(|delivery| delivery.events() == 0);
+        let mut out = Vec::with_capacity(size);
+        for delivery in deliveries {
+            if !delivery.accepts_fragments() {
+                packed::check_length(delivery.size())?;
             }
-        })))
+            delivery.encode(header, max, &mut out);
+        }
+        member.metrics.watch_sent(events, has_control, began.elapsed());
+        Ok(out.into())
+    }
+
+    /// The trailers that end the stream with `error`.
+    fn end(&mut self, error: &Status) -> Result<Frame<Bytes>, Status> {
+        self.failure = None;
+        let mut trailers = HeaderMap::new();
+        error.add_header(&mut trailers)?;
+        Ok(Frame::trailers(trailers))
+    }
+}
+
+impl http_body::Body for WatchBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let Some(failure) = &mut self.failure else { return Poll::Ready(None) };
+        if let Poll::Ready(error) = failure.as_mut().poll(context) {
+            return Poll::Ready(Some(self.end(&error)));
+        }
+        // The connection polls again at once after each frame; a backlog must not keep the thread.
+        if std::mem::take(&mut self.was_large) && turns::is_over() {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        ready!(self.stream.poll_woken(context));
+        let deliveries = self.stream.take(TAKE_BYTES);
+        if deliveries.is_empty() {
+            return Poll::Pending;
+        }
+        Poll::Ready(Some(match self.encode(deliveries) {
+            Ok(bytes) => {
+                self.was_large = bytes.len() > TAKE_BYTES / 4;
+                Ok(Frame::data(bytes))
+            }
+            Err(error) => self.end(&error),
+        }))
     }
 }
 
@@ -149,32 +212,6 @@ impl Creator {
         match &self.credentials {
             Credentials::Certificate(name) => Some(name.as_str().into()),
             _ => Some(caller.name.as_str().into()).filter(|_| !caller.name.is_empty()),
-        }
-    }
-}
-
-/// Sends the hub's events until the client disconnects.
-async fn send(service: &Service, stream: &WatchStream, replies: &Replies) {
-    let max = service.member.config.limits.max_request_bytes + RESPONSE_EXTRA;
-    loop {
-        stream.woken().await;
-        loop {
-            let deliveries = stream.take(TAKE_BYTES);
-            if deliveries.is_empty() {
-                break;
-            }
-            let header = service.header_at(0);
-            for delivery in deliveries {
-                let (events, began) = (delivery.events(), Instant::now());
-                if delivery.size() > TAKE_BYTES {
-                    // Limits a client that does not read to one large response in memory.
-                    replies.all_taken().await;
-                }
-                for response in delivery.into_proto(header, max) {
-                    replies.send(Ok(response)).await;
-                }
-                service.member.metrics.watch_sent(events, began.elapsed());
-            }
         }
     }
 }

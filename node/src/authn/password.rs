@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::Semaphore;
 
+use crate::util::task;
+
 /// The most logins that wait for a thread.
 const WAITING_MAX: usize = 256;
 /// bcrypt ignores everything after this many bytes, so etcd refuses longer passwords.
@@ -70,7 +72,7 @@ impl Passwords {
             return Err(PasswordError::TooMany);
         }
         let permit = self.threads.acquire().await.map_err(|_| PasswordError::Failed)?;
-        let done = tokio::task::spawn_blocking(work).await.map_err(|_| PasswordError::Failed);
+        let done = task::spawn_blocking(work).await.map_err(|_| PasswordError::Failed);
         drop(permit);
         drop(guard);
         done

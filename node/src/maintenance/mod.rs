@@ -19,15 +19,16 @@ pub mod versions;
 use std::time::Duration;
 
 use crate::api::Service;
+use crate::util::task;
 
 /// Pause before a failed proposal is retried: often there is no leader at the moment.
 const RETRY: Duration = Duration::from_millis(200);
 
 /// Starts the tasks that need the API service, once the member serves clients.
 pub fn start(service: &Service) {
-    tokio::spawn(damage::watch(service.member.clone()));
-    tokio::spawn(corruption_check::periodic(service.clone()));
-    tokio::spawn(corruption_check::after_compactions(service.clone()));
-    tokio::spawn(versions::end_downgrades(service.clone()));
-    tokio::spawn(versions::monitor(service.clone()));
+    task::spawn(damage::watch(service.member.clone()));
+    task::spawn(corruption_check::periodic(service.clone()));
+    task::spawn(corruption_check::after_compactions(service.clone()));
+    task::spawn(versions::end_downgrades(service.clone()));
+    task::spawn(versions::monitor(service.clone()));
 }

@@ -20,6 +20,7 @@ use crate::consensus::handle::Handle;
 use crate::context::ServerContext;
 use crate::metrics::Metrics;
 use crate::state::apply::permissions;
+use crate::util::task;
 
 /// Interval of lease expiry, as in etcd.
 const LEASE_TICK: Duration = Duration::from_millis(500);
@@ -112,7 +113,7 @@ pub async fn lease_clock(member: Arc<ServerContext>, handle: Handle) {
             let command =
                 permissions::encode_by_member(Kind::LeaseCheckpoint(LeaseCheckpoint { leases }));
             let (handle, term) = (handle.clone(), now.term);
-            tokio::spawn(async move { handle.propose_in_term(command, term).await });
+            task::spawn(async move { handle.propose_in_term(command, term).await });
         }
         if expired.is_empty() {
             continue;
@@ -124,7 +125,7 @@ pub async fn lease_clock(member: Arc<ServerContext>, handle: Handle) {
         // Not awaited: a slow proposal must not stop the expiry of other leases. The lessor retries
         // failed revocations. The proposal is bound to this term, because a new leader extends all
         // leases.
-        tokio::spawn(async move { handle.propose_in_term(command, term).await });
+        task::spawn(async move { handle.propose_in_term(command, term).await });
     }
 }
 
@@ -147,9 +148,8 @@ pub async fn catch_up_watchers(member: Arc<ServerContext>) {
     loop {
         member.watchers.catch_up_wanted().await;
         let worker = member.clone();
-        let more = tokio::task::spawn_blocking(move || {
-            worker.watchers.catch_up(&worker.store, &worker.state)
-        });
+        let more =
+            task::spawn_blocking(move || worker.watchers.catch_up(&worker.store, &worker.state));
         match more.await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {

@@ -356,11 +356,14 @@ const HISTOGRAMS: [(&str, &str, Times); 16] = [
 ];
 
 impl Metrics {
-    /// Records a response on a watch stream. Without events it is a control message: the response
-    /// to a request, or a progress notification.
-    pub fn watch_sent(&self, events: usize, took: Duration) {
+    /// Records responses that a watch stream sent together. A control message is the response to a
+    /// request, or a progress notification.
+    pub fn watch_sent(&self, events: usize, has_control: bool, took: Duration) {
+        if has_control {
+            self.watch_control_sent.observe(took);
+        }
         if events == 0 {
-            return self.watch_control_sent.observe(took);
+            return;
         }
         Self::add(&self.events, events as u64);
         self.watch_events_sent.observe(took);

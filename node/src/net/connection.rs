@@ -94,13 +94,6 @@ impl Connection {
     }
 }
 
-/// Required by tonic; handlers of the peer service need no connection info.
-impl tonic::transport::server::Connected for Connection {
-    type ConnectInfo = ();
-
-    fn connect_info(&self) {}
-}
-
 macro_rules! each {
     ($this:expr, $stream:ident => $call:expr) => {
         match $this {

@@ -20,7 +20,7 @@ pub mod pings;
 mod security;
 mod sniff;
 pub mod tls;
-mod tunnel;
+pub mod tunnel;
 
 pub use address::{AddressError, SocketAddress, Url, merge};
 pub use connection::{Connection, Socket};

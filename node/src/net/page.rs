@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::address::{SocketAddress, Url};
 use super::dial::{DialError, Dialer};
+use crate::util::task;
 
 /// Why a page could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +45,7 @@ impl Dialer {
         let page = async {
             let (mut sender, connection) =
                 http1::handshake(TokioIo::new(connection)).await.map_err(http)?;
-            tokio::spawn(connection);
+            task::spawn(connection);
             let host = match &url.address {
                 SocketAddress::Tcp(address) => address,
                 SocketAddress::Unix(_) => "localhost",

@@ -1,6 +1,6 @@
-//! Opens a tunnel to another member through an HTTP proxy (CONNECT).
+//! Opens a tunnel to another member or a discovery service through an HTTP proxy (CONNECT).
 //!
-//! After a successful response the connection carries the bytes of the other member. Nothing is
+//! After a successful response the connection carries the bytes of the other side. Nothing is
 //! read beyond the response.
 
 use std::io;
@@ -20,7 +20,7 @@ where
     let mut answer = Vec::new();
     while !answer.ends_with(b"\r\n\r\n") {
         if answer.len() == ANSWER_MAX {
-            return Err(io::Error::other("the peer proxy's response is too long"));
+            return Err(io::Error::other("the proxy's response is too long"));
         }
         answer.push(stream.read_u8().await?);
     }
@@ -28,7 +28,7 @@ where
     let line = String::from_utf8_lossy(line);
     match line.split(' ').nth(1) {
         Some(status) if status.starts_with('2') => Ok(()),
-        _ => Err(io::Error::other(format!("the peer proxy responded with {line:?}"))),
+        _ => Err(io::Error::other(format!("the proxy responded with {line:?}"))),
     }
 }
 

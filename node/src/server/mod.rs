@@ -57,6 +57,7 @@ use crate::storage::data_dir::{DataDir, new_directory_id};
 use crate::storage::filesystem;
 use crate::storage::store::StoreOptions;
 use crate::util::mailbox::{Receiver, Sender, mailbox};
+use crate::util::task;
 use crate::util::turns;
 use crate::watch::service::Watchers;
 
@@ -148,7 +149,7 @@ impl Server {
             login,
         })?;
         let member = server.member.clone();
-        tokio::task::spawn_blocking(move || maintenance::startup_defrag::make(&member))
+        task::spawn_blocking(move || maintenance::startup_defrag::make(&member))
             .await
             .map_err(|error| Error::Runtime(error.into()))??;
         let service = api::Service::new(server.member.clone(), server.handle.clone());
@@ -170,14 +171,14 @@ impl Server {
         let (ready, became_ready) = oneshot::channel();
         self.ready = Some(became_ready);
         let _duties = self.runtimes.duties.handle.enter();
-        tokio::spawn(tasks::publish(self.member.clone(), self.handle.clone(), ready));
-        tokio::spawn(tasks::serve_without_leader(self.member.clone()));
-        tokio::spawn(tasks::lease_clock(self.member.clone(), self.handle.clone()));
-        tokio::spawn(tasks::catch_up_watchers(self.member.clone()));
-        tokio::spawn(tasks::watch_progress(self.member.clone()));
-        tokio::spawn(tasks::watch_clients_thread(self.member.clone()));
-        tokio::spawn(tasks::auto_compaction(self.member.clone(), self.handle.clone()));
-        tokio::spawn(crate::maintenance::v2_expiry::run(self.member.clone(), self.handle.clone()));
+        task::spawn(tasks::publish(self.member.clone(), self.handle.clone(), ready));
+        task::spawn(tasks::serve_without_leader(self.member.clone()));
+        task::spawn(tasks::lease_clock(self.member.clone(), self.handle.clone()));
+        task::spawn(tasks::catch_up_watchers(self.member.clone()));
+        task::spawn(tasks::watch_progress(self.member.clone()));
+        task::spawn(tasks::watch_clients_thread(self.member.clone()));
+        task::spawn(tasks::auto_compaction(self.member.clone(), self.handle.clone()));
+        task::spawn(crate::maintenance::v2_expiry::run(self.member.clone(), self.handle.clone()));
         maintenance::start(service);
     }
 
@@ -193,7 +194,7 @@ impl Server {
     /// the future: joining threads blocks on another thread, never on the caller's.
     pub async fn stop(self) {
         let runtime = tokio::runtime::Handle::current();
-        let stopped = tokio::task::spawn_blocking(move || runtime.block_on(self.shut_down()));
+        let stopped = task::spawn_blocking(move || runtime.block_on(self.shut_down()));
         if let Err(error) = stopped.await {
             tracing::warn!(%error, "stopping failed");
         }
@@ -215,7 +216,7 @@ impl Server {
         }
         if member.spans.is_some() {
             let stop = move || member.spans.as_ref().map(Spans::stop);
-            let _ = tokio::task::spawn_blocking(stop).await;
+            let _ = task::spawn_blocking(stop).await;
         }
         drop(runtimes);
     }

@@ -6,6 +6,8 @@ pub mod go_format;
 pub mod mailbox;
 pub mod poll_times;
 pub mod prometheus;
+pub mod signal;
+pub mod task;
 pub mod turns;
 pub mod wall_clock;
 pub mod when_woken;

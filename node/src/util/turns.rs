@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use tokio::task::JoinHandle;
 
 use super::poll_times::PollTimes;
@@ -47,7 +48,13 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    let mut future = Box::pin(future);
+    spawn_boxed(task, Box::pin(future))
+}
+
+fn spawn_boxed<T: Send + 'static>(
+    task: &'static str,
+    mut future: BoxFuture<'static, T>,
+) -> JoinHandle<T> {
     tokio::spawn(poll_fn(move |context| {
         begin();
         let Some(times) = TIMES.with(|times| times.get().cloned()) else {

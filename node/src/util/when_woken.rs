@@ -1,38 +1,23 @@
 //! Polls a future only after its own waker was used.
 //!
-//! `select!` polls all its branches whenever one of them is woken. For a watch stream, each event
+//! A task polls all its futures whenever one of them is woken. For a watch stream, each event
 //! would poll the decoder of the client's requests several times, and those polls are not cheap.
 
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Waker, ready};
 
-use futures::task::AtomicWaker;
-
-struct Signal {
-    is_woken: AtomicBool,
-    task: AtomicWaker,
-}
-
-impl Wake for Signal {
-    fn wake(self: Arc<Self>) {
-        self.is_woken.store(true, Ordering::Release);
-        self.task.wake();
-    }
-}
+use super::signal::Signal;
 
 /// The same future; it is polled at first, and then once after each of its wake-ups.
 pub fn when_woken<F: Future>(future: F) -> impl Future<Output = F::Output> {
-    let signal = Arc::new(Signal { is_woken: AtomicBool::new(true), task: AtomicWaker::new() });
+    let signal = Arc::new(Signal::default());
+    signal.raise();
     let waker = Waker::from(signal.clone());
     let mut future = Box::pin(future);
     poll_fn(move |context| {
-        signal.task.register(context.waker());
-        match signal.is_woken.swap(false, Ordering::Acquire) {
-            true => future.as_mut().poll(&mut Context::from_waker(&waker)),
-            false => Poll::Pending,
-        }
+        ready!(signal.poll(context));
+        future.as_mut().poll(&mut Context::from_waker(&waker))
     })
 }
 

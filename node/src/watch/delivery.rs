@@ -1,4 +1,4 @@
-//! Outgoing messages of a watch stream, and their conversion to `WatchResponse`s.
+//! Outgoing messages of a watch stream, and their encoding as `WatchResponse`s.
 //!
 //! # Invariant
 //! A [`Delivery`] of events holds whole revisions in order. Only a watcher created with `fragment`
@@ -66,6 +66,11 @@ impl Delivery {
             }
     }
 
+    /// Whether large events are divided into several responses.
+    pub fn accepts_fragments(&self) -> bool {
+        matches!(&self.content, Content::Events(events) if events.fragment)
+    }
+
     /// Number of events.
     pub fn events(&self) -> usize {
         match &self.content {
@@ -74,14 +79,10 @@ impl Delivery {
         }
     }
 
-    /// The responses to send, in order. There are several only if the watcher accepts fragments and
-    /// its events exceed `max_response_bytes`. The header's revision is set here; the caller
-    /// provides its other fields.
-    pub fn into_proto(
-        self,
-        header: ResponseHeader,
-        max_response_bytes: usize,
-    ) -> SmallVec<[WatchResponse; 1]> {
+    /// Appends the responses as gRPC messages. There are several only if the watcher accepts
+    /// fragments and its events exceed `max_response_bytes`. The header's revision is set here; the
+    /// caller provides its other fields.
+    pub fn encode(self, header: ResponseHeader, max_response_bytes: usize, out: &mut Vec<u8>) {
         let mut response = WatchResponse {
             header: Some(ResponseHeader { revision: self.revision, ..header }),
             watch_id: self.watch_id,
@@ -104,10 +105,36 @@ impl Delivery {
                 response.canceled = true;
                 response.cancel_reason = reason;
             }
-            Content::Events(events) => return events.into_proto(response, max_response_bytes),
+            Content::Events(events) => return events.encode(response, max_response_bytes, out),
         }
-        SmallVec::from_buf([response])
+        with_prefix(out, |out| response.encode_raw(out));
     }
+
+    /// The responses as a client decodes them. Asserts that prost would write the same bytes.
+    #[cfg(test)]
+    pub fn into_proto(self, header: ResponseHeader, max_bytes: usize) -> Vec<WatchResponse> {
+        let (mut encoded, mut responses) = (Vec::new(), Vec::new());
+        self.encode(header, max_bytes, &mut encoded);
+        let mut rest = &encoded[..];
+        while let Some(([0, length @ ..], after)) = rest.split_first_chunk::<5>() {
+            let message;
+            (message, rest) = after.split_at(u32::from_be_bytes(*length) as usize);
+            let response = WatchResponse::decode(message).unwrap();
+            assert_eq!(response.encode_to_vec(), message);
+            responses.push(response);
+        }
+        assert!(rest.is_empty());
+        responses
+    }
+}
+
+/// Appends gRPC's prefix (no flags, and the length), and the message that `encode` writes.
+fn with_prefix(out: &mut Vec<u8>, encode: impl FnOnce(&mut Vec<u8>)) {
+    out.extend_from_slice(&[0; 5]);
+    let start = out.len();
+    encode(out);
+    let length = (out.len() - start) as u32;
+    out[start - 4..start].copy_from_slice(&length.to_be_bytes());
 }
 
 impl Events {
@@ -126,28 +153,31 @@ impl Events {
         self.events.extend(later.events);
     }
 
-    fn into_proto(
-        self,
-        frame: WatchResponse,
-        max_response_bytes: usize,
-    ) -> SmallVec<[WatchResponse; 1]> {
+    /// `head` has all fields of a response except the events, which are its last field.
+    fn encode(&self, mut head: WatchResponse, max_response_bytes: usize, out: &mut Vec<u8>) {
+        let mut rest = &self.events[..];
         // The `fragment` field takes two bytes.
-        let room = max_response_bytes.saturating_sub(frame.encoded_len() + 2);
-        let mut responses = SmallVec::new();
-        let mut response = frame.clone();
-        let mut used = 0;
-        for event in &self.events {
-            let size = event.size(self.prev_kv);
-            if self.fragment && !response.events.is_empty() && used + size > room {
-                response.fragment = true;
-                responses.push(std::mem::replace(&mut response, frame.clone()));
-                used = 0;
-            }
-            response.events.push(event.to_proto(self.prev_kv));
-            used += size;
+        let room = self.fragment.then(|| max_response_bytes.saturating_sub(head.encoded_len() + 2));
+        while !rest.is_empty() {
+            let events;
+            (events, rest) =
+                rest.split_at(room.map_or(rest.len(), |room| self.fitting(rest, room)));
+            head.fragment = !rest.is_empty();
+            with_prefix(out, |out| {
+                head.encode_raw(out);
+                events.iter().for_each(|event| event.encode(self.prev_kv, out));
+            });
         }
-        responses.push(response);
-        responses
+    }
+
+    /// How many of the first `events` fit into `room` bytes; at least one.
+    fn fitting(&self, events: &[Arc<Event>], room: usize) -> usize {
+        let mut used = 0;
+        let fit = events.iter().take_while(|event| {
+            used += event.size(self.prev_kv);
+            used <= room
+        });
+        fit.count().max(1)
     }
 }
 
@@ -184,7 +214,7 @@ mod tests {
 
     #[test]
     fn fragments_fit_are_marked_and_lose_nothing() {
-        let sizes = [100, 100, 900, 20, 20, 20, 400, 10];
+        let sizes = [100, 100, 900, 3000, 20, 20, 20, 400, 10];
         let limit = 500;
         let whole = delivery(&sizes, false).into_proto(header(), limit);
         assert_eq!(whole.len(), 1, "a watcher that did not ask gets no fragments");

@@ -1,15 +1,22 @@
-//! The event of a change, built once and shared by all watchers.
+//! The event of a change, built and encoded once and shared by all watchers.
 //!
 //! # Invariant
 //! An [`Event`] is immutable. Whether `prev_kv` is included depends on the watcher and is decided
 //! when the response is built. Keys and values are reference-counted, not copied.
 
+use std::sync::OnceLock;
+
 use bytes::Bytes;
 use prost::Message;
-use prost::encoding::encoded_len_varint;
+use prost::encoding::{encoded_len_varint, message};
 use proto::mvccpb;
 
 use crate::state::mvcc::{Change, KeyValue, RecordKind};
+
+/// The number of the field `WatchResponse.events`.
+const EVENTS: u32 = 11;
+/// The encoding of a larger event is not kept: nearly all of the work is to copy the value.
+const KEPT_BYTES_MAX: usize = 2 << 10;
 
 /// The event of one change of one key, with and without `prev_kv`.
 #[derive(Debug)]
@@ -18,6 +25,8 @@ pub struct Event {
     previous: Option<mvccpb::KeyValue>,
     plain_size: usize,
     full_size: usize,
+    /// The encodings without and with `prev_kv`, each made on first use.
+    encoded: [OnceLock<Vec<u8>>; 2],
 }
 
 impl Event {
@@ -35,7 +44,7 @@ impl Event {
         let plain = mvccpb::Event { r#type: kind.into(), kv: Some(kv), prev_kv: None };
         let plain_size = plain.encoded_len();
         let full_size = plain_size + previous.as_ref().map_or(0, embedded_size);
-        Self { plain, previous, plain_size, full_size }
+        Self { plain, previous, plain_size, full_size, encoded: Default::default() }
     }
 
     pub fn revision(&self) -> i64 {
@@ -49,6 +58,21 @@ impl Event {
             event.prev_kv.clone_from(&self.previous);
         }
         event
+    }
+
+    /// Appends the event as a field of a `WatchResponse`, in [`Event::size`] bytes.
+    pub fn encode(&self, with_previous: bool, out: &mut Vec<u8>) {
+        let encode =
+            |out: &mut Vec<u8>| message::encode(EVENTS, &self.to_proto(with_previous), out);
+        let size = self.size(with_previous);
+        if size > KEPT_BYTES_MAX {
+            return encode(out);
+        }
+        out.extend_from_slice(self.encoded[usize::from(with_previous)].get_or_init(|| {
+            let mut encoded = Vec::with_capacity(size);
+            encode(&mut encoded);
+            encoded
+        }));
     }
 
     /// Encoded size of the event in a response, including field tag and length.

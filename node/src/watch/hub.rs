@@ -4,9 +4,10 @@
 //! A watcher is in exactly one [`SyncState`]: in the index (synced), waiting for a catch-up job,
 //! parked in its blocked stream, or part of a catch-up job. Only `Hub::set_sync_state` changes it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use foldhash::HashMap;
 use smallvec::{SmallVec, smallvec};
 
 use super::delivery::{Content, Delivery, Events, NO_WATCHER};
@@ -238,6 +239,11 @@ impl Hub {
         }
         self.answer_progress_request(id);
         taken
+    }
+
+    /// Whether [`Hub::take`] would return something.
+    pub fn has_deliveries(&self, id: StreamId) -> bool {
+        self.streams.get(&id).is_some_and(|stream| stream.bytes() > 0)
     }
 
     /// Whether the stream's outbox is full. The stream's requests must then wait, so that a client

@@ -4,10 +4,11 @@
 //! The apply thread reports every change. Each client stream has a [`WatchStream`], from which it
 //! takes its responses. History for unsynced watchers is read outside the lock.
 
-use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
+use foldhash::HashMap;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use proto::etcdserverpb::RangeRequest;
 use tokio::sync::Notify;
@@ -16,6 +17,7 @@ use super::{CatchUp, Counts, Delivery, Hub, Limits, StreamId, WatchRange, WatchS
 use crate::state::apply::State;
 use crate::state::mvcc::{Change, History, KeyValue, Record, Revision};
 use crate::storage::store::{Store, StoreError};
+use crate::util::signal::Signal;
 
 /// Bytes of history that one catch-up job reads: the maximum size of one response.
 const CATCH_UP_BYTES: usize = 16 << 20;
@@ -23,10 +25,13 @@ const CATCH_UP_BYTES: usize = 16 << 20;
 /// Watchers removed per lock acquisition when a stream closes.
 const CLOSED_AT_ONCE: usize = 500;
 
+/// One change reaches this many watchers in about 0.1 ms.
+const FEW_WATCHERS: usize = 256;
+
 /// The watch service of one member.
 pub struct Watchers {
     hub: Mutex<Hub>,
-    wakers: Mutex<HashMap<StreamId, Arc<Notify>>>,
+    wakers: Mutex<HashMap<StreamId, Arc<Signal>>>,
     catch_up_needed: Notify,
 }
 
@@ -58,7 +63,7 @@ impl Watchers {
         let wakers = self.wakers.lock();
         for id in woken {
             if let Some(waker) = wakers.get(id) {
-                waker.notify_one();
+                waker.raise();
             }
         }
     }
@@ -100,13 +105,21 @@ impl Watchers {
         self.with_hub(|hub, woken| hub.progress_tick(woken));
     }
 
+    /// Whether [`Watchers::notify`] will take little time: there are few watchers, and no other
+    /// thread works on them.
+    pub fn are_few(&self) -> bool {
+        self.hub.try_lock().is_some_and(|hub| {
+            hub.watchers.len() <= FEW_WATCHERS && hub.reading.is_empty() && !hub.needs_catch_up()
+        })
+    }
+
     pub fn counts(&self) -> Counts {
         self.hub.lock().counts()
     }
 
     pub fn open(self: &Arc<Self>) -> WatchStream {
         let id = self.hub.lock().open_stream();
-        let waker = Arc::new(Notify::new());
+        let waker = Arc::new(Signal::default());
         self.wakers.lock().insert(id, waker.clone());
         WatchStream { watchers: self.clone(), id, waker }
     }
@@ -199,7 +212,7 @@ fn previous(record: &Record, store: &dyn History, state: &RwLock<State>) -> Opti
 pub struct WatchStream {
     watchers: Arc<Watchers>,
     id: StreamId,
-    waker: Arc<Notify>,
+    waker: Arc<Signal>,
 }
 
 impl WatchStream {
@@ -231,10 +244,14 @@ impl WatchStream {
         });
     }
 
-    /// Takes about `max_bytes` of deliveries to send; empty if none are queued.
+    /// Takes about `max_bytes` of deliveries to send; empty if none are queued. If some are left,
+    /// the stream is woken again.
     pub fn take(&self, max_bytes: usize) -> Vec<Delivery> {
         let mut taken = Vec::new();
-        self.watchers.with_hub(|hub, _| taken = hub.take(self.id, max_bytes));
+        self.watchers.with_hub(|hub, woken| {
+            taken = hub.take(self.id, max_bytes);
+            woken.extend(hub.has_deliveries(self.id).then_some(self.id));
+        });
         taken
     }
 
@@ -243,9 +260,9 @@ impl WatchStream {
         self.watchers.hub.lock().is_full(self.id)
     }
 
-    /// Waits until there may be deliveries to take.
-    pub async fn woken(&self) {
-        self.waker.notified().await;
+    /// Ready if there may be deliveries; [`WatchStream::take`] must then be called.
+    pub fn poll_woken(&self, context: &Context<'_>) -> Poll<()> {
+        self.waker.poll(context)
     }
 }
 

@@ -32,8 +32,9 @@ use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataKey, MetadataMap, MetadataValue};
 use tonic::{Extensions, Status};
 
+use super::Service;
 use super::offload::LargeResponse;
-use super::route::{Loopback, Services, receive_limit};
+use super::route::{Loopback, receive_limit};
 use super::{ClientCertificate, FromGateway, deadline, offload};
 use crate::util::bytes_codec::BytesCodec;
 use input::Messages;
@@ -54,20 +55,20 @@ pub fn serves(path: &str) -> bool {
 }
 
 /// Handles a gateway request, including the upgrade to a WebSocket.
-pub async fn answer<B>(services: &Services, request: Request<B>) -> Response<Body>
+pub async fn answer<B>(service: &Service, request: Request<B>) -> Response<Body>
 where
     B: HttpBody + Unpin + Send + 'static,
     B::Error: std::fmt::Display,
 {
     // The certificate would be ignored, see the module documentation. As in etcd the request is
     // refused, so that the client does not assume that its common name counts.
-    if has_named_certificate(request.extensions()) && services.service.auth_enabled() {
+    if has_named_certificate(request.extensions()) && service.auth_enabled() {
         return reply::certificate_named();
     }
     if websocket::is_upgrade(request.headers()) {
-        return websocket::accept(services, request);
+        return websocket::accept(service, request);
     }
-    answer_once(services, request).await
+    answer_once(service, request).await
 }
 
 /// Whether the client has authenticated with a certificate that has a common name.
@@ -78,7 +79,7 @@ fn has_named_certificate(extensions: &Extensions) -> bool {
 }
 
 /// Handles a request that is not an upgrade to a WebSocket.
-async fn answer_once<B>(services: &Services, request: Request<B>) -> Response<Body>
+async fn answer_once<B>(service: &Service, request: Request<B>) -> Response<Body>
 where
     B: HttpBody + Unpin + Send + 'static,
     B::Error: std::fmt::Display,
@@ -103,10 +104,10 @@ where
         Ok(limit) => limit,
         Err(status) => return reply::error(&status),
     };
-    let messages = Messages::new(body, method.input(), receive_limit(&services.service));
-    let permits = services.service.gateway_calls.clone();
+    let messages = Messages::new(body, method.input(), receive_limit(service));
+    let permits = service.gateway_calls.clone();
     let call = Call {
-        client: client(services),
+        client: client(service),
         // The paths are constants and always parse.
         path: format!("/{path}").parse().unwrap_or_else(|_| PathAndQuery::from_static("/")),
         metadata: metadata(&parts.headers),
@@ -119,9 +120,9 @@ where
     }
 }
 
-fn client(services: &Services) -> Grpc<Loopback> {
+fn client(service: &Service) -> Grpc<Loopback> {
     // Both ends are in this process, and the services limit message sizes themselves.
-    Grpc::new(Loopback::of_client(services.clone()))
+    Grpc::new(Loopback::of_client(service.clone()))
         .max_decoding_message_size(usize::MAX)
         .max_encoding_message_size(usize::MAX)
 }

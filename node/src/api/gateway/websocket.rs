@@ -27,8 +27,9 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::reply;
+use crate::api::Service;
 use crate::api::offload;
-use crate::api::route::{Services, receive_limit};
+use crate::api::route::receive_limit;
 use crate::util::turns;
 
 /// Messages that are buffered before the request body is read. Each may have megabytes.
@@ -55,7 +56,7 @@ fn has_word(headers: &HeaderMap, name: &HeaderName, word: &str) -> bool {
 }
 
 /// Accepts the upgrade and handles the request over the new connection.
-pub fn accept<B>(services: &Services, mut request: Request<B>) -> Response<Body> {
+pub fn accept<B>(service: &Service, mut request: Request<B>) -> Response<Body> {
     let headers = request.headers();
     let version = headers.get(header::SEC_WEBSOCKET_VERSION);
     let key = headers.get(header::SEC_WEBSOCKET_KEY).map(HeaderValue::as_bytes);
@@ -78,7 +79,7 @@ pub fn accept<B>(services: &Services, mut request: Request<B>) -> Response<Body>
     }
     let upgrade = hyper::upgrade::on(&mut request);
     let inner = inner_request(request);
-    turns::spawn("websocket", serve(services.clone(), upgrade, inner));
+    turns::spawn("websocket", serve(service.clone(), upgrade, inner));
     agreed
 }
 
@@ -106,10 +107,10 @@ fn token(headers: &HeaderMap) -> Option<HeaderValue> {
     HeaderValue::from_str(&format!("Bearer {}", token.trim())).ok()
 }
 
-async fn serve(services: Services, upgrade: OnUpgrade, request: Request<()>) {
+async fn serve(service: Service, upgrade: OnUpgrade, request: Request<()>) {
     // An error means that the client has disconnected.
     let Ok(connection) = upgrade.await else { return };
-    let limit = receive_limit(&services.service).saturating_mul(2);
+    let limit = receive_limit(&service).saturating_mul(2);
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BYTES)
         .max_message_size(Some(limit))
@@ -121,7 +122,7 @@ async fn serve(services: Services, upgrade: OnUpgrade, request: Request<()>) {
     let body = ReceiverStream::new(body).map(|piece| Ok::<_, Infallible>(Frame::data(piece)));
     let request = request.map(|()| StreamBody::new(body));
     tokio::select! {
-        () = answer(&services, request, &mut lines) => {}
+        () = answer(&service, request, &mut lines) => {}
         () = forward_messages(messages, pieces) => {}
     }
     let _ = lines.close().await;
@@ -156,13 +157,13 @@ type BodySender = mpsc::Sender<Bytes>;
 /// Sends each line of the response as a message. A long line arrives in pieces, which are sent as
 /// fragments of one message.
 async fn answer<B>(
-    services: &Services,
+    service: &Service,
     request: Request<B>,
     lines: &mut (impl futures::Sink<Message> + Unpin),
 ) where
     B: http_body::Body<Data: Send, Error: std::fmt::Display + Send> + Unpin + Send + 'static,
 {
-    let mut body = super::answer_once(services, request).await.into_body();
+    let mut body = super::answer_once(service, request).await.into_body();
     let mut kind = Data::Text;
     while let Some(Ok(frame)) = body.frame().await {
         let Ok(mut data) = frame.into_data() else { continue };

@@ -18,6 +18,7 @@ use http_body_util::Full;
 use prost::Message;
 
 use super::plain_reply::{Reply, error, text};
+use crate::util::task;
 
 const PREFIX: &str = "/debug/pprof";
 /// Samples per second, as in Go.
@@ -97,7 +98,7 @@ async fn profile(duration: Duration) -> Reply {
     tracing::info!(seconds = duration.as_secs(), "taking a CPU profile");
     tokio::time::sleep(duration).await;
     // Resolving addresses reads the program's symbols, which takes a while.
-    let named = tokio::task::spawn_blocking(move || {
+    let named = task::spawn_blocking(move || {
         guard.report().build().map(|report| file::profile(&report).encode_to_vec())
     });
     match named.await {

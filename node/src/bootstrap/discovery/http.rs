@@ -9,11 +9,11 @@ use http::{Method, Request, Uri, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-use crate::net::Socket;
 use crate::net::tls::{Tls, TlsOptions};
+use crate::net::{Connection, Socket, tunnel};
+use crate::util::task;
 
 const REDIRECTS_MAX: usize = 5;
 const BODY_BYTES_MAX: usize = 4 << 20;
@@ -40,9 +40,6 @@ pub struct FormRequest {
 pub struct Client {
     proxy: Option<Uri>,
 }
-
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 impl Client {
     /// A client that uses `proxy`, or connects directly if that is empty.
@@ -112,30 +109,34 @@ impl Client {
         let request = request.body(body).map_err(|error| error.to_string())?;
         let (mut sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
-        tokio::spawn(connection);
+        task::spawn(connection);
         sender.send_request(request).await.map_err(|error| error.to_string())
     }
 
-    async fn open(&self, uri: &Uri, is_secure: bool) -> Result<Box<dyn Stream>, String> {
+    async fn open(&self, uri: &Uri, is_secure: bool) -> Result<Connection, String> {
         let host = uri.host().ok_or("it names no host")?;
         let port = uri.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
         let tcp = match &self.proxy {
             None => connect(host, port).await?,
             Some(proxy) => {
                 let proxy_host = proxy.host().unwrap_or_default();
-                let tcp = connect(proxy_host, proxy.port_u16().unwrap_or(80)).await?;
-                if is_secure { tunnel(tcp, host, port).await? } else { tcp }
+                let mut tcp = connect(proxy_host, proxy.port_u16().unwrap_or(80)).await?;
+                if is_secure {
+                    let opened = tunnel::connect(&mut tcp, &format!("{host}:{port}")).await;
+                    opened.map_err(|error| error.to_string())?;
+                }
+                tcp
             }
         };
         if !is_secure {
-            return Ok(Box::new(tcp));
+            return Ok(Connection::plain(Socket::Tcp(tcp)));
         }
         // Verified with the certificate authorities of the system: the registry is a public
         // service.
         let options = TlsOptions { http1: true, ..TlsOptions::default() };
         let tls = Tls::open(options).map_err(|error| error.to_string())?;
         let secured = tls.connect(host.trim_matches(['[', ']']), Socket::Tcp(tcp)).await;
-        Ok(Box::new(secured.map_err(|error| format!("no TLS with {host}: {error}"))?))
+        secured.map_err(|error| format!("no TLS with {host}: {error}"))
     }
 }
 
@@ -143,28 +144,6 @@ async fn connect(host: &str, port: u16) -> Result<TcpStream, String> {
     let host = host.trim_matches(['[', ']']);
     let stream = TcpStream::connect((host, port)).await;
     stream.map_err(|error| format!("cannot connect to {host}:{port}: {error}"))
-}
-
-/// Opens a tunnel to `host` through a proxy (HTTP CONNECT).
-async fn tunnel(tcp: TcpStream, host: &str, port: u16) -> Result<TcpStream, String> {
-    let (mut sender, connection) =
-        http1::handshake::<_, Full<Bytes>>(TokioIo::new(tcp)).await.map_err(|e| e.to_string())?;
-    let place = format!("{host}:{port}");
-    let request = Request::connect(&place)
-        .header(header::HOST, &place)
-        .body(Full::default())
-        .map_err(|error| error.to_string())?;
-    let driven = tokio::spawn(async move { connection.without_shutdown().await });
-    let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
-    if !response.status().is_success() {
-        return Err(format!("the proxy refuses to connect to {place}: {}", response.status()));
-    }
-    drop((response, sender));
-    let parts = driven.await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())?;
-    if !parts.read_buf.is_empty() {
-        return Err("the proxy sent data before the server".into());
-    }
-    Ok(parts.io.into_inner())
 }
 
 /// The URL of a redirect; a location without a host stays on the same server.

@@ -10,6 +10,7 @@ use super::super::message;
 use super::{Transport, accept};
 use crate::metrics::Metrics;
 use crate::storage::snapshot_file::SnapshotReceiver;
+use crate::util::task;
 
 /// Receives a snapshot file.
 pub async fn snapshot(
@@ -49,7 +50,7 @@ async fn take(
         // Small writes into the page cache; `finish` syncs them.
         receiver.write(chunk.offset, &chunk.data, chunk.crc32c).map_err(|error| failed(&error))?;
     }
-    let finish = tokio::task::spawn_blocking(move || receiver.finish());
+    let finish = task::spawn_blocking(move || receiver.finish());
     let info = finish.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
     if (info.index, info.term) != (meta.index, meta.term) {
         return Err(Status::invalid_argument("the file is another snapshot than announced"));

@@ -20,6 +20,7 @@ use super::{Transport, dial};
 use crate::metrics::Metrics;
 use crate::storage::snapshot_file::SnapshotInfo;
 use crate::storage::snapshots;
+use crate::util::task;
 
 const CHUNK_BYTES: usize = 256 << 10;
 /// A transfer without any progress for this long has failed.
@@ -56,7 +57,7 @@ async fn try_send(transport: &Arc<Transport>, mut raft_message: Message) -> Resu
     let directory = transport.snapshots.clone();
     // Reads the whole file to verify it, so it runs on a thread for blocking work.
     let found = move || snapshots::find(&directory, position.0, position.1);
-    let info = tokio::task::spawn_blocking(found)
+    let info = task::spawn_blocking(found)
         .await
         .map_err(|error| error.to_string())?
         .map_err(|error| error.to_string())?

@@ -25,6 +25,7 @@ use super::balancer::Balancer;
 use super::endpoints::{self, Discovery};
 use crate::net::accept::connection_limit;
 use crate::net::{self, Listener, Socket, SocketOptions};
+use crate::util::task;
 
 /// Timeout for connecting to an endpoint, after which it counts as failed.
 const CONNECT: Duration = Duration::from_secs(5);
@@ -84,7 +85,7 @@ impl Gateway {
                 while let Ok(place) = limit.clone().acquire_many_owned(2).await {
                     match accepting.accept().await {
                         Ok(client) => {
-                            tokio::spawn(serve(self.shared.clone(), client, place));
+                            task::spawn(serve(self.shared.clone(), client, place));
                         }
                         Err(error) => {
                             tracing::warn!(%error, "accepting a connection failed");

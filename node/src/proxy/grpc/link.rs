@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use tonic::body::Body;
 
 use crate::net::{Dialer, SocketAddress, Url};
+use crate::util::task;
 
 const CONNECTION_WINDOW: u32 = 64 << 20;
 const STREAM_WINDOW: u32 = 8 << 20;
@@ -86,7 +87,7 @@ impl Link {
         }
         let (sender, connection) =
             builder.handshake(TokioIo::new(opened)).await.map_err(|error| error.to_string())?;
-        let ended = tokio::spawn(async move {
+        let ended = task::spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%error, "a connection to a member has ended");
             }

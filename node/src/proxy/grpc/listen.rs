@@ -2,15 +2,14 @@
 //!
 //! Accepting, TLS and HTTP settings are shared with the member's listeners.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use http::{Request, Response, Version, header};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use tonic::body::Body;
 use tonic::server::Grpc;
 use tonic::{Code, Status, Streaming};
@@ -19,8 +18,9 @@ use super::members::Register;
 use super::methods;
 use super::plain::Plain;
 use crate::api::authority::AuthorityRepair;
+use crate::api::connection_task::ConnectionExecutor;
 use crate::api::listen::builder;
-use crate::api::route;
+use crate::api::{http_server, route};
 use crate::config;
 use crate::metrics::rpc_counts::code_name;
 use crate::net::accept::{self, AcceptOptions};
@@ -54,13 +54,13 @@ async fn serve_connection(port: Arc<Port>, connection: Connection, grpc: bool) {
     let (connection, cork) = cork(connection);
     let stream = AuthorityRepair::new(PingLimited::new(connection, port.rules.ping_interval_min));
     let rules = port.rules.clone();
-    let handler = hyper::service::service_fn(move |request| {
+    let handler = Box::new(move |request| {
         let port = port.clone();
-        async move { Ok::<_, Infallible>(port.answer(request, grpc).await) }
+        async move { port.answer(request, grpc).await }.boxed()
     });
-    // Errors here only mean that the client's connection has ended.
-    let builder = builder(&rules, TokioExecutor::new());
-    cork.around(builder.serve_connection(TokioIo::new(stream), handler)).await;
+    let calls = ConnectionExecutor::default();
+    let connection = http_server::serve(builder(&rules, calls.clone()), Box::new(stream), handler);
+    calls.run(cork.around(connection)).await;
 }
 
 impl Port {

@@ -44,6 +44,7 @@ use crate::config;
 use crate::net::accept::{AcceptOptions, connection_limit};
 use crate::net::tls::{Tls, TlsOptions, common_name, create_self_signed};
 use crate::net::{self, Dialer, Listener, SocketOptions, TlsProtocol};
+use crate::util::task;
 
 /// Delay between attempts of the linearizable read at the start.
 const RECOVERY_PAUSE: Duration = Duration::from_secs(1);
@@ -145,7 +146,7 @@ impl GrpcProxy {
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             for listener in self.metrics {
-                tokio::spawn(listen::serve(
+                task::spawn(listen::serve(
                     listener,
                     self.options.clone(),
                     self.port.clone(),
@@ -154,10 +155,10 @@ impl GrpcProxy {
             }
             let relay = self.port.plain.relay.clone();
             if !self.port.register.prefix.is_empty() {
-                tokio::spawn(self.port.register.clone().keep(relay.clone()));
+                task::spawn(self.port.register.clone().keep(relay.clone()));
             }
             if !self.auto_sync.is_zero() {
-                tokio::spawn(sync_endpoints(relay, self.auto_sync, self.scheme));
+                task::spawn(sync_endpoints(relay, self.auto_sync, self.scheme));
             }
             listen::serve(self.listener, self.options, self.port, true).await;
         })

@@ -19,6 +19,7 @@ use tonic::Status;
 
 use super::link::{Link, Pings};
 use crate::net::Dialer;
+use crate::util::task;
 
 /// How long a request waits if there is no connection.
 const CONNECTION_WAIT: Duration = Duration::from_secs(3);
@@ -77,7 +78,7 @@ impl Upstream {
         for url in urls {
             if !keepers.contains_key(url) {
                 changed = true;
-                let keeper = tokio::spawn(keep(self.shared.clone(), url.clone()));
+                let keeper = task::spawn(keep(self.shared.clone(), url.clone()));
                 keepers.insert(url.clone(), keeper.abort_handle());
             }
         }

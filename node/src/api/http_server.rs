@@ -1,0 +1,43 @@
+//! Serves HTTP/1.1 and HTTP/2 on one connection, for the client port, the peer port and the proxy.
+//!
+//! Stream and handler are trait objects, so that hyper's server is compiled only once. The callers
+//! choose the settings and check the requests.
+
+use std::convert::Infallible;
+
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
+use hyper_util::server::conn::auto;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tonic::body::Body;
+
+use super::connection_task::ConnectionExecutor;
+
+/// The settings of a connection, and the executor of its calls.
+pub type HttpSettings = auto::Builder<ConnectionExecutor>;
+
+/// Answers the requests of a connection.
+pub type HttpHandler =
+    dyn Fn(Request<Incoming>) -> BoxFuture<'static, Response<Body>> + Send + Sync;
+
+/// The bytes of a connection.
+pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
+
+/// Serves a connection until it ends. The future must be run by the executor in `settings`.
+pub fn serve(
+    settings: HttpSettings,
+    stream: Box<dyn ByteStream>,
+    handler: Box<HttpHandler>,
+) -> BoxFuture<'static, ()> {
+    let service =
+        hyper::service::service_fn(move |request| handler(request).map(Ok::<_, Infallible>));
+    Box::pin(async move {
+        // An error only means that the connection has ended.
+        let _ = settings.serve_connection_with_upgrades(TokioIo::new(stream), service).await;
+    })
+}
