@@ -4,7 +4,7 @@
 //! batch (no timer waits for more), and the output is distributed: messages to the transport,
 //! records to the thread of the write-ahead log, committed entries to the apply thread. Raft never
 //! waits for any of them, so heartbeats leave in time however slow the disk or the state machine
-//! is.
+//! is. Only a few short commands are applied on the spot ([`ApplyInline`]).
 //!
 //! The raft thread handles ticks and everything under load. The clients' thread and the other
 //! threads of consensus handle their input themselves if they have nothing else to do
@@ -13,12 +13,13 @@
 //! Invariant: inputs are taken from the queue only while raft is locked, so they are handled in the
 //! order in which they were queued.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use proto::peer::frame;
+use raft::eraftpb::Entry;
 use tokio::sync::{mpsc, watch};
 
 use super::inputs::{ApplyJob, Input, Leadership, LogJob, Progress};
@@ -29,12 +30,21 @@ use crate::util::mailbox::{Receiver, Sender};
 /// Batches that a thread handles in a row instead of the raft thread.
 const BATCHES_MAX: usize = 4;
 
+/// Applies committed entries on the thread that runs raft, to save waking the apply thread.
+pub trait ApplyInline: Send + Sync {
+    /// Applies all of `entries` and returns true, if all earlier ones are applied and it takes neither
+    /// a wait nor long. Otherwise it applies none.
+    fn try_apply(&self, entries: &[Entry]) -> bool;
+}
+
 /// Raft and the queues for its output.
 pub struct RaftLoop {
     pub router: Router,
     pub transport: Arc<Transport>,
     pub log: Sender<LogJob>,
     pub applier: Sender<ApplyJob>,
+    /// Set by [`SharedRaft::apply_with`].
+    pub inline: Option<Weak<dyn ApplyInline>>,
     pub answers: mpsc::UnboundedSender<(u64, Option<u64>)>,
     pub leadership: watch::Sender<Leadership>,
     pub progress: Arc<Progress>,
@@ -54,6 +64,11 @@ impl SharedRaft {
     /// Raft with both ends of the queue of its inputs.
     pub fn new(inbox: Sender<Input>, inputs: Receiver<Input>, raft: RaftLoop) -> Arc<Self> {
         Arc::new(Self { inbox, inputs, raft: Mutex::new(raft) })
+    }
+
+    /// Offers committed entries to `inline` before they are queued for the apply thread.
+    pub fn apply_with(&self, inline: Weak<impl ApplyInline + 'static>) {
+        self.raft.lock().inline = Some(inline);
     }
 
     /// The raft thread. Ends with [`Input::Stop`].
@@ -149,7 +164,10 @@ impl RaftLoop {
                 let _ = self.applier.send(ApplyJob::Install(meta));
             }
             Effect::Apply(entries) => {
-                let _ = self.applier.send(ApplyJob::Entries(entries));
+                let inline = self.inline.as_ref().and_then(Weak::upgrade);
+                if !inline.is_some_and(|inline| inline.try_apply(&entries)) {
+                    let _ = self.applier.send(ApplyJob::Entries(entries));
+                }
             }
             Effect::BuildSnapshot => {
                 let _ = self.applier.send(ApplyJob::Snapshot);

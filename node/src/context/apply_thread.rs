@@ -5,6 +5,9 @@
 //! function [`apply::apply`] decides every result. The store writes the batch in the background: it
 //! may lag behind, because the WAL already holds the entries.
 //!
+//! While this thread is idle, the thread that runs raft applies a few short commands itself, with
+//! the same code. It never waits for the state or the store: heartbeats depend on it.
+//!
 //! This thread also creates and installs snapshots, since both need a state that does not change
 //! meanwhile. To create one it copies only the small tables; a thread of its own then reads the
 //! mvcc records from the store at a fixed revision.
@@ -13,21 +16,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, RwLockWriteGuard};
 use prost::Message as _;
-use proto::command::{Command, MemberChange, member_change};
+use proto::command::{Command, MemberChange, command::Kind, member_change};
 use raft::eraftpb::{ConfChange, ConfState, Entry, SnapshotMetadata};
 use tokio::sync::watch;
 
 use crate::consensus::entry::{decode_change, entry_bytes, entry_origin, is_change};
 use crate::consensus::handle::{Outcome, Replies};
 use crate::consensus::inputs::{ApplyJob, Input, LogJob};
-use crate::consensus::raft_loop::SharedRaft;
+use crate::consensus::raft_loop::{ApplyInline, SharedRaft};
 use crate::context::ServerContext;
 use crate::metrics::op_name;
 use crate::state::MetaRow;
-use crate::state::apply::{self, ApplyError, LeaseEvent, Position, Reply};
+use crate::state::apply::{self, ApplyError, LeaseEvent, Reply};
 use crate::state::auth::AuthEvent;
-use crate::state::mvcc::Change;
+use crate::state::mvcc::{Change, check};
 use crate::state::v2;
 use crate::storage::snapshots;
 use crate::storage::store::{AppliedMark, Batch, Compaction};
@@ -37,6 +41,9 @@ use crate::util::mailbox::{Receiver, Sender};
 const ROUND_BYTES: usize = 1 << 20;
 /// A round ends at this many changed rows of the small tables: the store's limit for one batch.
 const ROUND_ROWS: usize = 1024;
+/// Limits of what is applied on the thread that runs raft. More is worth waking the apply thread.
+const INLINE_ENTRIES_MAX: usize = 16;
+const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// The state of the apply thread.
 pub struct Applier {
@@ -48,6 +55,8 @@ pub struct Applier {
     pub applied: watch::Sender<u64>,
     /// Whether a snapshot is being created.
     pub building: Arc<AtomicBool>,
+    /// Held by the thread that applies entries or handles a snapshot.
+    pub applying: Mutex<()>,
 }
 
 /// The collected effects of one round.
@@ -68,10 +77,11 @@ struct Round {
 impl Applier {
     /// Runs until [`ApplyJob::Stop`]. An error of the store ends the process: the state in memory
     /// would otherwise diverge from the one on disk.
-    pub fn run(self) {
+    pub fn run(&self) {
         let mut jobs = Vec::new();
         loop {
             self.jobs.take(&mut jobs);
+            let _applying = self.applying.lock();
             let mut rest = jobs.drain(..).peekable();
             while let Some(job) = rest.next() {
                 match job {
@@ -106,38 +116,42 @@ impl Applier {
                 self.change(&entry);
             }
         }
-        let took = begin.elapsed();
-        if took > self.member.config.slow.apply {
-            report_slow_apply(&self.member, took, count);
-        }
+        report_if_slow(&self.member, begin.elapsed(), count);
     }
 
     /// Applies commands in one or more rounds.
     fn commands(&self, entries: Vec<Entry>) {
-        let mut entries = entries.into_iter();
+        let mut entries = entries.iter();
         while entries.len() > 0 {
-            let mut round = Round::default();
-            let position = {
-                let mut state = self.member.state.write();
-                while round.meta_rows.len() < ROUND_ROWS
-                    && let Some(entry) = entries.next()
-                {
-                    state.applied.index = entry.index;
-                    state.applied.term = entry.term;
-                    self.command(&mut state, entry, &mut round);
-                }
-                state.applied.clone()
-            };
-            self.finish(round, &position);
+            self.round(self.member.state.write(), &mut entries);
         }
     }
 
-    fn command(&self, state: &mut apply::State, mut entry: Entry, round: &mut Round) {
+    /// Applies the commands that fit into one round, and delivers the results.
+    fn round(
+        &self,
+        mut state: RwLockWriteGuard<'_, apply::State>,
+        entries: &mut std::slice::Iter<'_, Entry>,
+    ) {
+        let mut round = Round::default();
+        while round.meta_rows.len() < ROUND_ROWS
+            && let Some(entry) = entries.next()
+        {
+            state.applied.index = entry.index;
+            state.applied.term = entry.term;
+            self.command(&mut state, entry, &mut round);
+        }
+        let mark = mark(&state);
+        drop(state);
+        self.finish(round, mark);
+    }
+
+    fn command(&self, state: &mut apply::State, entry: &Entry, round: &mut Round) {
         if entry.data.is_empty() {
             return; // the empty entry that a new leader appends
         }
-        let (origin, id) = entry_origin(&entry);
-        let applied = match Command::decode(std::mem::take(&mut entry.data)) {
+        let (origin, id) = entry_origin(entry);
+        let applied = match Command::decode(entry.data.clone()) {
             Ok(command) => self.timed(state, command),
             Err(_) => return self.reply(round, origin, id, Err(ApplyError::Unknown), state),
         };
@@ -208,11 +222,12 @@ impl Applier {
             position.learners = conf_state.get_learners().to_vec();
             self.member.state.write().applied = position.clone();
         }
-        {
+        let mark = {
             let state = self.member.state.read();
             self.reply(&mut round, origin, id, reply, &state);
-        }
-        self.finish(round, &position);
+            mark(&state)
+        };
+        self.finish(round, mark);
         self.member.members_changed();
         if let Some((_, change)) = change.filter(|_| accepted) {
             self.log_change(&change, before);
@@ -274,13 +289,14 @@ impl Applier {
     }
 
     /// Passes a round's changes to the store, then publishes them.
-    fn finish(&self, round: Round, position: &Position) {
+    fn finish(&self, round: Round, mark: AppliedMark) {
+        let index = mark.index;
         if let Some(revision) = round.compacted {
             // Before records are deleted: watchers that still need them are cancelled.
             self.member.watchers.compacted(revision);
         }
         let batch = Batch {
-            mark: self.mark(position),
+            mark,
             records: round.changes.iter().flatten().map(|change| change.record.clone()).collect(),
             meta_rows: round.meta_rows,
             compaction: round.compaction,
@@ -290,17 +306,12 @@ impl Applier {
         }
         self.member.publish(&round.changes, &round.leases, &round.auth);
         self.member.v2.publish(&round.v2);
-        self.applied.send_replace(position.index);
+        self.applied.send_replace(index);
         for (id, outcome) in round.outcomes {
             self.replies.send(id, outcome);
         }
-        let _ = self.raft.inbox.add([Input::Applied(position.index)]);
+        let _ = self.raft.inbox.add([Input::Applied(index)]);
         self.raft.handle_queued(self.jobs.is_empty());
-    }
-
-    fn mark(&self, position: &Position) -> AppliedMark {
-        let state = self.member.state.read();
-        snapshots::mark(position, state.kv.revision(), state.kv.compacted())
     }
 
     /// Installs a snapshot received from the leader.
@@ -364,6 +375,38 @@ impl Applier {
     }
 }
 
+impl ApplyInline for Applier {
+    fn try_apply(&self, entries: &[Entry]) -> bool {
+        let ServerContext { state, store, watchers, .. } = &*self.member;
+        let Some(_applying) = self.applying.try_lock() else { return false };
+        if !(self.jobs.is_idle() && are_short(entries) && store.has_room() && watchers.are_few()) {
+            return false;
+        }
+        let Some(state) = state.try_write() else { return false };
+        let (begin, mut rest) = (Instant::now(), entries.iter());
+        self.round(state, &mut rest);
+        assert_eq!(rest.len(), 0, "short commands change no meta rows, and fit into one round");
+        report_if_slow(&self.member, begin.elapsed(), entries.len());
+        true
+    }
+}
+
+/// Whether applying the entries takes little time whatever the state holds, and reads no disk.
+fn are_short(entries: &[Entry]) -> bool {
+    let is_short = |entry: &Entry| match Command::decode(entry.data.clone()).map(|it| it.kind) {
+        Ok(Some(Kind::Put(put))) => check::is_short_put(&put),
+        Ok(Some(Kind::Txn(txn))) => check::is_short_txn(&txn),
+        _ => false,
+    };
+    entries.len() <= INLINE_ENTRIES_MAX
+        && entries.iter().map(entry_bytes).sum::<usize>() <= INLINE_BYTES_MAX
+        && entries.iter().all(|entry| !is_change(entry) && is_short(entry))
+}
+
+fn mark(state: &apply::State) -> AppliedMark {
+    snapshots::mark(&state.applied, state.kv.revision(), state.kv.compacted())
+}
+
 /// Appends further queued entries, up to [`ROUND_BYTES`].
 fn gather(entries: &mut Vec<Entry>, jobs: &mut std::iter::Peekable<std::vec::Drain<'_, ApplyJob>>) {
     let mut bytes: usize = entries.iter().map(entry_bytes).sum();
@@ -376,13 +419,64 @@ fn gather(entries: &mut Vec<Entry>, jobs: &mut std::iter::Peekable<std::vec::Dra
     }
 }
 
-fn report_slow_apply(member: &ServerContext, took: Duration, entries: usize) {
-    crate::metrics::Metrics::count(&member.metrics.slow_applies);
+fn report_if_slow(member: &ServerContext, took: Duration, entries: usize) {
     let expected_duration = member.config.slow.apply;
-    tracing::warn!(?took, ?expected_duration, entries, "apply request took too long");
+    if took > expected_duration {
+        crate::metrics::Metrics::count(&member.metrics.slow_applies);
+        tracing::warn!(?took, ?expected_duration, entries, "apply request took too long");
+    }
 }
 
 fn fatal(why: &str) -> ! {
     tracing::error!(error = why, "the server stops after a fatal error");
     std::process::exit(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::etcdserverpb::request_op::Request;
+    use proto::etcdserverpb::{
+        Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    };
+
+    use super::*;
+
+    fn entry(kind: Kind) -> Entry {
+        let command = Command { kind: Some(kind), ..Command::default() };
+        Entry { data: command.encode_to_vec().into(), ..Entry::default() }
+    }
+
+    fn put(size: usize, lease: i64) -> Entry {
+        entry(Kind::Put(PutRequest { value: vec![0; size].into(), lease, ..Default::default() }))
+    }
+
+    fn txn(request: Request) -> Entry {
+        let failure = vec![RequestOp { request: Some(request) }];
+        entry(Kind::Txn(TxnRequest { failure, ..Default::default() }))
+    }
+
+    #[test]
+    fn work_that_grows_with_the_state_is_left_to_the_apply_thread() {
+        let get = |end: &'static str, revision| {
+            let range = RangeRequest { range_end: end.into(), revision, ..Default::default() };
+            txn(Request::RequestRange(range))
+        };
+        assert!(are_short(&[put(256, 0), get("", 0)]));
+        assert!(!are_short(&vec![put(1, 0); INLINE_ENTRIES_MAX + 1]));
+        let delete = DeleteRangeRequest { range_end: "z".into(), ..Default::default() };
+        let compare = vec![Compare { range_end: "z".into(), ..Default::default() }];
+        for long in [
+            put(INLINE_BYTES_MAX, 0),
+            put(1, 7),
+            get("z", 0),
+            get("", 2),
+            txn(Request::RequestDeleteRange(delete.clone())),
+            entry(Kind::DeleteRange(delete)),
+            entry(Kind::Txn(TxnRequest { compare, ..Default::default() })),
+            entry(Kind::Compaction(Default::default())),
+            Entry { entry_type: raft::eraftpb::EntryType::EntryConfChange, ..put(1, 0) },
+        ] {
+            assert!(!are_short(&[put(1, 0), long.clone()]), "{long:?}");
+        }
+    }
 }

@@ -19,7 +19,6 @@
 mod ports;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -412,29 +411,42 @@ fn start_threads(open: Open) -> Result<Server, Error> {
     };
     let (handle, replies) = Handle::new(parts, proposals::first_id(rand::random()));
     let wal = log_thread(&member, wal, queues.log_jobs, &raft, &queues.applier, snapshot_bytes);
-    let apply_thread = Applier {
+    let apply_thread = Arc::new(Applier {
         member: member.clone(),
         jobs: queues.apply_jobs,
         raft: raft.clone(),
         log: queues.log.clone(),
         replies,
         applied: applied_now,
-        building: Arc::new(AtomicBool::new(false)),
-    };
-    let raft = spawn("raft", move || raft.run())?;
-    let wal = spawn("wal", move || wal.run())?;
+        building: Arc::default(),
+        applying: Mutex::default(),
+    });
     Ok(Server {
         member,
         handle,
         inbox: open.inbox,
         log: queues.log,
         applier: queues.applier,
-        threads: vec![raft, wal, spawn("apply", move || apply_thread.run())?],
+        threads: spawn_consensus(raft, wal, apply_thread)?,
         stop_reasons: open.stop_reasons,
         runtimes: open.runtimes,
         ready: None,
         _directory: directory,
     })
+}
+
+/// Starts the threads, in the order of the data flow.
+fn spawn_consensus(
+    raft: Arc<SharedRaft>,
+    wal: LogThread,
+    applier: Arc<Applier>,
+) -> Result<Vec<JoinHandle<()>>, Error> {
+    raft.apply_with(Arc::downgrade(&applier));
+    Ok(vec![
+        spawn("raft", move || raft.run())?,
+        spawn("wal", move || wal.run())?,
+        spawn("apply", move || applier.run())?,
+    ])
 }
 
 fn run_raft(raft: Arc<SharedRaft>) -> RunRaft {
@@ -483,6 +495,7 @@ fn shared_raft(
         transport: member.transport.clone(),
         log: queues.log.clone(),
         applier: queues.applier.clone(),
+        inline: None,
         answers,
         leadership,
         progress,

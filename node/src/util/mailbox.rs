@@ -124,6 +124,12 @@ impl<T> Receiver<T> {
         self.0.state.lock().queue.is_empty()
     }
 
+    /// Whether the reader waits, and so has finished all items that were ever sent.
+    pub fn is_idle(&self) -> bool {
+        let state = self.0.state.lock();
+        state.sleeping && state.queue.is_empty()
+    }
+
     /// Drops all items and accepts no more.
     pub fn close(&self) {
         let left = {
@@ -210,5 +216,19 @@ mod tests {
             sender.wake();
             assert_eq!(reader.join().unwrap(), [1, 2, 3]);
         });
+    }
+
+    #[test]
+    fn a_reader_that_works_on_its_batch_is_not_idle() {
+        let (sender, receiver) = mailbox();
+        std::thread::scope(|scope| {
+            scope.spawn(|| receiver.take(&mut Vec::new()));
+            while !receiver.is_idle() {
+                std::thread::yield_now();
+            }
+            sender.send(1).unwrap();
+            assert!(!receiver.is_idle());
+        });
+        assert!(receiver.is_empty() && !receiver.is_idle());
     }
 }

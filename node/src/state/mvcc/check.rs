@@ -88,6 +88,24 @@ pub fn is_serializable(request: &TxnRequest) -> bool {
     ops(request).next().is_some() && ops(request).all(serializable)
 }
 
+/// Whether a put takes little time whatever the store holds. With a lease it may not: the
+/// permission is checked for all keys of the lease.
+pub fn is_short_put(request: &PutRequest) -> bool {
+    request.lease == 0
+}
+
+/// Whether the time of a transaction depends only on its size: it uses single keys at the current
+/// revision, which are in memory.
+pub fn is_short_txn(request: &TxnRequest) -> bool {
+    let is_short = |op: &RequestOp| match &op.request {
+        Some(Request::RequestRange(range)) => range.range_end.is_empty() && range.revision == 0,
+        Some(Request::RequestPut(put)) => is_short_put(put),
+        Some(Request::RequestDeleteRange(delete)) => delete.range_end.is_empty(),
+        Some(Request::RequestTxn(_)) | None => false,
+    };
+    request.compare.iter().all(|compare| compare.range_end.is_empty()) && ops(request).all(is_short)
+}
+
 fn ops(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
     request.success.iter().chain(&request.failure)
 }

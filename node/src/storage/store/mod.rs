@@ -247,6 +247,11 @@ impl Store {
         self.shared().enqueue(batch)
     }
 
+    /// Whether the next [`Store::enqueue`] will return at once.
+    pub fn has_room(&self) -> bool {
+        self.shared().has_room()
+    }
+
     /// Calls `f` with the records from `from` up to and including the main revision
     /// `to_main_inclusive`, in order.
     pub fn scan(

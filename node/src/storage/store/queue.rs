@@ -149,6 +149,10 @@ impl Shared {
         state.stored_bytes + state.pending_bytes as u64
     }
 
+    pub(super) fn has_room(&self) -> bool {
+        self.state.lock().pending_bytes <= self.options.pending_limit
+    }
+
     /// Adds a batch; waits only while the queue is full.
     pub(super) fn enqueue(&self, batch: Batch) -> Result<(), StoreError> {
         let mut state = self.state.lock();
