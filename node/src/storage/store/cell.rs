@@ -2,20 +2,22 @@
 //!
 //! A *cell* is one sled entry. Records are packed into cells in revision order, several per cell,
 //! and the key is the revision of the first. A value that is larger than a cell (a large record or
-//! meta row) is split into a head and numbered parts.
+//! meta row) is split into a head and numbered parts. A very large record is one block in a file of
+//! its own; see `record_files`.
 //!
 //! | key | value |
 //! |---|---|
 //! | `r` main sub | block: consecutive records |
 //! | `r` main sub | head: total length, first bytes of one large record |
+//! | `r` main sub | nothing: the block is in a file |
 //! | `r` main sub part | next bytes of that record |
 //! | `s` table length key part | head or part of a meta row |
 //! | `m` | the applied position |
 //!
 //! # Invariants
 //! Every value starts with a CRC32C over its key and the rest of the value. So a flipped bit is
-//! detected, and so is a value under the wrong key. No value exceeds [`CELL_LIMIT`]: sled merges up
-//! to twenty entries in a page, and moves pages of more than 128 KiB to blob files, which it never
+//! detected, and so is a value under the wrong key. No value in sled exceeds [`CELL_LIMIT`]: it merges
+//! up to twenty entries in a page, and moves pages of more than 128 KiB to blob files, which it never
 //! syncs.
 
 use crate::state::mvcc::{Record, Revision};
@@ -23,6 +25,8 @@ use crate::storage::record_codec;
 
 /// Largest sled value. 22 of them with their keys fit into sled's limit of 128 KiB per page.
 pub(super) const CELL_LIMIT: usize = 5632;
+/// A record of this size is not split; from here on a file costs less than the parts.
+const FILE_BYTES_MIN: usize = 16 << 10;
 /// Longest key of a meta row.
 pub(super) const ROW_KEY_LIMIT: usize = 1024;
 
@@ -44,6 +48,7 @@ pub(super) enum Kind {
     Head = 2,
     Part = 3,
     Whole = 4,
+    InFile = 5,
 }
 
 /// A sled key and its new value; `None` removes the key.
@@ -116,6 +121,7 @@ pub(super) fn unseal<'a>(key: &[u8], value: &'a [u8]) -> Result<(Kind, &'a [u8])
         2 => Kind::Head,
         3 => Kind::Part,
         4 => Kind::Whole,
+        5 => Kind::InFile,
         other => return Err(format!("a stored value is of the unknown kind {other}")),
     };
     Ok((kind, body))
@@ -262,7 +268,9 @@ impl Packer {
             self.block = encoded;
             self.first = record.revision;
         }
-        if self.block.len() > BODY_LIMIT {
+        if self.block.len() >= FILE_BYTES_MIN {
+            self.close();
+        } else if self.block.len() > BODY_LIMIT {
             let key = record_key(self.first);
             split_value(&key, &key, &self.block, &mut self.cells);
             self.block.clear();

@@ -26,6 +26,7 @@ use crate::state::mvcc::Revision;
 use super::StoreError;
 use super::applied_index::StoredMark;
 use super::cell::{self, Kind, Reassembly, Stored, Write};
+use super::record_files::RecordFiles;
 
 /// Number of attempts and pause while waiting for the lock of a database that this process is about
 /// to close.
@@ -78,6 +79,7 @@ pub(super) struct RowRun {
 /// An open database.
 pub(super) struct Engine {
     db: sled::Db,
+    files: RecordFiles,
     dir: PathBuf,
     /// Held for reading by a read, for writing by a write.
     whole: RwLock<()>,
@@ -106,6 +108,7 @@ impl Engine {
         };
         Ok(Self {
             db,
+            files: RecordFiles::open(dir)?,
             dir: dir.to_path_buf(),
             whole: RwLock::new(()),
             #[cfg(test)]
@@ -133,20 +136,40 @@ impl Engine {
         self.largest_write.fetch_max(cells.len(), std::sync::atomic::Ordering::Relaxed);
         let count = cells.len();
         let mut batch = sled::Batch::default();
+        let mut unused_files = Vec::new();
         for (key, value) in cells {
             match value {
+                Some(value) if value.len() > cell::CELL_LIMIT => {
+                    self.files.write(&key, &value)?;
+                    batch.insert(&key[..], cell::seal(&key, Kind::InFile, &[]));
+                }
                 Some(value) => batch.insert(key, value),
-                None => batch.remove(key),
+                None => {
+                    if self.has_file(&key)? {
+                        unused_files.push(key.clone());
+                    }
+                    batch.remove(key);
+                }
             }
         }
         if let Some(mark) = mark {
             let value = cell::seal(cell::MARK_KEY, Kind::Whole, &[&mark.encode()]);
             batch.insert(cell::MARK_KEY, value);
         }
-        let _alone = self.whole.write();
-        let written = guarded(|| self.db.apply_batch(batch).map_err(write_failed));
+        let alone = self.whole.write();
+        guarded(|| self.db.apply_batch(batch).map_err(write_failed))?;
         free_replaced_pages(count);
-        written
+        drop(alone);
+        if !unused_files.is_empty() {
+            self.flush()?;
+        }
+        unused_files.iter().try_for_each(|key| self.files.remove(key))
+    }
+
+    fn has_file(&self, key: &[u8]) -> Result<bool, StoreError> {
+        let Some((_, false)) = cell::parse_record_key(key) else { return Ok(false) };
+        let value = guarded(|| self.db.get(key).map_err(damaged))?;
+        Ok(value.is_some_and(|value| is_in_file(key, &value)))
     }
 
     /// Waits until sled has passed everything to the operating system.
@@ -154,7 +177,7 @@ impl Engine {
         guarded(|| self.db.flush().map(drop).map_err(write_failed))
     }
 
-    /// Makes everything durable, because sled's own flush does not sync.
+    /// Makes sled's files durable, because its own flush does not sync.
     pub(super) fn sync(&self) -> Result<(), StoreError> {
         self.flush()?;
         let result = fs::read_dir(&self.dir).and_then(|entries| {
@@ -221,7 +244,7 @@ impl Engine {
             let mut cells = self.db.range(start.as_slice()..&[cell::RECORDS + 1]);
             let mut collected = 0;
             while let Some(next) = cells.next() {
-                let block = read_block(next, &mut cells)?;
+                let block = read_block(next, &mut cells, &self.files)?;
                 if block.records.last().is_none_or(|stored| stored.record.revision < from) {
                     continue;
                 }
@@ -259,8 +282,10 @@ impl Engine {
         let key = cell::record_key(revision);
         let before = self.db.range(&[cell::RECORDS][..]..=key.as_slice()).next_back();
         match before.transpose().map_err(damaged)? {
-            Some((found, _)) if found.len() == key.len() => Ok(found.to_vec()),
-            // A part of a large record, whose cells contain nothing else, or no cell at all.
+            Some((found, value)) if found.len() == key.len() && !is_in_file(&found, &value) => {
+                Ok(found.to_vec())
+            }
+            // A large record, whose cells contain nothing else, or no cell at all.
             _ => Ok(key.to_vec()),
         }
     }
@@ -287,7 +312,15 @@ fn free_replaced_pages(cells: usize) {
 
 type Cell = sled::Result<(sled::IVec, sled::IVec)>;
 
-fn read_block(head: Cell, cells: &mut sled::Iter) -> Result<Block, StoreError> {
+fn is_in_file(key: &[u8], value: &[u8]) -> bool {
+    value == cell::seal(key, Kind::InFile, &[])
+}
+
+fn read_block(
+    head: Cell,
+    cells: &mut sled::Iter,
+    files: &RecordFiles,
+) -> Result<Block, StoreError> {
     let (key, value) = head.map_err(damaged)?;
     let Some((first, false)) = cell::parse_record_key(&key) else {
         return Err(StoreError::Damaged("a part of a large record has no head".into()));
@@ -296,6 +329,7 @@ fn read_block(head: Cell, cells: &mut sled::Iter) -> Result<Block, StoreError> {
     let (kind, body) = unseal(&key, &value)?;
     let records = match kind {
         Kind::Block => cell::unpack(body),
+        Kind::InFile => cell::unpack(unseal(&key, &files.read(&key)?)?.1),
         Kind::Head => {
             let (bytes, parts) = reassemble(&key, &key, &value, cells)?;
             keys.extend((1..parts).map(|part| cell::part_key(&key, part)));

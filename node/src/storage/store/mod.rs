@@ -22,7 +22,8 @@
 //! # Modules
 //! `cell`: format of sled entries · `engine`: access to sled · `directory`: directories of the
 //! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`: physical
-//! compaction · `applied_index`: the applied position · `corruption`: notification of damage.
+//! compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
+//! `record_files`: very large records.
 
 mod applied_index;
 mod cell;
@@ -32,6 +33,7 @@ mod directory;
 mod engine;
 mod open;
 mod queue;
+mod record_files;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -273,6 +275,8 @@ impl Store {
                 }
                 Source::Database(engine, first_pending) => {
                     let run = self.report_damage(engine.read_blocks(next, SCAN_BYTES))?;
+                    // A defragmentation waits for this, and `f` may take long.
+                    drop(engine);
                     for stored in run.blocks.into_iter().flat_map(|block| block.records) {
                         let revision = stored.record.revision;
                         if revision < next {

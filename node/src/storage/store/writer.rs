@@ -18,7 +18,7 @@ use std::collections::HashMap;
 use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::state::mvcc::Revision;
 
@@ -316,8 +316,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Makes `fresh` the current database; returns the old one. Reads in progress keep its files
-    /// open.
+    /// Makes `fresh` the current database; returns the old one. Reads in progress may still use it.
     fn swap(&mut self, generation: u64, fresh: Engine) -> Arc<Engine> {
         self.generation = generation;
         let fresh = Arc::new(fresh);
@@ -332,8 +331,13 @@ fn cost(cells: &[Write]) -> u64 {
     cells.iter().map(|cell| value(cell) + CELL_COST).sum()
 }
 
-/// Removes the files of an unused database. If that fails, the next open removes them.
-fn remove(engine: &Engine) {
+/// Removes the files of a replaced database after its last read. If that fails, the next open
+/// removes them.
+fn remove(engine: &Arc<Engine>) {
+    // A read takes milliseconds, and would report a missing file of a record as damage.
+    while Arc::strong_count(engine) > 1 {
+        std::thread::sleep(Duration::from_millis(1));
+    }
     if let Err(error) = fs::remove_dir_all(engine.dir()) {
         tracing::warn!(%error, "an old applied state could not be removed");
     }

@@ -162,3 +162,23 @@ fn an_interrupted_defragmentation_leaves_the_old_database() {
     assert_eq!(load(&store).unwrap(), [put(2, 0, 20)]);
     assert!(!half.exists());
 }
+
+#[test]
+fn a_missing_empty_or_misplaced_file_of_a_record_is_damage() {
+    let damages: [fn(&[PathBuf]); 3] = [
+        |files| fs::remove_file(&files[0]).unwrap(),
+        |files| fs::write(&files[0], "").unwrap(),
+        |files| _ = fs::copy(&files[1], &files[0]).unwrap(),
+    ];
+    for damage in damages {
+        let home = tempfile::tempdir().unwrap();
+        let dir = home.path().join("state");
+        let (store, _) = Store::open(&dir, quick()).unwrap();
+        store.enqueue(batch(1, vec![put(2, 0, 70_000), put(3, 0, 70_000)])).unwrap();
+        drop(store);
+        damage(&record_files(&dir));
+        let (store, _) = Store::open(&dir, quick()).unwrap();
+        assert!(matches!(load(&store), Err(StoreError::Damaged(_))));
+        assert_eq!(all(&store), []);
+    }
+}

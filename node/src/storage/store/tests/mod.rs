@@ -89,6 +89,10 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
+fn record_files(dir: &Path) -> Vec<PathBuf> {
+    files(dir).into_iter().filter(|path| path.parent().unwrap().ends_with("records")).collect()
+}
+
 fn blob_count(dir: &Path) -> usize {
     files(dir).iter().filter(|path| path.parent().unwrap().ends_with("blobs")).count()
 }
@@ -143,6 +147,7 @@ fn values_of_a_mebibyte_need_no_blob_files() {
     let compaction = Some(Compaction { revision: 8, keep: keep.clone() });
     store.enqueue(Batch { compaction, ..batch(12, vec![]) }).unwrap();
     store.wait_compacted(8).unwrap();
+    assert_eq!(record_files(&dir).len(), 9, "the file of revision 8 is removed");
     store.defragment().unwrap();
     drop(store);
     assert_eq!(blob_count(home.path()), 0);
@@ -338,6 +343,7 @@ fn a_store_that_was_being_filled_opens_as_new() {
 
 #[test]
 fn readers_see_every_record_while_it_is_written_compacted_and_copied() {
+    let mixed = |main| put(main, 0, if main % 10 == 2 { 20_000 } else { 900 });
     let home = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(home.path(), quick()).unwrap();
     let keep: HashSet<_> = (2..300).step_by(3).map(|main| Revision::new(main, 0)).collect();
@@ -356,14 +362,14 @@ fn readers_see_every_record_while_it_is_written_compacted_and_copied() {
                     expected
                 );
                 if newest >= 2 {
-                    assert_eq!(value_at(&store, newest, 0), kv_of(&put(newest, 0, 900)));
-                    assert_eq!(value_at(&store, 2, 0), kv_of(&put(2, 0, 900)));
+                    assert_eq!(value_at(&store, newest, 0), kv_of(&mixed(newest)));
+                    assert_eq!(value_at(&store, 2, 0), kv_of(&mixed(2)));
                 }
             }
         })
     };
     for main in 2..600 {
-        store.enqueue(batch(main as u64, vec![put(main, 0, 900)])).unwrap();
+        store.enqueue(batch(main as u64, vec![mixed(main)])).unwrap();
         if main == 310 {
             let compaction = Some(Compaction { revision: 299, keep: keep.clone() });
             store.enqueue(Batch { compaction, ..batch(310, vec![]) }).unwrap();
