@@ -4,13 +4,17 @@
 //! is used if its index lies between that snapshot and the end of the log; otherwise it is rebuilt
 //! from the snapshot.
 
+use std::collections::VecDeque;
 use std::path::Path;
 
+use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, SnapshotMetadata};
 
-use super::{Bootstrapped, Error};
+use super::{Bootstrapped, Error, wal_options};
 use crate::config::Config;
+use crate::consensus::entry::entry_bytes;
 use crate::consensus::log_view::LogView;
+use crate::consensus::router::LOG_BYTES_MAX;
 use crate::consensus::wal::{Recovered, Wal};
 use crate::context::Directories;
 use crate::state::MetaRow;
@@ -21,8 +25,8 @@ use crate::storage::store::{Compaction, Loaded, Store, StoreOptions};
 pub(super) fn restart(
     config: &Config,
     directories: &Directories,
-    wal: Wal,
-    recovered: Recovered,
+    mut wal: Wal,
+    mut recovered: Recovered,
     store_options: StoreOptions,
 ) -> Result<Bootstrapped, Error> {
     if config.bootstrap.discovery.is_some() {
@@ -35,13 +39,24 @@ pub(super) fn restart(
     let (store, loaded) = Store::open(&directories.state, store_options)?;
     let usable = |loaded: &Loaded| fits(loaded.mark.index, loaded.mark.term, &snapshot, &recovered);
     let state = match loaded.filter(usable) {
-        Some(loaded) => load_store(&store, loaded),
+        Some(loaded) => {
+            // First, so that the keys take the memory of the log's segments.
+            keep_needed(&mut recovered.entries, loaded.mark.index);
+            let state = load_store(&store, loaded);
+            if state.is_none() {
+                // A rebuild needs the older entries as well.
+                drop(wal);
+                (wal, recovered) = Wal::open(&directories.wal, wal_options(config), 0)?;
+            }
+            state
+        }
         None => None,
     };
     let state = match state {
         Some(state) => state,
         None => {
             tracing::info!(index = snapshot.index, "rebuilding the applied state");
+            keep_needed(&mut recovered.entries, snapshot.index);
             snapshots::load_into(&directories.snapshots, &store, snapshot.index, snapshot.term)?
         }
     };
@@ -137,7 +152,7 @@ pub(crate) fn log_view(
 ) -> Result<LogView, Error> {
     let Recovered { entries, mut hard_state, markers, last_index, first_index, .. } = recovered;
     let applied = &state.applied;
-    let mut entries: std::collections::VecDeque<Entry> = entries.into();
+    let mut entries = VecDeque::from(entries);
     let first = entries.front().map_or(applied.index + 1, |entry| entry.index);
     let known = |index: u64| {
         markers
@@ -164,4 +179,40 @@ pub(crate) fn log_view(
     conf_state.set_voters(applied.voters.clone());
     conf_state.set_learners(applied.learners.clone());
     Ok(LogView::new(base, entries.into(), hard_state, conf_state, snapshot.clone()))
+}
+
+/// Keeps the entries from the applied one on, and as many before it as the in-memory log holds.
+/// They are copied, which frees the segments that recovery has read.
+fn keep_needed(entries: &mut Vec<Entry>, applied: u64) {
+    let mut bytes = 0;
+    let unneeded = entries.iter().rposition(|entry| {
+        bytes += entry_bytes(entry);
+        bytes > LOG_BYTES_MAX && entry.index < applied
+    });
+    let copy = |entry: Entry| Entry {
+        data: Bytes::copy_from_slice(&entry.data),
+        context: Bytes::copy_from_slice(&entry.context),
+        ..entry
+    };
+    *entries = entries.drain(unneeded.map_or(0, |at| at + 1)..).map(copy).collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_log_is_loaded_from_the_applied_entry_at_the_latest() {
+        let data = Bytes::from(vec![0; LOG_BYTES_MAX * 2 / 5]);
+        let needed = |applied| {
+            let entry = |index| Entry { index, data: data.clone(), ..Entry::default() };
+            let mut entries = (1..=5).map(entry).collect();
+            keep_needed(&mut entries, applied);
+            assert!(data.is_unique());
+            entries.iter().map(|entry| entry.index).collect::<Vec<_>>()
+        };
+        assert_eq!(needed(5), [4, 5]);
+        assert_eq!(needed(2), [2, 3, 4, 5]);
+        assert_eq!(needed(0), [1, 2, 3, 4, 5]);
+    }
 }

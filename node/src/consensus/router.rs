@@ -31,7 +31,7 @@ pub struct Retention {
 }
 
 /// Size limit of the in-memory log, whatever the number of entries.
-const LOG_BYTES_MAX: usize = 16 << 20;
+pub const LOG_BYTES_MAX: usize = 16 << 20;
 /// The same limit while a snapshot is made or sent: the follower needs the entries after it.
 const LOG_BYTES_MAX_SENDING: usize = 256 << 20;
 /// Largest number of commands in one proposal to raft.

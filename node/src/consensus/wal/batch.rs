@@ -37,14 +37,14 @@ pub(super) struct EntryView<'a> {
 }
 
 impl EntryView<'_> {
-    /// Copies the entry out.
-    pub(super) fn to_entry(self, index: u64) -> Entry {
+    /// The entry; it shares the bytes of `segment`, from which it was decoded.
+    pub(super) fn to_entry(self, index: u64, segment: &bytes::Bytes) -> Entry {
         let mut entry = Entry::default();
         entry.set_entry_type(self.kind);
         entry.term = self.term;
         entry.index = index;
-        entry.data = bytes::Bytes::copy_from_slice(self.data);
-        entry.context = bytes::Bytes::copy_from_slice(self.context);
+        entry.data = segment.slice_ref(self.data);
+        entry.context = segment.slice_ref(self.context);
         entry
     }
 }

@@ -103,7 +103,7 @@ pub struct Recovered {
     pub identity: Identity,
     pub hard_state: HardState,
     /// All entries from the requested index (or from the first one in the log) to the last, without
-    /// gaps.
+    /// gaps. Each keeps its whole segment in memory; copy those that are needed for long.
     pub entries: Vec<Entry>,
     /// The first index that the log has an entry for, regardless of the requested one.
     pub first_index: u64,

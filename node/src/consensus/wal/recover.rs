@@ -11,6 +11,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use raft::eraftpb::Entry;
 
 use super::batch::{self, Item};
@@ -141,7 +142,7 @@ impl Replay {
         &mut self,
         name: Name,
         path: &Path,
-        bytes: &[u8],
+        bytes: &Bytes,
     ) -> Result<(usize, RecordError), WalError> {
         let (header, mut offset, chain) = segment::read_header(bytes, path)?;
         self.check_continuity(name, path, header)?;
@@ -160,7 +161,7 @@ impl Replay {
             let mut has_marker = false;
             for item in items {
                 has_marker |= matches!(item, Item::Snapshot { .. });
-                self.apply(item).map_err(bad)?;
+                self.apply(item, bytes).map_err(bad)?;
             }
             let record_bytes = (framed.end - offset) as u64;
             let since = &mut self.bytes_since_snapshot;
@@ -212,7 +213,7 @@ impl Replay {
         Ok(())
     }
 
-    fn apply(&mut self, item: Item<'_>) -> Result<(), String> {
+    fn apply(&mut self, item: Item<'_>, segment: &Bytes) -> Result<(), String> {
         match item {
             Item::HardState(hard_state) => self.state.hard_state = hard_state,
             Item::Entries { first, entries } => {
@@ -226,7 +227,7 @@ impl Replay {
                 let kept = self.entries.partition_point(|entry| entry.index < first);
                 self.entries.truncate(kept);
                 let wanted = (first..).zip(entries).filter(|(index, _)| *index >= self.keep_from);
-                self.entries.extend(wanted.map(|(index, entry)| entry.to_entry(index)));
+                self.entries.extend(wanted.map(|(index, entry)| entry.to_entry(index, segment)));
             }
             Item::Snapshot { marker, installed } => {
                 if installed {
@@ -271,7 +272,7 @@ impl Replay {
 }
 
 /// Reads the whole file. Pages of zeros are not written to memory; most of a new segment is zeros.
-fn read(path: &Path) -> Result<Vec<u8>, WalError> {
+fn read(path: &Path) -> Result<Bytes, WalError> {
     let io = || WalError::io("read", path);
     let file = std::fs::File::open(path).map_err(io())?;
     let length = file.metadata().map_err(io())?.len();
@@ -286,7 +287,7 @@ fn read(path: &Path) -> Result<Vec<u8>, WalError> {
         }
         offset += wanted;
     }
-    Ok(bytes)
+    Ok(bytes.into())
 }
 
 /// Saves a copy of a torn record and overwrites it with zeros.
