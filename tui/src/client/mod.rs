@@ -28,6 +28,7 @@ mod pool;
 mod reads;
 mod rights;
 mod tail;
+mod tasks;
 mod usage;
 mod value_search;
 mod watch;
@@ -50,14 +51,15 @@ use std::collections::hash_map::Entry;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tasks::Tasks;
 use tokio::sync::{Notify, mpsc};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::AbortHandle;
 
 pub struct Client {
     pool: Arc<Pool>,
     messages: mpsc::Sender<Msg>,
     poll_now: Arc<Notify>,
-    tasks: JoinSet<()>,
+    tasks: Tasks,
     watch: Option<AbortHandle>,
     change_feed: Option<AbortHandle>,
     scan: Option<AbortHandle>,
@@ -100,7 +102,7 @@ impl Client {
         let every = refresh.unwrap_or(poll::ROUND);
         let pool = Arc::new(Pool::new(credentials.clone()));
         let poll_now = Arc::new(Notify::new());
-        let mut tasks = JoinSet::new();
+        let mut tasks = Tasks::default();
         tasks.spawn(poll::run(pool.clone(), messages.clone(), poll_now.clone(), every));
         Self {
             edits: EditContext {
@@ -269,7 +271,6 @@ impl Client {
 
     /// Executes an effect that concerns etcd or log files; returns any other.
     pub fn execute(&mut self, effect: Effect) -> Option<Effect> {
-        while self.tasks.try_join_next().is_some() {}
         if let Some((text, command)) = describe(&effect, &self.edits.cluster) {
             self.tasks.spawn(self.edits.clone().note(text, command));
         }
