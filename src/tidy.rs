@@ -23,6 +23,7 @@ const SOURCES: &[&str] = &[
     "node/credentials/src",
     "node/src",
     "node/proto/src",
+    "node/state/src",
     "playground/src",
     "playground/advice/src",
     "playground/bench/src",
@@ -38,7 +39,8 @@ const SOURCES: &[&str] = &[
 /// Crates of the workspace that each crate may depend on.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/proto", &[]),
-    ("node", &["proto"]),
+    ("node", &["proto", "state"]),
+    ("node/state", &["proto"]),
     ("node/credentials", &["proto"]),
     ("playground", &["advice", "credentials", "health", "link-proxies", "proto", "protocol"]),
     ("playground/bench", &["advice", "credentials", "playground", "proto", "protocol"]),
@@ -65,6 +67,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "playground",
     "proto",
     "protocol",
+    "state",
     "tui",
     "etcd-tui",
 ];
@@ -74,7 +77,7 @@ const ROOT_ONLY: &[&str] = &["anyhow", "clap", "directories", "tracing-subscribe
 
 /// Pure modules and what they must not mention.
 const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
-    (&["node/src/state"], &["tokio", "tonic", "Instant::now", "SystemTime::now", "rand::"]),
+    (&["node/state/src"], &["tokio", "tonic", "Instant::now", "SystemTime::now", "rand::"]),
     // Tasks of clients are measured: `turns::spawn`.
     (&["node/src/api"], &["tokio::spawn", "task::spawn"]),
     (&["node/src/proxy/balancer"], &["tokio", "tonic", "Instant::now", "rand::"]),

@@ -1,8 +1,8 @@
 //! An etcd server: raft consensus, the multi-version key space, and etcd's v3 API.
 //!
 //! The modules form layers: each imports only modules of lower layers. `ARCHITECTURE.md` lists the
-//! layers, and a test of the root crate (`tidy`) enforces them. `state`, the replicated state, is
-//! pure: it uses no clock, socket, thread or random number.
+//! layers, and a test of the root crate (`tidy`) enforces them. The replicated state is the crate
+//! [`state`], which uses no clock, socket, thread or random number.
 
 pub mod api;
 pub mod authn;
@@ -18,7 +18,6 @@ pub mod proxy;
 mod rpc_errors;
 mod rpc_methods;
 mod server;
-pub mod state;
 pub mod storage;
 pub mod util;
 pub mod watch;
@@ -26,6 +25,7 @@ pub mod watch;
 pub use bootstrap::Error;
 pub use config::Config;
 pub use server::Server;
+pub use state;
 
 /// The allocator of the whole program. It stands here because the root crate is not optimised.
 #[global_allocator]

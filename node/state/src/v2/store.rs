@@ -14,7 +14,7 @@ use super::event::{Action, Event, View, seconds_left};
 use super::history::EventHistory;
 use super::path;
 use super::rows;
-use crate::state::MetaRow;
+use crate::MetaRow;
 
 /// Maximum number of nodes that one command expires; the next command continues.
 pub const EXPIRIES_MAX: usize = 1000;

@@ -10,7 +10,7 @@ use proto::authpb::{Permission, permission};
 
 use super::span::{Intervals, Span, covered};
 use super::{Access, AuthError, Caller};
-use crate::state::mvcc::KeyRange;
+use crate::mvcc::KeyRange;
 
 /// Name of the superuser, and of the role that grants all permissions.
 pub const ROOT: &str = "root";

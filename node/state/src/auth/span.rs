@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use crate::state::mvcc::KeyRange;
+use crate::mvcc::KeyRange;
 
 /// The smallest key: keys are never empty.
 const SMALLEST: &[u8] = &[0];

@@ -11,11 +11,11 @@ use proto::peer;
 use sha2::{Digest, Sha256};
 
 use super::State;
-use crate::state::MetaRow;
-use crate::state::auth;
-use crate::state::membership::version::Version;
-use crate::state::membership::{Member, Members};
-use crate::state::v2;
+use crate::MetaRow;
+use crate::auth;
+use crate::membership::version::Version;
+use crate::membership::{Member, Members};
+use crate::v2;
 
 /// Maximum length of a row's key, the limit of the store.
 const KEY_MAX: usize = 1024;

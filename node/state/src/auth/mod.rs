@@ -4,7 +4,7 @@
 //! * [`Auth`] depends only on the commands applied to it: no clock, no random number, no password.
 //!   Passwords are hashed with bcrypt before they enter the log.
 //! * Every permission check on keys ends in [`Auth::may`], which takes a [`Span`]. The meaning of a
-//!   request's `key` and `range_end` is defined once, in [`KeyRange`](crate::state::mvcc::KeyRange)
+//!   request's `key` and `range_end` is defined once, in [`KeyRange`](crate::mvcc::KeyRange)
 //!   (for watches in `watch::range`), and used by both the check and the execution.
 //! * [`PermissionCheck`] covers a whole request, nested transactions included. The same code runs
 //!   when a request arrives and when it is applied.

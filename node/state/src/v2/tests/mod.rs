@@ -10,7 +10,7 @@ use proto::v2::{V2Request, v2_request::Kind};
 use super::event::{Event, View};
 use super::store::{EXPIRIES_MAX, V2Store};
 use super::{Action, Code, history, rows};
-use crate::state::MetaRow;
+use crate::MetaRow;
 use model::{Model, Tree};
 
 pub(super) fn request(kind: Kind, key: &str) -> V2Request {

@@ -4,8 +4,8 @@
 use proto::command::command::Kind;
 
 use super::{Applied, ApplyError, Reply, State, meta_rows};
-use crate::state::MetaRow;
-use crate::state::auth::{Auth, AuthError, AuthEvent, User, rows};
+use crate::MetaRow;
+use crate::auth::{Auth, AuthError, AuthEvent, User, rows};
 
 /// Changed rows, and tokens that are no longer valid.
 #[derive(Default)]

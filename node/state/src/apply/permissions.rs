@@ -13,7 +13,7 @@ use proto::command::{Command, command::Kind};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 
 use super::{ApplyError, State};
-use crate::state::auth::{AuthError, Caller, PermissionCheck};
+use crate::auth::{AuthError, Caller, PermissionCheck};
 
 /// The user or member that a command acts for.
 pub struct Proposer {
@@ -104,9 +104,9 @@ mod tests {
     use proto::etcdserverpb::*;
 
     use super::*;
-    use crate::state::apply::{Applied, Reply, apply, meta_rows};
-    use crate::state::auth::{AuthEvent, ROOT};
-    use crate::state::mvcc::{History, HistoryError, KeyValue, Revision};
+    use crate::apply::{Applied, Reply, apply, meta_rows};
+    use crate::auth::{AuthEvent, ROOT};
+    use crate::mvcc::{History, HistoryError, KeyValue, Revision};
 
     struct NoHistory;
 

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 use super::event::Event;
 use super::store::{Node, V2Store};
-use crate::state::MetaRow;
+use crate::MetaRow;
 
 /// Table numbers, from the range that `apply::meta_rows` reserves for v2. They are part of the file
 /// format and must not change.

@@ -140,7 +140,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::state::mvcc::KeyRange;
+    use crate::mvcc::KeyRange;
 
     fn keys() -> Vec<Vec<u8>> {
         let pairs = (1..8u8).flat_map(|first| (0..8u8).map(move |second| vec![first, second]));

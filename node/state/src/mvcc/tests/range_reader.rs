@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::state::mvcc::range_reader::{Chunk, RangeReader};
+use crate::mvcc::range_reader::{Chunk, RangeReader};
 
 /// Changes of the store between two steps of the reader.
 #[derive(Clone, Debug)]

@@ -7,7 +7,7 @@ use prost::Message as _;
 use proto::authpb;
 
 use super::state::{Auth, Role, User};
-use crate::state::MetaRow;
+use crate::MetaRow;
 
 /// Table numbers. They are part of the file format and must not change.
 pub const SWITCH: u8 = 20;
@@ -21,14 +21,14 @@ const SWITCH_KEY: &[u8] = b"auth";
 pub struct BadAuthRow;
 
 /// The row of the enabled flag and the auth revision.
-pub(crate) fn switch(auth: &Auth) -> MetaRow {
+pub fn switch(auth: &Auth) -> MetaRow {
     let mut value = vec![u8::from(auth.enabled)];
     value.extend_from_slice(&auth.revision.to_be_bytes());
     MetaRow { table: SWITCH, key: SWITCH_KEY.to_vec(), value: Some(value) }
 }
 
 /// The row of a user; it deletes the row if the user does not exist.
-pub(crate) fn user(auth: &Auth, name: &str) -> MetaRow {
+pub fn user(auth: &Auth, name: &str) -> MetaRow {
     let wire = |user: &User| authpb::User {
         name: name.to_owned().into(),
         password: user.password_hash.clone().into(),
@@ -40,7 +40,7 @@ pub(crate) fn user(auth: &Auth, name: &str) -> MetaRow {
 }
 
 /// The row of a role; it deletes the row if the role does not exist.
-pub(crate) fn role(auth: &Auth, name: &str) -> MetaRow {
+pub fn role(auth: &Auth, name: &str) -> MetaRow {
     let wire = |role: &Role| authpb::Role {
         name: name.to_owned().into(),
         key_permission: role.permissions().to_vec(),

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::{LeaseError, MAXIMUM_TTL};
-use crate::state::mvcc::LeaseAttachments;
+use crate::mvcc::LeaseAttachments;
 
 /// All leases of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

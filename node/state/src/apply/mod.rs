@@ -22,13 +22,13 @@ use proto::etcdserverpb::{
     alarm_request::AlarmAction,
 };
 
-use crate::state::MetaRow;
-use crate::state::auth::{Auth, AuthError, AuthEvent};
-use crate::state::lease::{LeaseError, Leases};
-use crate::state::membership::version::{DowngradeError, Version};
-use crate::state::membership::{Alarms, ClusterError, Members};
-use crate::state::mvcc::{self, Change, History, Kv, KvError, WriteEffect};
-use crate::state::v2;
+use crate::MetaRow;
+use crate::auth::{Auth, AuthError, AuthEvent};
+use crate::lease::{LeaseError, Leases};
+use crate::membership::version::{DowngradeError, Version};
+use crate::membership::{Alarms, ClusterError, Members};
+use crate::mvcc::{self, Change, History, Kv, KvError, WriteEffect};
+use crate::v2;
 
 /// The whole replicated state.
 #[derive(Default)]

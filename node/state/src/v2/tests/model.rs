@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use proto::v2::{V2Request, v2_request::Kind};
 
-use crate::state::v2::{Action, Code};
+use crate::v2::{Action, Code};
 
 /// A node with its children.
 #[derive(Clone, Debug, Default, PartialEq)]

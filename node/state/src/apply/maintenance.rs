@@ -4,7 +4,7 @@ use proto::command::{Downgrade, LeaseCheckpoint};
 
 use super::meta_rows;
 use super::{Applied, ApplyError, Reply, State};
-use crate::state::membership::version::{DowngradeError, Version, check_target};
+use crate::membership::version::{DowngradeError, Version, check_target};
 
 /// Starts a downgrade, or cancels the current one. The target was checked before the proposal and
 /// is checked again here, because two downgrades may have been proposed at once.
@@ -55,7 +55,7 @@ mod tests {
 
     use super::super::{apply, meta_rows};
     use super::*;
-    use crate::state::mvcc::{History, HistoryError, KeyValue, Revision};
+    use crate::mvcc::{History, HistoryError, KeyValue, Revision};
 
     struct NoHistory;
 

@@ -17,9 +17,9 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
 use super::{Access, Auth, AuthError, Caller, Span};
-use crate::state::lease::Leases;
-use crate::state::mvcc::KeyRange;
-use crate::state::mvcc::MAX_TXN_DEPTH;
+use crate::lease::Leases;
+use crate::mvcc::KeyRange;
+use crate::mvcc::MAX_TXN_DEPTH;
 
 /// A caller, and the state against which its requests are checked.
 #[derive(Clone, Copy)]

@@ -12,7 +12,7 @@ use proto::etcdserverpb::{
 };
 
 use super::*;
-use crate::state::lease::Leases;
+use crate::lease::Leases;
 
 fn permission(kind: Type, key: &[u8], range_end: &[u8]) -> Permission {
     let (key, range_end) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(range_end));
@@ -40,7 +40,7 @@ fn caller(auth: &Auth, name: &str) -> Caller {
 }
 
 fn may(auth: &Auth, name: &str, key: &[u8], range_end: &[u8], access: Access) -> bool {
-    let span = Span::of(&crate::state::mvcc::KeyRange::copied(key, range_end));
+    let span = Span::of(&crate::mvcc::KeyRange::copied(key, range_end));
     auth.may(&caller(auth, name), span.as_ref(), access).is_ok()
 }
 
@@ -422,7 +422,7 @@ fn a_transaction_that_nests_too_deeply_is_refused() {
     let alice = caller(&auth, "alice");
     let permissions = PermissionCheck { auth: &auth, leases: &Leases::new(), caller: &alice };
     let mut request = TxnRequest::default();
-    for _ in 1..crate::state::mvcc::MAX_TXN_DEPTH {
+    for _ in 1..crate::mvcc::MAX_TXN_DEPTH {
         let request_op = RequestOp { request: Some(Request::RequestTxn(request)) };
         request = TxnRequest { success: vec![request_op], ..TxnRequest::default() };
     }
