@@ -12,8 +12,8 @@ use credentials::{Session, User};
 use node::net::go_tls_errors::{HandshakeFailure, handshake_failure};
 use node::net::tls::{self, Tls, TlsOptions};
 use node::net::{DialError, DialStep, Dialer, SocketAddress, Url};
-use node::proxy::endpoints::{self, Discovery};
 use playground::PlaygroundError;
+use proxy::endpoints::{self, Discovery};
 use tonic::transport::Channel;
 
 use crate::etcd_flags::values;

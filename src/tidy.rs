@@ -24,6 +24,7 @@ const SOURCES: &[&str] = &[
     "node/src",
     "node/proto/src",
     "node/state/src",
+    "node/proxy/src",
     "playground/src",
     "playground/advice/src",
     "playground/bench/src",
@@ -41,6 +42,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/proto", &[]),
     ("node", &["proto", "state"]),
     ("node/state", &["proto"]),
+    ("node/proxy", &["node", "proto"]),
     ("node/credentials", &["proto"]),
     ("playground", &["advice", "credentials", "health", "link-proxies", "proto", "protocol"]),
     ("playground/bench", &["advice", "credentials", "playground", "proto", "protocol"]),
@@ -68,6 +70,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "proto",
     "protocol",
     "state",
+    "proxy",
     "tui",
     "etcd-tui",
 ];
@@ -80,7 +83,7 @@ const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
     (&["node/state/src"], &["tokio", "tonic", "Instant::now", "SystemTime::now", "rand::"]),
     // Tasks of clients are measured: `turns::spawn`.
     (&["node/src/api"], &["tokio::spawn", "task::spawn"]),
-    (&["node/src/proxy/balancer"], &["tokio", "tonic", "Instant::now", "rand::"]),
+    (&["node/proxy/src/balancer"], &["tokio", "tonic", "Instant::now", "rand::"]),
     (
         &["node/src/consensus/core", "node/src/consensus/router", "node/src/consensus/read_gate"],
         &["tokio", "std::fs", "tonic"],

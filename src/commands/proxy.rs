@@ -6,9 +6,9 @@ use std::ffi::OsString;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use node::proxy::ProxyError;
-use node::proxy::gateway::Gateway;
-use node::proxy::grpc::GrpcProxy;
+use proxy::ProxyError;
+use proxy::gateway::Gateway;
+use proxy::grpc::GrpcProxy;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::node::{service_manager, start};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::proxy::gateway::Config;
+use proxy::gateway::Config;
 
 use super::{discovery, endpoints, listen_address};
 use crate::etcd_flags::FlagError;

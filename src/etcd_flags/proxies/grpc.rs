@@ -1,7 +1,7 @@
 //! The flags of `grpc-proxy start`.
 
 use node::config::{Http, TlsOptions, TlsProtocol};
-use node::proxy::grpc::{Config, Limits, Pings, Register};
+use proxy::grpc::{Config, Limits, Pings, Register};
 
 use super::{discovery, endpoints, listen_address};
 use crate::etcd_flags::FlagError;

@@ -22,8 +22,8 @@ pub enum Proxy {
 /// The meaning of a command line.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Request {
-    Gateway(node::proxy::gateway::Config),
-    Grpc(Box<node::proxy::grpc::Config>),
+    Gateway(proxy::gateway::Config),
+    Grpc(Box<proxy::grpc::Config>),
     /// Print this and leave.
     Help(String),
 }
@@ -89,12 +89,12 @@ fn listen_address(settings: &Settings, name: &str) -> Result<String, FlagError> 
 fn discovery(
     settings: &Settings,
     ca: &str,
-) -> Result<Option<node::proxy::endpoints::Discovery>, FlagError> {
+) -> Result<Option<proxy::endpoints::Discovery>, FlagError> {
     let domain = settings.text("discovery-srv").to_owned();
     if domain.is_empty() {
         return Ok(None);
     }
-    Ok(Some(node::proxy::endpoints::Discovery {
+    Ok(Some(proxy::endpoints::Discovery {
         domain,
         service: settings.text("discovery-srv-name").to_owned(),
         insecure: settings.boolean("insecure-discovery")?,

@@ -21,9 +21,9 @@ use proto::v3lockpb as lock;
 use tonic::Status;
 
 use super::methods;
-use crate::rpc_errors::to_status;
-use crate::state::mvcc::KvError;
-use crate::util::bytes_codec::unreadable;
+use node::rpc_errors::to_status;
+use node::state::mvcc::KvError;
+use node::util::bytes_codec::unreadable;
 
 /// The key prefix; empty if no namespace is used.
 #[derive(Clone, Debug)]

@@ -30,9 +30,9 @@ use super::link::{Link, LinkError};
 use super::methods;
 use super::namespace::Namespace;
 use super::upstream::Upstream;
-use crate::api::route::map_decode_error;
-use crate::rpc_methods::{Flow, RpcMethod};
-use crate::util::bytes_codec::{BytesCodec, unreadable};
+use node::api::route::map_decode_error;
+use node::rpc_methods::{Flow, RpcMethod};
+use node::util::bytes_codec::{BytesCodec, unreadable};
 
 /// Metadata for the member: credentials, leader requirement, client version and timeout.
 const FORWARDED_METADATA: [&str; 5] =
@@ -315,8 +315,8 @@ mod tests {
 
     use super::super::link::Pings;
     use super::*;
-    use crate::net::Dialer;
-    use crate::net::tls::{Tls, TlsOptions};
+    use node::net::Dialer;
+    use node::net::tls::{Tls, TlsOptions};
 
     /// A member that resets every request, and counts them.
     async fn broken_member(count: Arc<AtomicUsize>) -> String {

@@ -13,9 +13,9 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::ProxyError;
-use crate::bootstrap::discovery::dns::Dns;
-use crate::net::Socket;
-use crate::net::tls::{Tls, TlsOptions};
+use node::bootstrap::discovery::dns::Dns;
+use node::net::Socket;
+use node::net::tls::{Tls, TlsOptions};
 
 /// Service names, and the URL scheme of their endpoints.
 const SERVICES: [(&str, &str); 2] = [("etcd-client-ssl", "https"), ("etcd-client", "http")];

@@ -3,7 +3,7 @@
 //! Many clients share one connection to each member ([`upstream`]) and use a single address. The
 //! proxy may use other TLS settings towards clients than towards members, and can present a part of
 //! the key space as the whole ([`namespace`]). Messages are forwarded as bytes ([`relay`],
-//! [`crate::util::bytes_codec`]); only the methods in [`methods`] are decoded.
+//! [`node::util::bytes_codec`]); only the methods in [`methods`] are decoded.
 //!
 //! Invariant: every response comes from a member and belongs to the same call. Unlike etcd's proxy,
 //! this one has no cache and does not merge watches. etcd's cache answers serializable reads with
@@ -40,11 +40,11 @@ use self::relay::Relay;
 use self::upstream::Upstream;
 use super::ProxyError;
 use super::endpoints::{self, Discovery};
-use crate::config;
-use crate::net::accept::{AcceptOptions, connection_limit};
-use crate::net::tls::{Tls, TlsOptions, common_name, create_self_signed};
-use crate::net::{self, Dialer, Listener, SocketOptions, TlsProtocol};
-use crate::util::task;
+use node::config;
+use node::net::accept::{AcceptOptions, connection_limit};
+use node::net::tls::{Tls, TlsOptions, common_name, create_self_signed};
+use node::net::{self, Dialer, Listener, SocketOptions, TlsProtocol};
+use node::util::task;
 
 /// Delay between attempts of the linearizable read at the start.
 const RECOVERY_PAUSE: Duration = Duration::from_secs(1);

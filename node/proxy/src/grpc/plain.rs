@@ -3,7 +3,7 @@
 //! `/health` reads a key from a member; `/proxy/health` also opens a watch, through the same code
 //! as a client's watch. `/metrics` returns a member's metrics, `/proxy/metrics` the proxy's own.
 
-use crate::util::prometheus::page::Page;
+use node::util::prometheus::page::Page;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -18,10 +18,10 @@ use tonic::metadata::MetadataMap;
 
 use super::methods;
 use super::relay::Relay;
-use crate::api::plain_reply::{Reply, error, not_found, text};
-use crate::api::{checks, profiles};
-use crate::metrics::process;
-use crate::net::{Dialer, Url};
+use node::api::plain_reply::{Reply, error, not_found, text};
+use node::api::{checks, profiles};
+use node::metrics::process;
+use node::net::{Dialer, Url};
 
 /// The key that health checks read; it need not exist.
 const KEY: &[u8] = b"a";
@@ -61,7 +61,7 @@ impl Plain {
             },
             "/proxy/metrics" => metrics(self.page().into()),
             _ if self.profiles && profiles::owns(path) => {
-                let query = crate::api::http::parameters(request.uri().query());
+                let query = node::api::http::parameters(request.uri().query());
                 profiles::answer(path, &query).await
             }
             _ => not_found(),

@@ -23,9 +23,9 @@ use tokio::time::timeout;
 use super::ProxyError;
 use super::balancer::Balancer;
 use super::endpoints::{self, Discovery};
-use crate::net::accept::connection_limit;
-use crate::net::{self, Listener, Socket, SocketOptions};
-use crate::util::task;
+use node::net::accept::connection_limit;
+use node::net::{self, Listener, Socket, SocketOptions};
+use node::util::task;
 
 /// Timeout for connecting to an endpoint, after which it counts as failed.
 const CONNECT: Duration = Duration::from_secs(5);

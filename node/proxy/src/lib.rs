@@ -11,8 +11,8 @@ pub mod endpoints;
 pub mod gateway;
 pub mod grpc;
 
-use crate::net::ListenError;
-use crate::net::tls::TlsError;
+use node::net::ListenError;
+use node::net::tls::TlsError;
 
 /// Why a proxy cannot run.
 #[derive(Debug, thiserror::Error)]

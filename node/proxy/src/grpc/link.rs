@@ -19,8 +19,8 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::body::Body;
 
-use crate::net::{Dialer, SocketAddress, Url};
-use crate::util::task;
+use node::net::{Dialer, SocketAddress, Url};
+use node::util::task;
 
 const CONNECTION_WINDOW: u32 = 64 << 20;
 const STREAM_WINDOW: u32 = 8 << 20;

@@ -18,8 +18,8 @@ use tokio::time::{sleep, timeout};
 use tonic::Status;
 
 use super::link::{Link, Pings};
-use crate::net::Dialer;
-use crate::util::task;
+use node::net::Dialer;
+use node::util::task;
 
 /// How long a request waits if there is no connection.
 const CONNECTION_WAIT: Duration = Duration::from_secs(3);
