@@ -32,6 +32,10 @@ bench ENGINE="builtin" LOAD="l":
     eval "$($program env bench)"
     etcdctl check perf --load={{LOAD}}
 
+# Generate the code of node/proto anew, after a change of a .proto file.
+proto:
+    UPDATE_GOLDENS=1 cargo test -p proto --test generated
+
 # Draw the pictures of the documentation anew.
 pictures:
     cargo run -p tui --example pictures

@@ -10,48 +10,48 @@ pub mod codec;
 
 /// Key-value pairs and events.
 pub mod mvccpb {
-    tonic::include_proto!("mvccpb");
+    include!("../generated/mvccpb.rs");
 }
 
 /// Users, roles and permissions.
 pub mod authpb {
-    tonic::include_proto!("authpb");
+    include!("../generated/authpb.rs");
 }
 
 /// etcd's v3 client API.
 pub mod etcdserverpb {
-    tonic::include_proto!("etcdserverpb");
+    include!("../generated/etcdserverpb.rs");
 }
 
 /// etcd's server-side Lock service.
 pub mod v3lockpb {
-    tonic::include_proto!("v3lockpb");
+    include!("../generated/v3lockpb.rs");
 }
 
 /// etcd's server-side Election service.
 pub mod v3electionpb {
-    tonic::include_proto!("v3electionpb");
+    include!("../generated/v3electionpb.rs");
 }
 
 /// The standard gRPC health service.
 pub mod health {
-    tonic::include_proto!("grpc.health.v1");
+    include!("../generated/grpc.health.v1.rs");
 }
 
 /// The protocol between members.
 pub mod peer {
-    tonic::include_proto!("etcdtuipeer");
+    include!("../generated/etcdtuipeer.rs");
 }
 
 /// The commands in the raft log.
 pub mod command {
-    tonic::include_proto!("etcdtuicommand");
+    include!("../generated/etcdtuicommand.rs");
 }
 
 /// Commands, stored rows and events of the v2 API.
 pub mod v2 {
-    tonic::include_proto!("v2");
+    include!("../generated/v2.rs");
 }
 
 /// Descriptors of all these types, as an encoded `FileDescriptorSet`.
-pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+pub const DESCRIPTORS: &[u8] = include!("../generated/descriptors.rs");
