@@ -14,6 +14,7 @@ use super::{Source, assert_none, root, sources};
 /// they have a block.
 const CRATES: &[(&str, bool)] = &[
     ("node", true),
+    ("node/state", true),
     ("playground", true),
     ("playground/bench", true),
     ("playground/drills", true),
