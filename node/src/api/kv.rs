@@ -80,6 +80,7 @@ impl Service {
                 _ => false,
             })
         };
+        let may_be_slow = !check::is_short_txn(&request);
         let read = move |service: &Self| {
             let state = service.member.state.read();
             check_permission(&state, &caller, |permissions| permissions.txn(&request))?;
@@ -95,7 +96,7 @@ impl Service {
         if is_long {
             return self.respond(true, read).await;
         }
-        let response = self.read_state(true, read).await?;
+        let response = self.read_state(may_be_slow, read).await?;
         let keys = keys_in(&response);
         self.answer(response, keys).await
     }
@@ -120,25 +121,26 @@ impl Service {
                 let found = state.kv.find(&query, &service.member.store).map_err(to_status)?;
                 (found, state.kv.revision())
             };
-            Ok((service.header_at(revision), found.into_result()))
+            let result = found.into_result();
+            Ok((service.header_at(revision), result.encoded_len(), result))
         };
         if many {
             let service = self.clone();
             return offload::on_thread(move || encode_range(read(&service)?)).await;
         }
-        let (header, result) = self.read_state(old, read).await?;
-        if result.encoded_len() > packed::BYTES_MAX {
-            return offload::on_thread(move || encode_range((header, result))).await;
+        let (header, length, result) = self.read_state(old, read).await?;
+        if length > packed::BYTES_MAX {
+            return offload::on_thread(move || encode_range((header, length, result))).await;
         }
-        encode_range((header, result))
+        encode_range((header, length, result))
     }
 }
 
 fn encode_range(
-    (header, result): (ResponseHeader, mvcc::RangeResult),
+    (header, length, result): (ResponseHeader, usize, mvcc::RangeResult),
 ) -> Result<Response<RangeResponse>, Status> {
     let head = RangeResponse { header: Some(header), ..RangeResponse::default() };
-    packed::encoded(head.encoded_len() + result.encoded_len(), |out| {
+    packed::encoded(head.encoded_len() + length, |out| {
         head.encode_raw(out);
         result.encode(out);
     })

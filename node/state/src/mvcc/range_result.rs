@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
-use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, int64};
+use prost::encoding::{WireType, encoded_len_varint};
 use proto::etcdserverpb::RangeResponse;
 
 use super::KeyValue;
 
 /// The number of the field `RangeResponse.kvs`.
-const KVS: u32 = 2;
+const KVS: u8 = 2;
 
 /// The versions that a range request returns, in their final order.
 #[derive(Debug)]
@@ -81,21 +81,30 @@ fn field_len(length: usize) -> usize {
     1 + encoded_len_varint(length as u64) + length
 }
 
-fn begin_field(field: u32, length: usize, out: &mut Vec<u8>) {
-    encode_key(field, WireType::LengthDelimited, out);
-    encode_varint(length as u64, out);
+fn begin_field(field: u8, length: usize, out: &mut Vec<u8>) {
+    put_field(field, WireType::LengthDelimited, length as u64, out);
 }
 
-fn put_bytes(field: u32, bytes: &[u8], out: &mut Vec<u8>) {
+/// Appends a field's key and a varint. prost's functions copy a slice for each byte.
+fn put_field(field: u8, kind: WireType, mut number: u64, out: &mut Vec<u8>) {
+    out.push(field << 3 | kind as u8);
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+fn put_bytes(field: u8, bytes: &[u8], out: &mut Vec<u8>) {
     if !bytes.is_empty() {
         begin_field(field, bytes.len(), out);
         out.extend_from_slice(bytes);
     }
 }
 
-fn put_number(field: u32, number: i64, out: &mut Vec<u8>) {
+fn put_number(field: u8, number: i64, out: &mut Vec<u8>) {
     if number != 0 {
-        int64::encode(field, &number, out);
+        put_field(field, WireType::Varint, number as u64, out);
     }
 }
 
