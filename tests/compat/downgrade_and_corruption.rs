@@ -1,8 +1,6 @@
 //! Downgrades, alarms raised by a client, and members with different data.
 
-use std::sync::Arc;
-
-use node::state::mvcc::{KeyValue, RecordKind};
+use node::state::mvcc::{Fields, RecordKind};
 use node::storage::store::{Batch, Store, StoreOptions};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::downgrade_request::DowngradeAction::{self, Cancel, Enable, Validate};
@@ -256,10 +254,10 @@ impl OnDisk {
     fn change(mut self, key: &str, value: &'static str) {
         for record in &mut self.batch.records {
             if let RecordKind::Put(kv) = &record.kind
-                && kv.key[..] == *key.as_bytes()
+                && kv.key() == key.as_bytes()
             {
-                let value = value.into();
-                record.kind = RecordKind::Put(Arc::new(KeyValue { value, ..(**kv).clone() }));
+                let value = value.as_bytes();
+                record.kind = RecordKind::Put(Fields { value, ..kv.fields() }.pack());
             }
         }
         self.store.reset().unwrap();

@@ -130,15 +130,7 @@ pub(super) fn record(
     if wire.mod_revision != revision.main || !created || wire.version < 1 {
         return Err(bad("its revisions contradict each other"));
     }
-    let kv = KeyValue {
-        key,
-        value: Bytes::copy_from_slice(&wire.value),
-        create_revision: wire.create_revision,
-        mod_revision: wire.mod_revision,
-        version: wire.version,
-        lease: wire.lease,
-    };
-    Ok(Some(Record { revision, kind: RecordKind::Put(Arc::new(kv)) }))
+    Ok(Some(Record { revision, kind: RecordKind::Put(KeyValue::from(&wire)) }))
 }
 
 /// The user's key in the value of an mvcc row.

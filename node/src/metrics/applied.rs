@@ -73,7 +73,7 @@ impl Metrics {
         self.count_ops(&ops);
         for change in applied.changes.iter().flatten() {
             if let RecordKind::Put(kv) = &change.record.kind {
-                Self::add(&self.put_bytes, (kv.key.len() + kv.value.len()) as u64);
+                Self::add(&self.put_bytes, (kv.key().len() + kv.fields().value.len()) as u64);
             }
         }
     }

@@ -6,11 +6,9 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 pub use super::codec::CodecError;
 use super::codec::{Decoder, put_bytes, put_number, put_signed};
-use crate::state::mvcc::{KeyValue, Record, RecordKind, Revision};
+use crate::state::mvcc::{Fields, Record, RecordKind, Revision};
 
 const PUT: u8 = 1;
 const TOMBSTONE: u8 = 2;
@@ -19,17 +17,18 @@ const TOMBSTONE: u8 = 2;
 pub fn encode(record: &Record, out: &mut Vec<u8>) {
     match &record.kind {
         RecordKind::Put(kv) => {
+            let kv = kv.fields();
             out.push(PUT);
             put_signed(out, record.revision.main);
             put_signed(out, record.revision.sub);
-            put_bytes(out, &kv.key);
+            put_bytes(out, kv.key);
             put_signed(out, kv.create_revision);
             put_signed(out, kv.mod_revision);
             put_signed(out, kv.version);
             // Lease numbers are random 64-bit numbers, so a varint would not save anything.
             out.extend_from_slice(&kv.lease.to_le_bytes());
             put_number(out, kv.value.len() as u64);
-            out.extend_from_slice(&kv.value);
+            out.extend_from_slice(kv.value);
         }
         RecordKind::Tombstone(key) => {
             out.push(TOMBSTONE);
@@ -48,7 +47,7 @@ pub fn decode(bytes: &[u8]) -> Result<(Record, usize), CodecError> {
         return Err(CodecError::UnknownTag(tag));
     }
     let revision = Revision::new(decoder.signed()?, decoder.signed()?);
-    let key: Arc<[u8]> = Arc::from(decoder.bytes()?);
+    let key = decoder.bytes()?;
     let kind = if tag == PUT {
         let create_revision = decoder.signed()?;
         let mod_revision = decoder.signed()?;
@@ -56,11 +55,11 @@ pub fn decode(bytes: &[u8]) -> Result<(Record, usize), CodecError> {
         let mut lease = [0; 8];
         lease.copy_from_slice(decoder.slice(8)?);
         let lease = i64::from_le_bytes(lease);
-        let value = Bytes::copy_from_slice(decoder.bytes()?);
-        let kv = KeyValue { key, value, create_revision, mod_revision, version, lease };
-        RecordKind::Put(Arc::new(kv))
+        let value = decoder.bytes()?;
+        let kv = Fields { key, value, create_revision, mod_revision, version, lease };
+        RecordKind::Put(kv.pack())
     } else {
-        RecordKind::Tombstone(key)
+        RecordKind::Tombstone(Arc::from(key))
     };
     Ok((Record { revision, kind }, decoder.position()))
 }
@@ -78,14 +77,9 @@ pub(crate) mod tests {
             any::<[i64; 4]>(),
         )
             .prop_map(|(key, value, [create_revision, mod_revision, version, lease])| {
-                RecordKind::Put(Arc::new(KeyValue {
-                    key: Arc::from(key),
-                    value: Bytes::from(value),
-                    create_revision,
-                    mod_revision,
-                    version,
-                    lease,
-                }))
+                let (key, value) = (&key[..], &value[..]);
+                let kv = Fields { key, value, create_revision, mod_revision, version, lease };
+                RecordKind::Put(kv.pack())
             });
         let tombstone = prop::collection::vec(any::<u8>(), 0..40)
             .prop_map(|key| RecordKind::Tombstone(Arc::from(key)));

@@ -13,7 +13,7 @@ use raft::eraftpb::{ConfState, SnapshotMetadata};
 
 use crate::state::MetaRow;
 use crate::state::apply::{Position, State, meta_rows};
-use crate::state::mvcc::{Record, Revision};
+use crate::state::mvcc::{KeyValue, Record, Revision};
 use crate::storage::snapshot_file::{
     self, SnapshotError, SnapshotInfo, SnapshotMeta, SnapshotReader, SnapshotWriter,
 };
@@ -183,7 +183,7 @@ pub fn attach_leases(state: &mut State) {
     if leases.is_empty() {
         return;
     }
-    for value in kv.current().filter(|value| value.lease != 0) {
-        leases.attach(value.lease, &value.key);
+    for version in kv.current().map(KeyValue::fields).filter(|version| version.lease != 0) {
+        leases.attach(version.lease, &version.key.into());
     }
 }

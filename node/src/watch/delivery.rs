@@ -183,20 +183,20 @@ impl Events {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
 
     use super::*;
-    use crate::state::mvcc::{Change, KeyValue, Record, RecordKind, Revision};
+    use crate::state::mvcc::{Change, Fields, Record, RecordKind, Revision};
 
     fn event(sub: i64, size: usize) -> Arc<Event> {
-        let kv = Arc::new(KeyValue {
-            key: Arc::from(sub.to_be_bytes().as_slice()),
-            value: Bytes::from(vec![b'v'; size]),
+        let kv = Fields {
+            key: sub.to_be_bytes().as_slice(),
+            value: &vec![b'v'; size],
             create_revision: 5,
             mod_revision: 5,
             version: 1,
             lease: 0,
-        });
+        }
+        .pack();
         let record = Record { revision: Revision::new(5, sub), kind: RecordKind::Put(kv) };
         Arc::new(Event::new(&Change { record, previous: None }))
     }

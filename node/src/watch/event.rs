@@ -40,7 +40,7 @@ impl Event {
                 (mvccpb::event::EventType::Delete, kv)
             }
         };
-        let previous = change.previous.as_deref().map(|previous| share_key(&kv.key, previous));
+        let previous = change.previous.as_ref().map(KeyValue::to_proto);
         let plain = mvccpb::Event { r#type: kind.into(), kv: Some(kv), prev_kv: None };
         let plain_size = plain.encoded_len();
         let full_size = plain_size + previous.as_ref().map_or(0, embedded_size);
@@ -82,18 +82,6 @@ impl Event {
     }
 }
 
-/// Converts an earlier version of a key, sharing the key's bytes.
-fn share_key(key: &Bytes, version: &KeyValue) -> mvccpb::KeyValue {
-    mvccpb::KeyValue {
-        key: key.clone(),
-        create_revision: version.create_revision,
-        mod_revision: version.mod_revision,
-        version: version.version,
-        value: version.value.clone(),
-        lease: version.lease,
-    }
-}
-
 fn embedded_size(kv: &mvccpb::KeyValue) -> usize {
     let size = kv.encoded_len();
     1 + encoded_len_varint(size as u64) + size
@@ -106,17 +94,18 @@ mod tests {
     use proto::etcdserverpb::WatchResponse;
 
     use super::*;
-    use crate::state::mvcc::{Record, Revision};
+    use crate::state::mvcc::{Fields, Record, Revision};
 
-    fn version(revision: i64, value: &'static [u8]) -> Arc<KeyValue> {
-        Arc::new(KeyValue {
-            key: Arc::from(b"key".as_slice()),
-            value: Bytes::from_static(value),
+    fn version(revision: i64, value: &'static [u8]) -> KeyValue {
+        Fields {
+            key: b"key".as_slice(),
+            value,
             create_revision: 2,
             mod_revision: revision,
             version: revision - 1,
             lease: 77,
-        })
+        }
+        .pack()
     }
 
     #[test]

@@ -61,10 +61,10 @@ fn size(changes: &[Change]) -> usize {
     const FIXED: usize = 200;
     let size = |change: &Change| {
         let value = match &change.record.kind {
-            RecordKind::Put(kv) => kv.value.len(),
+            RecordKind::Put(kv) => kv.fields().value.len(),
             RecordKind::Tombstone(_) => 0,
         };
-        let previous = change.previous.as_ref().map_or(0, |kv| kv.value.len());
+        let previous = change.previous.as_ref().map_or(0, |kv| kv.fields().value.len());
         FIXED + change.record.key().len() + value + previous
     };
     changes.iter().map(size).sum()

@@ -174,7 +174,7 @@ fn read(
         }
         bytes += record.key().len() + 64;
         if let crate::state::mvcc::RecordKind::Put(kv) = &record.kind {
-            bytes += kv.value.len();
+            bytes += kv.fields().value.len();
         }
         records.push(record);
         ControlFlow::Continue(())
@@ -188,7 +188,7 @@ fn read(
 }
 
 /// The version that `record` replaced, if it is not compacted.
-fn previous(record: &Record, store: &dyn History, state: &RwLock<State>) -> Option<Arc<KeyValue>> {
+fn previous(record: &Record, store: &dyn History, state: &RwLock<State>) -> Option<KeyValue> {
     let request = RangeRequest {
         key: bytes::Bytes::copy_from_slice(record.key()),
         revision: record.revision.main - 1,
@@ -198,14 +198,7 @@ fn previous(record: &Record, store: &dyn History, state: &RwLock<State>) -> Opti
         return None;
     }
     let found = state.read().kv.range(&request, store).ok()?.kvs.into_iter().next()?;
-    Some(Arc::new(KeyValue {
-        key: record.key().clone(),
-        value: found.value,
-        create_revision: found.create_revision,
-        mod_revision: found.mod_revision,
-        version: found.version,
-        lease: found.lease,
-    }))
+    Some(KeyValue::from(&found))
 }
 
 /// One client's watch stream. It is closed when this is dropped.

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use prost::Message as _;
 use proto::command::{Command, MemberChange};
@@ -53,7 +52,7 @@ impl Saved {
 struct Store(BTreeMap<Revision, Record>);
 
 impl History for Store {
-    fn put_at(&self, revision: Revision) -> Result<Option<Arc<KeyValue>>, HistoryError> {
+    fn put_at(&self, revision: Revision) -> Result<Option<KeyValue>, HistoryError> {
         Ok(self.0.get(&revision).and_then(|record| match &record.kind {
             RecordKind::Put(value) => Some(value.clone()),
             RecordKind::Tombstone(_) => None,
@@ -158,7 +157,7 @@ impl Applied {
         let mut bytes = meta_rows::encode_rows(meta_rows::dump(&self.state));
         for value in self.state.kv.current() {
             let record = Record {
-                revision: Revision::new(value.mod_revision, 0),
+                revision: Revision::new(value.fields().mod_revision, 0),
                 kind: RecordKind::Put(value.clone()),
             };
             record_codec::encode(&record, &mut bytes);

@@ -57,7 +57,7 @@ impl SimulatedCluster {
                 rest.push((index, read));
             } else if read.deadline > now {
                 let value = run.applied.state.kv.get(&read.key);
-                let value = value.map(|value| value.value.as_ref());
+                let value = value.map(|value| value.fields().value);
                 self.checker.read(node, read.floor, at, &read.key, value)?;
             }
         }

@@ -1,11 +1,9 @@
 use std::path::Path;
-use std::sync::Arc;
 
-use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
-use crate::state::mvcc::{KeyValue, Record, RecordKind};
+use crate::state::mvcc::{Fields, Record, RecordKind};
 use crate::storage::record_codec::tests::any_record;
 
 fn meta(index: u64, term: u64) -> SnapshotMeta {
@@ -20,15 +18,16 @@ fn meta(index: u64, term: u64) -> SnapshotMeta {
 }
 
 fn put(main: i64, value: Vec<u8>) -> Record {
-    let kv = KeyValue {
-        key: Arc::from(&b"key"[..]),
-        value: Bytes::from(value),
+    let kv = Fields {
+        key: &b"key"[..],
+        value: &value,
         create_revision: 2,
         mod_revision: main,
         version: main - 1,
         lease: 7,
-    };
-    Record { revision: Revision::new(main, 0), kind: RecordKind::Put(Arc::new(kv)) }
+    }
+    .pack();
+    Record { revision: Revision::new(main, 0), kind: RecordKind::Put(kv) }
 }
 
 fn write(dir: &Path, meta: &SnapshotMeta, records: &[Record]) -> SnapshotInfo {

@@ -372,7 +372,7 @@ impl Store {
 }
 
 impl History for Store {
-    fn put_at(&self, revision: Revision) -> Result<Option<Arc<KeyValue>>, HistoryError> {
+    fn put_at(&self, revision: Revision) -> Result<Option<KeyValue>, HistoryError> {
         let record = match self.shared().find(revision) {
             Ok(record) => Some(record),
             Err(None) => None,

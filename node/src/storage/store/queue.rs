@@ -401,7 +401,7 @@ impl QueueState {
 fn memory_size(batch: &Batch) -> usize {
     let records = batch.records.iter().map(|record| {
         let value = match &record.kind {
-            RecordKind::Put(kv) => kv.value.len(),
+            RecordKind::Put(kv) => kv.fields().value.len(),
             RecordKind::Tombstone(_) => 0,
         };
         record.key().len() + value + OVERHEAD

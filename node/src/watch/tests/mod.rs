@@ -8,22 +8,23 @@ use bytes::Bytes;
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 
 use super::*;
-use crate::state::mvcc::{Change, KeyValue, Record, RecordKind, Revision};
+use crate::state::mvcc::{Change, Fields, KeyValue, Record, RecordKind, Revision};
 
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const EMPTY: &str = "mvcc: watcher range is empty";
 const DUPLICATE: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 
 fn put(revision: i64, sub: i64, key: &str, size: usize) -> Change {
-    let kv = KeyValue {
-        key: Arc::from(key.as_bytes()),
-        value: Bytes::from(vec![b'v'; size]),
+    let kv = Fields {
+        key: key.as_bytes(),
+        value: &vec![b'v'; size],
         create_revision: revision,
         mod_revision: revision,
         version: 1,
         lease: 0,
-    };
-    let kind = RecordKind::Put(Arc::new(kv));
+    }
+    .pack();
+    let kind = RecordKind::Put(kv);
     Change { record: Record { revision: Revision::new(revision, sub), kind }, previous: None }
 }
 
@@ -462,7 +463,7 @@ fn a_watcher_catches_up_with_a_store_that_keeps_changing() {
     }
     bench.write(&["a"]);
     let expected: Vec<_> =
-        bench.history.iter().filter(|change| &**change.record.key() == b"a").collect();
+        bench.history.iter().filter(|change| change.record.key() == b"a").collect();
     let expected: Vec<_> = expected.iter().map(|change| change.record.revision.main).collect();
     assert_eq!(revisions(&bench.take()), expected);
 }

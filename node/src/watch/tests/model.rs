@@ -13,6 +13,7 @@ use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::mvccpb;
 
 use super::*;
+use crate::state::mvcc::Fields;
 
 const KEYS: u8 = 5;
 const FRAGMENT: usize = 260;
@@ -131,7 +132,7 @@ struct Store {
     revision: i64,
     compacted: i64,
     changes: Vec<Change>,
-    live: BTreeMap<u8, Arc<KeyValue>>,
+    live: BTreeMap<u8, KeyValue>,
 }
 
 impl Store {
@@ -148,14 +149,17 @@ impl Store {
                     RecordKind::Tombstone(Arc::from(&name(*key)[..]))
                 }
                 Some(size) => {
-                    let kv = Arc::new(KeyValue {
-                        key: Arc::from(&name(*key)[..]),
-                        value: Bytes::from(vec![b'v'; *size]),
-                        create_revision: previous.as_ref().map_or(revision, |p| p.create_revision),
+                    let kv = Fields {
+                        key: &name(*key)[..],
+                        value: &vec![b'v'; *size],
+                        create_revision: previous
+                            .as_ref()
+                            .map_or(revision, |p| p.fields().create_revision),
                         mod_revision: revision,
-                        version: previous.as_ref().map_or(1, |p| p.version + 1),
+                        version: previous.as_ref().map_or(1, |p| p.fields().version + 1),
                         lease: 0,
-                    });
+                    }
+                    .pack();
                     self.live.insert(*key, kv.clone());
                     RecordKind::Put(kv)
                 }

@@ -60,10 +60,7 @@ mod tests {
     struct NoHistory;
 
     impl History for NoHistory {
-        fn put_at(
-            &self,
-            _revision: Revision,
-        ) -> Result<Option<std::sync::Arc<KeyValue>>, HistoryError> {
+        fn put_at(&self, _revision: Revision) -> Result<Option<KeyValue>, HistoryError> {
             Ok(None)
         }
     }

@@ -111,7 +111,7 @@ mod tests {
     struct NoHistory;
 
     impl History for NoHistory {
-        fn put_at(&self, _: Revision) -> Result<Option<std::sync::Arc<KeyValue>>, HistoryError> {
+        fn put_at(&self, _: Revision) -> Result<Option<KeyValue>, HistoryError> {
             Ok(None)
         }
     }

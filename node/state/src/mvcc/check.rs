@@ -89,9 +89,9 @@ pub fn is_serializable(request: &TxnRequest) -> bool {
 }
 
 /// Whether a put takes little time whatever the store holds. With a lease it may not: the
-/// permission is checked for all keys of the lease.
+/// permission is checked for all keys of the lease. And a value that is kept may be large.
 pub fn is_short_put(request: &PutRequest) -> bool {
-    request.lease == 0
+    request.lease == 0 && !request.ignore_value
 }
 
 /// Whether the time of a transaction depends only on its size: it uses single keys at the current

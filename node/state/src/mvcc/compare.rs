@@ -12,7 +12,7 @@ use proto::etcdserverpb::Compare;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 
 use super::key_range::KeyRange;
-use super::{KeyValue, Kv};
+use super::{Fields, Kv};
 
 /// Whether all compares succeed.
 pub(super) fn all_hold(kv: &Kv, compares: &[Compare]) -> bool {
@@ -26,10 +26,10 @@ fn holds(kv: &Kv, compare: &Compare) -> bool {
         let of_value = compare.target == CompareTarget::Value as i32;
         return !of_value && holds_for(compare, None);
     }
-    versions.all(|version| holds_for(compare, Some(version)))
+    versions.all(|version| holds_for(compare, Some(version.fields())))
 }
 
-fn holds_for(compare: &Compare, version: Option<&KeyValue>) -> bool {
+fn holds_for(compare: &Compare, version: Option<Fields<'_>>) -> bool {
     let ordering = order(compare, version);
     match CompareResult::try_from(compare.result) {
         Ok(CompareResult::Equal) => ordering.is_eq(),
@@ -43,8 +43,8 @@ fn holds_for(compare: &Compare, version: Option<&KeyValue>) -> bool {
 
 /// Compares the stored value with the operand. An operand that does not match the target counts as
 /// zero or empty.
-fn order(compare: &Compare, version: Option<&KeyValue>) -> Ordering {
-    let stored = |field: fn(&KeyValue) -> i64| version.map_or(0, field);
+fn order(compare: &Compare, version: Option<Fields<'_>>) -> Ordering {
+    let stored = |field: fn(Fields<'_>) -> i64| version.map_or(0, field);
     match (CompareTarget::try_from(compare.target), compare.target_union.as_ref()) {
         (Ok(CompareTarget::Version), operand) => stored(|kv| kv.version).cmp(match operand {
             Some(TargetUnion::Version(wanted)) => wanted,
@@ -65,7 +65,7 @@ fn order(compare: &Compare, version: Option<&KeyValue>) -> Ordering {
             _ => &0,
         }),
         (Ok(CompareTarget::Value), operand) => {
-            version.map_or(&[][..], |kv| &kv.value).cmp(match operand {
+            version.map_or(&[][..], |kv| kv.value).cmp(match operand {
                 Some(TargetUnion::Value(wanted)) => wanted,
                 _ => &[],
             })

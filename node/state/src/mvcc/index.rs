@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use super::{KeyValue, Revision};
+use super::{KeyValue, RecordKind, Revision};
 
 /// One change in 12 bytes: main revision, sub revision and whether it is a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,39 +58,46 @@ pub(super) enum Located<'a> {
     /// The key did not exist at that revision.
     Absent,
     /// It is the current version.
-    Current(&'a Arc<KeyValue>),
+    Current(&'a KeyValue),
     /// It is an older version, stored under this revision.
     Stored(Revision),
 }
 
 /// The index entry of one key.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct KeyIndex {
-    current: Option<Arc<KeyValue>>,
+    /// The last change, which also holds the key.
+    last: RecordKind,
     changes: SmallVec<[PackedChange; 2]>,
 }
 
+impl Default for KeyIndex {
+    fn default() -> Self {
+        Self { last: RecordKind::Tombstone(Arc::default()), changes: SmallVec::new() }
+    }
+}
+
 impl KeyIndex {
+    pub(super) fn key(&self) -> &[u8] {
+        self.last.key()
+    }
+
     /// The current version; `None` for a deleted key.
-    pub(super) fn current(&self) -> Option<&Arc<KeyValue>> {
-        self.current.as_ref()
+    pub(super) fn current(&self) -> Option<&KeyValue> {
+        match &self.last {
+            RecordKind::Put(version) => Some(version),
+            RecordKind::Tombstone(_) => None,
+        }
     }
 
-    /// Adds a put and returns the version it replaced.
-    pub(super) fn put(&mut self, at: Revision, version: Arc<KeyValue>) -> Option<Arc<KeyValue>> {
-        self.push(PackedChange::new(at, false));
-        self.current.replace(version)
-    }
-
-    /// Adds a tombstone and returns the version it deleted.
-    pub(super) fn tombstone(&mut self, at: Revision) -> Option<Arc<KeyValue>> {
-        self.push(PackedChange::new(at, true));
-        self.current.take()
-    }
-
-    fn push(&mut self, change: PackedChange) {
-        debug_assert!(self.changes.last().is_none_or(|last| last.revision() < change.revision()));
-        self.changes.push(change);
+    /// Adds a change, and returns the version that it replaced or deleted.
+    pub(super) fn add(&mut self, at: Revision, change: RecordKind) -> Option<KeyValue> {
+        debug_assert!(self.changes.last().is_none_or(|last| last.revision() < at));
+        self.changes.push(PackedChange::new(at, matches!(change, RecordKind::Tombstone(_))));
+        match std::mem::replace(&mut self.last, change) {
+            RecordKind::Put(version) => Some(version),
+            RecordKind::Tombstone(_) => None,
+        }
     }
 
     /// The version at main revision `main`: that of the newest change at or below it.
@@ -102,7 +109,7 @@ impl KeyIndex {
         if change.is_tombstone() {
             return Located::Absent;
         }
-        match &self.current {
+        match self.current() {
             Some(version) if seen == self.changes.len() => Located::Current(version),
             _ => Located::Stored(change.revision()),
         }
@@ -147,19 +154,21 @@ impl KeyIndex {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
+    use crate::mvcc::Fields;
 
-    fn version(main: i64) -> Arc<KeyValue> {
-        Arc::new(KeyValue {
-            key: Arc::from(&b"k"[..]),
-            value: Bytes::from(main.to_string()),
-            create_revision: main,
-            mod_revision: main,
-            version: 1,
-            lease: 0,
-        })
+    fn version(main: i64) -> KeyValue {
+        Fields { key: b"k", mod_revision: main, ..Fields::default() }.pack()
+    }
+
+    impl KeyIndex {
+        fn put(&mut self, at: Revision, version: KeyValue) {
+            self.add(at, RecordKind::Put(version));
+        }
+
+        fn tombstone(&mut self, at: Revision) {
+            self.add(at, RecordKind::Tombstone(self.key().into()));
+        }
     }
 
     /// Put at 2, put at 4, tombstone at 6, put at 8.
@@ -174,7 +183,8 @@ mod tests {
 
     #[test]
     fn the_index_entry_of_a_deleted_key_is_small() {
-        assert!(size_of::<KeyIndex>() <= 40, "{}", size_of::<KeyIndex>());
+        let name = size_of::<Arc<[u8]>>();
+        assert!(size_of::<KeyIndex>() <= name + 40, "{}", size_of::<KeyIndex>());
         let mut key_index = KeyIndex::default();
         key_index.put(Revision::new(2, 0), version(2));
         key_index.tombstone(Revision::new(3, 0));

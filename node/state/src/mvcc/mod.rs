@@ -29,6 +29,7 @@ mod compare;
 mod error;
 mod index;
 mod key_range;
+mod key_value;
 mod overlap;
 mod range;
 mod range_reader;
@@ -36,11 +37,13 @@ mod range_result;
 mod store;
 #[cfg(test)]
 mod tests;
+mod tree_index;
 mod txn;
 mod write;
 
 pub use error::KvError;
 pub use key_range::KeyRange;
+pub use key_value::{Fields, KeyValue};
 pub use range::{Page, Query};
 pub use range_reader::{Chunk, Pin, RangeReader, has_revision_filters, has_sort_order};
 pub use range_result::RangeResult;
@@ -49,9 +52,6 @@ pub use txn::{read_txn, txn};
 pub use write::{LeaseAttachments, WriteEffect, delete_keys, delete_range, put};
 
 use std::sync::Arc;
-
-use bytes::Bytes;
-use proto::mvccpb;
 
 /// Maximum nesting depth of transactions; the outermost counts as one.
 ///
@@ -79,36 +79,6 @@ impl Revision {
     }
 }
 
-/// One version of a key.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyValue {
-    pub key: Arc<[u8]>,
-    /// Never a slice of a larger receive buffer, which it would keep in memory.
-    pub value: Bytes,
-    /// Main revision of the put that created this generation.
-    pub create_revision: i64,
-    /// Main revision of this version.
-    pub mod_revision: i64,
-    /// Number of puts in this generation, from 1.
-    pub version: i64,
-    /// The lease that the key is attached to; 0 for none.
-    pub lease: i64,
-}
-
-impl KeyValue {
-    /// Converts to the protobuf type. The key is copied, the value shared.
-    pub fn to_proto(&self) -> mvccpb::KeyValue {
-        mvccpb::KeyValue {
-            key: Bytes::copy_from_slice(&self.key),
-            create_revision: self.create_revision,
-            mod_revision: self.mod_revision,
-            version: self.version,
-            value: self.value.clone(),
-            lease: self.lease,
-        }
-    }
-}
-
 /// One change of a key, as it is stored until compaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
@@ -119,16 +89,22 @@ pub struct Record {
 /// The kinds of [`Record`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordKind {
-    Put(Arc<KeyValue>),
+    Put(KeyValue),
     /// The key was deleted.
     Tombstone(Arc<[u8]>),
 }
 
 impl Record {
     /// The key that changed.
-    pub fn key(&self) -> &Arc<[u8]> {
-        match &self.kind {
-            RecordKind::Put(kv) => &kv.key,
+    pub fn key(&self) -> &[u8] {
+        self.kind.key()
+    }
+}
+
+impl RecordKind {
+    fn key(&self) -> &[u8] {
+        match self {
+            RecordKind::Put(kv) => kv.key(),
             RecordKind::Tombstone(key) => key,
         }
     }
@@ -139,7 +115,7 @@ impl Record {
 pub struct Change {
     pub record: Record,
     /// The replaced version, if the key existed.
-    pub previous: Option<Arc<KeyValue>>,
+    pub previous: Option<KeyValue>,
 }
 
 /// Access to the values of older revisions.
@@ -147,7 +123,7 @@ pub struct Change {
 /// Implementations must return every change applied so far, even if it is not on disk yet.
 pub trait History {
     /// The put stored at `revision`; `None` if there is none, or a tombstone.
-    fn put_at(&self, revision: Revision) -> Result<Option<Arc<KeyValue>>, HistoryError>;
+    fn put_at(&self, revision: Revision) -> Result<Option<KeyValue>, HistoryError>;
 }
 
 /// A stored value could not be read or did not match its checksum.

@@ -13,7 +13,6 @@
 //! * Values are shared, never copied.
 
 use std::cmp::Ordering;
-use std::sync::Arc;
 
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
@@ -97,6 +96,10 @@ impl Query {
     }
 
     fn admits(&self, version: &KeyValue) -> bool {
+        if self.modified.is_open() && self.created.is_open() {
+            return true;
+        }
+        let version = version.fields();
         self.modified.admits(version.mod_revision) && self.created.admits(version.create_revision)
     }
 }
@@ -156,7 +159,7 @@ fn past<'q>(
 }
 
 /// Reads the put that the index has at this revision.
-fn stored(history: &dyn History, at: Revision) -> Result<Arc<KeyValue>, HistoryError> {
+fn stored(history: &dyn History, at: Revision) -> Result<KeyValue, HistoryError> {
     history
         .put_at(at)?
         .ok_or_else(|| HistoryError(format!("there is no put at revision {}.{}", at.main, at.sub)))
@@ -167,7 +170,7 @@ fn stored(history: &dyn History, at: Revision) -> Result<Arc<KeyValue>, HistoryE
 pub struct Page<'q> {
     query: &'q Query,
     count: usize,
-    found: Vec<Arc<KeyValue>>,
+    found: Vec<KeyValue>,
     /// Number of versions to collect: one more than the limit, to know whether there are more. A
     /// sorted answer needs all.
     enough: usize,
@@ -188,7 +191,7 @@ impl<'q> Page<'q> {
         self.found.len() >= self.enough
     }
 
-    fn offer(&mut self, version: Arc<KeyValue>) {
+    fn offer(&mut self, version: KeyValue) {
         if self.query.admits(&version) {
             self.found.push(version);
         }
@@ -207,8 +210,10 @@ impl<'q> Page<'q> {
         let limit = self.query.limit.unwrap_or(usize::MAX);
         let more = self.found.len() > limit;
         self.found.truncate(limit);
-        let (count, keys_only) = (self.count as i64, self.query.keys_only);
-        RangeResult { versions: self.found, more, count, keys_only }
+        if self.query.keys_only {
+            self.found.iter_mut().for_each(|version| *version = version.without_value());
+        }
+        RangeResult { versions: self.found, more, count: self.count as i64 }
     }
 }
 
@@ -224,12 +229,13 @@ impl Order {
     }
 
     pub(super) fn compare(&self, left: &KeyValue, right: &KeyValue) -> Ordering {
+        let (left, right) = (left.fields(), right.fields());
         let ascending = match self.target {
-            SortTarget::Key => left.key.cmp(&right.key),
+            SortTarget::Key => left.key.cmp(right.key),
             SortTarget::Version => left.version.cmp(&right.version),
             SortTarget::Create => left.create_revision.cmp(&right.create_revision),
             SortTarget::Mod => left.mod_revision.cmp(&right.mod_revision),
-            SortTarget::Value => left.value.cmp(&right.value),
+            SortTarget::Value => left.value.cmp(right.value),
         };
         if self.descending { ascending.reverse() } else { ascending }
     }

@@ -98,7 +98,7 @@ pub fn has_revision_filters(request: &RangeRequest) -> bool {
 /// A version found in the range; a stored one still has to be fetched.
 #[derive(Debug)]
 enum Found {
-    Current(Arc<KeyValue>),
+    Current(KeyValue),
     Stored(Revision),
 }
 
@@ -130,7 +130,7 @@ pub struct RangeReader {
     is_first: bool,
     /// Versions found but not yet in a chunk.
     ahead: VecDeque<Found>,
-    kvs: Vec<Arc<KeyValue>>,
+    kvs: Vec<KeyValue>,
     bytes: usize,
     count: usize,
     answered: usize,
@@ -185,11 +185,11 @@ impl RangeReader {
         let Some(keys) = self.keys.take() else { return Ok(()) };
         let most = if self.is_first { FIRST_KEYS + 1 } else { self.look_keys };
         let (mut bytes, mut found) = (0, 0);
-        for (passed, (key, key_index)) in kv.index.range::<[u8], _>(keys.bounds()).enumerate() {
+        for (passed, key_index) in kv.index.range(keys.bounds()).enumerate() {
             // Keys beyond the limit are only counted.
             let is_full = self.left > 0 && (found == most || bytes >= self.chunk_bytes);
             if passed == self.look_keys || is_full {
-                self.keys = Some(keys.from(key));
+                self.keys = Some(keys.from(key_index.key()));
                 break;
             }
             let version = match key_index.at(self.revision) {
@@ -202,7 +202,7 @@ impl RangeReader {
                 self.left -= 1;
                 found += 1;
                 if let Found::Current(version) = &version {
-                    bytes += version.key.len() + version.value.len();
+                    bytes += version.key().len() + version.fields().value.len();
                 }
                 self.ahead.push_back(version);
             }
@@ -224,8 +224,8 @@ impl RangeReader {
                 // Compacted without a pin, or gone with the store that a snapshot replaced.
                 Found::Stored(at) => history.put_at(at)?.ok_or(KvError::Compacted)?,
             };
-            self.bytes += version.key.len();
-            self.bytes += if self.keys_only { 0 } else { version.value.len() };
+            self.bytes += version.key().len();
+            self.bytes += if self.keys_only { 0 } else { version.fields().value.len() };
             self.kvs.push(version);
         }
         let is_last = self.ahead.is_empty() && self.keys.is_none();
@@ -250,7 +250,7 @@ impl RangeReader {
         if let Some(order) = &self.order {
             versions.sort_by(|left, right| order.compare(left, right));
         }
-        let to_proto = |version: &Arc<KeyValue>| {
+        let to_proto = |version: &KeyValue| {
             let mut kv = version.to_proto();
             if self.keys_only {
                 kv.value = Bytes::new();

@@ -9,8 +9,7 @@
 //! Requests change the store through the modules `write` and `txn`. Storage removes old records
 //! from disk, guided by [`Kv::keep_at`].
 
-use std::collections::{BTreeMap, HashSet};
-use std::sync::Arc;
+use std::collections::HashSet;
 
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 
@@ -18,6 +17,7 @@ use super::index::KeyIndex;
 use super::key_range::KeyRange;
 use super::range::{self, Page, Query};
 use super::range_reader::{Pin, Pins};
+use super::tree_index::TreeIndex;
 use super::{History, KeyValue, KvError, Record, RecordKind, Revision};
 
 /// Revision of an empty store.
@@ -26,7 +26,7 @@ const EMPTY_REVISION: i64 = 1;
 /// The key space: the index entry of every key, including the current value of live ones.
 #[derive(Clone, Debug)]
 pub struct Kv {
-    pub(super) index: BTreeMap<Arc<[u8]>, KeyIndex>,
+    pub(super) index: TreeIndex,
     pub(super) revision: i64,
     compacted: i64,
     /// Revision up to which the index is compacted; below `compacted` while readers need older
@@ -50,7 +50,7 @@ impl Default for Kv {
 impl Kv {
     pub fn new() -> Self {
         Self {
-            index: BTreeMap::new(),
+            index: TreeIndex::new(),
             revision: EMPTY_REVISION,
             compacted: 0,
             dropped: 0,
@@ -80,13 +80,13 @@ impl Kv {
     }
 
     /// The current version of a key.
-    pub fn get(&self, key: &[u8]) -> Option<&Arc<KeyValue>> {
+    pub fn get(&self, key: &[u8]) -> Option<&KeyValue> {
         self.index.get(key)?.current()
     }
 
     /// The current version of every live key, in key order.
-    pub fn current(&self) -> impl Iterator<Item = &Arc<KeyValue>> {
-        self.index.values().filter_map(|key_index| key_index.current())
+    pub fn current(&self) -> impl Iterator<Item = &KeyValue> {
+        self.index.iter().filter_map(|key_index| key_index.current())
     }
 
     /// Answers a range request. The caller adds the header.
@@ -122,9 +122,9 @@ impl Kv {
         // Reads of a single key are the most frequent and need only one map lookup.
         let (one, many) = match keys {
             KeyRange::Single(key) => (self.index.get(key.as_ref()), None),
-            _ => (None, Some(self.index.range::<[u8], _>(keys.bounds()))),
+            _ => (None, Some(self.index.range(keys.bounds()))),
         };
-        one.into_iter().chain(many.into_iter().flatten().map(|(_, key_index)| key_index))
+        one.into_iter().chain(many.into_iter().flatten())
     }
 
     /// Whether `revision` is readable. The compacted revision itself is.
@@ -166,20 +166,9 @@ impl Kv {
     /// Restores a stored record. Records must come in revision order, followed by a call of
     /// [`Kv::restore_marks`].
     pub fn restore_record(&mut self, record: &Record) {
-        let entry = self.index.entry(record.key().clone());
-        let key = entry.key().clone();
-        let key_index = entry.or_default();
-        let was_live = key_index.current().is_some();
-        match &record.kind {
-            RecordKind::Put(version) => {
-                key_index.put(record.revision, with_key(version, key));
-                self.live += usize::from(!was_live);
-            }
-            RecordKind::Tombstone(_) => {
-                key_index.tombstone(record.revision);
-                self.live -= usize::from(was_live);
-            }
-        }
+        let add = |key_index: &mut KeyIndex| key_index.add(record.revision, record.kind.clone());
+        self.live -= usize::from(self.index.update(record.key(), add).is_some());
+        self.live += usize::from(matches!(record.kind, RecordKind::Put(_)));
         self.revision = self.revision.max(record.revision.main);
     }
 
@@ -219,7 +208,7 @@ impl Kv {
     /// The other records must be removed from disk in revision order: if a tombstone were removed
     /// before the put it deletes, the key would reappear after a restart.
     pub fn keep_at(&self, compact_revision: i64) -> HashSet<Revision> {
-        self.index.values().filter_map(|key_index| key_index.kept_at(compact_revision)).collect()
+        self.index.iter().filter_map(|key_index| key_index.kept_at(compact_revision)).collect()
     }
 
     fn drop_compacted(&mut self) {
@@ -227,15 +216,7 @@ impl Kv {
         let dropped = self.dropped;
         // Nothing is at or below revision 0, so visiting every key would be wasted.
         if dropped > 0 {
-            self.index.retain(|_, key_index| key_index.compact(dropped));
+            self.index.retain(|key_index| key_index.compact(dropped));
         }
     }
-}
-
-/// The same version, sharing the index's copy of the key, so that each key is in memory once.
-fn with_key(version: &Arc<KeyValue>, key: Arc<[u8]>) -> Arc<KeyValue> {
-    if Arc::ptr_eq(&version.key, &key) {
-        return version.clone();
-    }
-    Arc::new(KeyValue { key, ..(**version).clone() })
 }

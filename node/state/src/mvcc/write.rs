@@ -11,13 +11,12 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, ResponseHeader,
 };
 
 use super::key_range::KeyRange;
-use super::{Change, History, KeyValue, Kv, KvError, Record, RecordKind, Revision, check};
+use super::{Change, Fields, History, KeyValue, Kv, KvError, Record, RecordKind, Revision, check};
 
 /// The key space's interface to the leases.
 pub trait LeaseAttachments {
@@ -126,21 +125,22 @@ impl<'a> Writer<'a> {
     /// Puts a key. The request must have passed [`check_put`].
     pub(super) fn put(&mut self, request: &PutRequest) -> PutResponse {
         let at = Revision::new(self.main, self.changes.len() as i64);
-        let entry = self.kv.index.entry(Arc::from(request.key.as_ref()));
-        let key = entry.key().clone();
-        let key_index = entry.or_default();
-        let version = Arc::new(next_version(key_index.current(), key, at.main, request));
-        let previous = key_index.put(at, version.clone());
+        let (version, previous) = self.kv.index.update(&request.key, |key_index| {
+            let version = next_version(key_index.current(), at.main, request);
+            (version.clone(), key_index.add(at, RecordKind::Put(version)))
+        });
         self.kv.live += usize::from(previous.is_none());
         self.kv.revision = self.main;
 
-        let old_lease = previous.as_ref().map_or(0, |previous| previous.lease);
-        if old_lease != version.lease {
+        let old_lease = previous.as_ref().map_or(0, |previous| previous.fields().lease);
+        let lease = version.fields().lease;
+        if old_lease != lease {
+            let key = Arc::from(version.key());
             if old_lease != 0 {
-                self.leases.detach(old_lease, &version.key);
+                self.leases.detach(old_lease, &key);
             }
-            if version.lease != 0 {
-                self.leases.attach(version.lease, &version.key);
+            if lease != 0 {
+                self.leases.attach(lease, &key);
             }
         }
         let prev_kv = previous.as_ref().filter(|_| request.prev_kv).map(|kv| kv.to_proto());
@@ -163,16 +163,15 @@ impl<'a> Writer<'a> {
     }
 
     fn delete(&mut self, keys: (Bound<&[u8]>, Bound<&[u8]>)) {
-        for (key, key_index) in self.kv.index.range_mut::<[u8], _>(keys) {
-            if key_index.current().is_none() {
-                continue;
+        for key_index in self.kv.index.range_mut(keys) {
+            let Some(current) = key_index.current().map(KeyValue::fields) else { continue };
+            let key = Arc::from(current.key);
+            if current.lease != 0 {
+                self.leases.detach(current.lease, &key);
             }
             let revision = Revision::new(self.main, self.changes.len() as i64);
-            let previous = key_index.tombstone(revision);
-            if let Some(lease) = previous.as_ref().map(|kv| kv.lease).filter(|lease| *lease != 0) {
-                self.leases.detach(lease, key);
-            }
-            let record = Record { revision, kind: RecordKind::Tombstone(key.clone()) };
+            let record = Record { revision, kind: RecordKind::Tombstone(key) };
+            let previous = key_index.add(revision, record.kind.clone());
             self.changes.push(Change { record, previous });
             self.kv.live -= 1;
             self.kv.revision = self.main;
@@ -181,27 +180,23 @@ impl<'a> Writer<'a> {
 }
 
 /// The new version of a key that a put creates.
-fn next_version(
-    previous: Option<&Arc<KeyValue>>,
-    key: Arc<[u8]>,
-    main: i64,
-    request: &PutRequest,
-) -> KeyValue {
+fn next_version(previous: Option<&KeyValue>, main: i64, request: &PutRequest) -> KeyValue {
+    let previous = previous.map(KeyValue::fields);
     let value = match previous {
-        Some(previous) if request.ignore_value => previous.value.clone(),
-        // The value in the request is a slice of the receive buffer and would keep it in memory.
-        _ => Bytes::copy_from_slice(&request.value),
+        Some(previous) if request.ignore_value => previous.value,
+        _ => &request.value,
     };
     let lease = match previous {
         Some(previous) if request.ignore_lease => previous.lease,
         _ => request.lease,
     };
-    KeyValue {
-        key,
+    Fields {
+        key: &request.key,
         value,
         create_revision: previous.map_or(main, |previous| previous.create_revision),
         mod_revision: main,
         version: previous.map_or(1, |previous| previous.version + 1),
         lease,
     }
+    .pack()
 }

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use rand::rngs::StdRng;
@@ -17,19 +16,21 @@ use tempfile::TempDir;
 use super::directory::StoreDirectory;
 use super::engine::Engine;
 use super::*;
+use crate::state::mvcc::Fields;
 
 fn put(main: i64, sub: i64, size: usize) -> Record {
     let key: Arc<[u8]> = format!("key/{:03}", (main * 7 + sub) % 50).into_bytes().into();
     let value: Vec<u8> = (0..size).map(|i| (i as i64 * 31 + main * 17 + sub) as u8).collect();
-    let kv = KeyValue {
-        key,
-        value: Bytes::from(value),
+    let kv = Fields {
+        key: &key,
+        value: &value,
         create_revision: main,
         mod_revision: main,
         version: 1,
         lease: sub,
-    };
-    Record { revision: Revision { main, sub }, kind: RecordKind::Put(Arc::new(kv)) }
+    }
+    .pack();
+    Record { revision: Revision { main, sub }, kind: RecordKind::Put(kv) }
 }
 
 fn tombstone(main: i64, sub: i64) -> Record {
@@ -64,11 +65,11 @@ fn load(store: &Store) -> Result<Vec<Record>, StoreError> {
     Ok(records)
 }
 
-fn value_at(store: &Store, main: i64, sub: i64) -> Option<Arc<KeyValue>> {
+fn value_at(store: &Store, main: i64, sub: i64) -> Option<KeyValue> {
     store.put_at(Revision { main, sub }).unwrap()
 }
 
-fn kv_of(record: &Record) -> Option<Arc<KeyValue>> {
+fn kv_of(record: &Record) -> Option<KeyValue> {
     match &record.kind {
         RecordKind::Put(kv) => Some(kv.clone()),
         RecordKind::Tombstone(_) => None,

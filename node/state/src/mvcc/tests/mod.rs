@@ -21,7 +21,7 @@ use super::*;
 /// All puts that were applied and not physically removed.
 #[derive(Clone, Debug, Default)]
 struct MemoryHistory {
-    puts: BTreeMap<Revision, Arc<KeyValue>>,
+    puts: BTreeMap<Revision, KeyValue>,
 }
 
 impl MemoryHistory {
@@ -33,7 +33,7 @@ impl MemoryHistory {
 }
 
 impl History for MemoryHistory {
-    fn put_at(&self, revision: Revision) -> Result<Option<Arc<KeyValue>>, HistoryError> {
+    fn put_at(&self, revision: Revision) -> Result<Option<KeyValue>, HistoryError> {
         Ok(self.puts.get(&revision).cloned())
     }
 }
@@ -42,7 +42,7 @@ impl History for MemoryHistory {
 struct NoHistory;
 
 impl History for NoHistory {
-    fn put_at(&self, _: Revision) -> Result<Option<Arc<KeyValue>>, HistoryError> {
+    fn put_at(&self, _: Revision) -> Result<Option<KeyValue>, HistoryError> {
         Err(HistoryError("asked".into()))
     }
 }

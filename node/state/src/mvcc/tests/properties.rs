@@ -238,7 +238,7 @@ impl Members {
             Model { events: self.model.events[..split].to_vec(), compacted: self.model.compacted };
         for (change, event) in changes.iter().zip(&self.model.events[split..]) {
             prop_assert_eq!(change.record.revision, event.revision);
-            prop_assert_eq!(change.record.key().as_ref(), event.key.as_ref());
+            prop_assert_eq!(change.record.key(), event.key.as_ref());
             let now = before.now();
             let previous = change.previous.as_ref().map(|version| version.to_proto());
             prop_assert_eq!(previous.as_ref(), now.get(&event.key));

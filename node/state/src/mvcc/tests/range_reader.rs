@@ -122,7 +122,7 @@ proptest! {
         let compacted = store.kv.compacted();
         let mut fresh = store.kv.clone();
         fresh.restore_marks(store.kv.revision(), compacted);
-        prop_assert_eq!(fresh.index.len(), store.kv.index.len());
+        prop_assert_eq!(fresh.index.iter().count(), store.kv.index.iter().count());
     }
 }
 

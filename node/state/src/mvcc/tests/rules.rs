@@ -68,11 +68,14 @@ fn deleting_nothing_does_not_move_the_revision() {
 #[test]
 fn a_recreated_key_starts_over() {
     let mut store = sample();
-    assert_eq!(store.kv.get(b"a").unwrap().version, 2);
+    assert_eq!(store.kv.get(b"a").unwrap().fields().version, 2);
     assert_eq!(store.remove("a"), 6);
     store.set("a", "4");
     let version = store.kv.get(b"a").unwrap();
-    assert_eq!((version.create_revision, version.mod_revision, version.version), (7, 7, 1));
+    assert_eq!(
+        (version.fields().create_revision, version.fields().mod_revision, version.fields().version),
+        (7, 7, 1)
+    );
 }
 
 #[test]
@@ -94,33 +97,17 @@ fn a_stored_value_does_not_hold_the_receive_buffer() {
     let buffer = Bytes::from(vec![b'x'; 4096]);
     let request = PutRequest { key: bytes("a"), value: buffer.slice(7..9), ..Default::default() };
     store.put(&request).unwrap();
-    let stored = &store.kv.get(b"a").unwrap().value;
+    let stored = &store.kv.get(b"a").unwrap().fields().value;
     assert_eq!(stored, &buffer.slice(7..9));
     assert!(!buffer.as_ptr_range().contains(&stored.as_ptr()));
 }
 
 #[test]
-fn a_key_is_in_memory_once() {
+fn the_index_has_no_copy_of_a_key() {
     let mut store = sample();
-    let interned = store.kv.get(b"a").unwrap().key.clone();
-    store.set("a", "4");
-    assert!(Arc::ptr_eq(&interned, &store.kv.get(b"a").unwrap().key));
-    store.remove("a");
     store.set("a", "5");
-    assert!(Arc::ptr_eq(&interned, &store.kv.get(b"a").unwrap().key));
-
-    // Records read from disk have their own copy of the key.
-    let mut kv = Kv::new();
-    for main in [2, 3] {
-        let version =
-            KeyValue { key: Arc::from(&b"k"[..]), ..(**store.kv.get(b"a").unwrap()).clone() };
-        kv.restore_record(&Record {
-            revision: Revision::new(main, 0),
-            kind: RecordKind::Put(Arc::new(version)),
-        });
-    }
-    let (indexed, _) = kv.index.get_key_value(&b"k"[..]).unwrap();
-    assert!(Arc::ptr_eq(indexed, &kv.get(b"k").unwrap().key));
+    let indexed = store.kv.index.get(b"a").unwrap().key();
+    assert!(std::ptr::eq(indexed, store.kv.get(b"a").unwrap().key()));
 }
 
 // --- put
@@ -155,12 +142,12 @@ fn a_put_moves_its_key_between_leases() {
     store.put(&PutRequest { lease: 8, ..put_of("a", "2") }).unwrap();
     assert_eq!((store.leases.names(7), store.leases.names(8)), (vec![], vec!["a".to_string()]));
     store.put(&PutRequest { ignore_lease: true, ..put_of("a", "3") }).unwrap();
-    assert_eq!(store.kv.get(b"a").unwrap().lease, 8);
+    assert_eq!(store.kv.get(b"a").unwrap().fields().lease, 8);
     store.put(&PutRequest { lease: 8, ..put_of("a", "4") }).unwrap();
     assert_eq!(store.leases.names(8), ["a"]);
     store.set("a", "5");
     assert_eq!((store.leases.names(7), store.leases.names(8)), (vec![], vec![]));
-    assert_eq!(store.kv.get(b"a").unwrap().lease, 0);
+    assert_eq!(store.kv.get(b"a").unwrap().fields().lease, 0);
 }
 
 #[test]
@@ -171,7 +158,10 @@ fn a_put_that_ignores_the_value_keeps_it() {
     let applied = store.put(&request).unwrap();
     assert_eq!(applied.response.prev_kv.unwrap().value, "1");
     let version = store.kv.get(b"a").unwrap();
-    assert_eq!((version.value.as_ref(), version.version, version.lease), (&b"1"[..], 2, 7));
+    assert_eq!(
+        (version.fields().value, version.fields().version, version.fields().lease),
+        (&b"1"[..], 2, 7)
+    );
 }
 
 #[test]
@@ -181,7 +171,7 @@ fn revoking_a_lease_deletes_its_keys_in_order_at_one_revision() {
         store.put(&PutRequest { lease: 7, ..put_of(key, "1") }).unwrap();
     }
     let changes = store.revoke(7);
-    let deleted = changes.iter().map(|change| change.record.key().as_ref()).collect::<Vec<_>>();
+    let deleted = changes.iter().map(|change| change.record.key()).collect::<Vec<_>>();
     assert_eq!(deleted, [b"a", b"b", b"c"]);
     assert!(changes.iter().all(|change| change.record.revision.main == 5));
     assert_eq!(store.kv.revision(), 5);
@@ -329,9 +319,9 @@ fn compaction_drops_deleted_keys_from_the_index() {
     let deleted = store.remove("a");
     store.set("b", "2");
     store.kv.compact(deleted).unwrap();
-    assert_eq!(store.kv.index.len(), 2, "the tombstone at the revision itself is kept");
+    assert_eq!(store.kv.index.iter().count(), 2, "the tombstone at the revision itself is kept");
     store.kv.compact(deleted + 1).unwrap();
-    assert_eq!(store.kv.index.len(), 1);
+    assert_eq!(store.kv.index.iter().count(), 1);
 }
 
 #[test]
@@ -350,7 +340,7 @@ fn revisions_are_restored_even_if_the_newest_changes_were_compacted() {
     let mut restored = Store::restored(kept.cloned().collect(), 7, 7, Leases::granted([7, 8]));
     assert_eq!((restored.kv.revision(), restored.kv.compacted()), (7, 7));
     assert_eq!(restored.set("b", "3"), 8);
-    assert_eq!(restored.kv.get(b"b").unwrap().version, 1);
+    assert_eq!(restored.kv.get(b"b").unwrap().fields().version, 1);
 }
 
 // --- transactions

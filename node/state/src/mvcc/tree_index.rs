@@ -1,0 +1,168 @@
+//! The index entries of all keys, in key order (etcd's `treeIndex`).
+//!
+//! The entries are in sorted vectors, the *leaves*, and a `BTreeMap` finds the leaf of a key. A
+//! `BTreeMap` of the entries themselves would need a second copy of each key, and is only half full
+//! when keys arrive in order.
+//!
+//! # Invariant
+//! A leaf holds the keys from its bound up to the bound of the next leaf. The first bound is the
+//! empty key, so every key has a leaf.
+
+use std::collections::BTreeMap;
+use std::ops::{Bound, Range, RangeBounds};
+
+use super::index::KeyIndex;
+
+/// A leaf that reaches this length is split in two. Tests use few keys and need many leaves.
+const LEAF_MAX: usize = if cfg!(test) { 4 } else { 64 };
+/// A leaf grows by this many entries at a time; doubling would waste a third of the memory.
+const LEAF_STEP: usize = 8;
+
+type Leaf = Vec<KeyIndex>;
+/// Bounds of keys. They must not be inverted.
+type Keys<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
+
+#[derive(Clone, Debug)]
+pub(super) struct TreeIndex {
+    leaves: BTreeMap<Box<[u8]>, Leaf>,
+}
+
+impl TreeIndex {
+    pub(super) fn new() -> Self {
+        Self { leaves: BTreeMap::from([Default::default()]) }
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<&KeyIndex> {
+        let (_, leaf) = self.leaves.range::<[u8], _>(through(key)).next_back()?;
+        search(leaf, key).ok().map(|at| &leaf[at])
+    }
+
+    /// Calls `change` with the entry of `key`. A new entry is empty, and `change` must add a change
+    /// of that key to it.
+    pub(super) fn update<R>(&mut self, key: &[u8], change: impl FnOnce(&mut KeyIndex) -> R) -> R {
+        // Keys often arrive in order, and the last leaf is found without comparisons.
+        let leaf = match self.leaves.last_entry() {
+            Some(last) if **last.key() <= *key => last.into_mut(),
+            _ => {
+                let mut leaves = self.leaves.range_mut::<[u8], _>(through(key));
+                leaves.next_back().expect("the first bound is the empty key").1
+            }
+        };
+        let at = search(leaf, key).unwrap_or_else(|at| {
+            if leaf.len() == leaf.capacity() {
+                leaf.reserve_exact(LEAF_STEP);
+            }
+            leaf.insert(at, KeyIndex::default());
+            at
+        });
+        let result = change(&mut leaf[at]);
+        debug_assert_eq!(leaf[at].key(), key);
+        if leaf.len() >= LEAF_MAX {
+            // The upper half keeps the spare room, for keys that arrive in order.
+            let lower = leaf.drain(..LEAF_MAX / 2).collect();
+            let upper = std::mem::replace(leaf, lower);
+            self.leaves.insert(upper[0].key().into(), upper);
+        }
+        result
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &KeyIndex> {
+        self.leaves.values().flatten()
+    }
+
+    pub(super) fn range(&self, keys: Keys<'_>) -> impl Iterator<Item = &KeyIndex> {
+        let leaves =
+            self.leaves.range::<[u8], _>((Bound::Included(self.first_bound(keys)), keys.1));
+        leaves.flat_map(move |(_, leaf)| &leaf[within(leaf, keys)])
+    }
+
+    pub(super) fn range_mut(&mut self, keys: Keys<'_>) -> impl Iterator<Item = &mut KeyIndex> {
+        let first = self.first_bound(keys).to_vec();
+        let leaves = self.leaves.range_mut::<[u8], _>((Bound::Included(&first[..]), keys.1));
+        leaves.flat_map(move |(_, leaf)| {
+            let within = within(leaf, keys);
+            &mut leaf[within]
+        })
+    }
+
+    /// Removes the entries for which `keep` is false, and joins leaves that have become small.
+    pub(super) fn retain(&mut self, mut keep: impl FnMut(&mut KeyIndex) -> bool) {
+        let mut kept: Vec<(Box<[u8]>, Leaf)> = Vec::new();
+        for (bound, mut leaf) in std::mem::take(&mut self.leaves) {
+            leaf.retain_mut(&mut keep);
+            match kept.last_mut() {
+                Some((_, last)) if leaf.is_empty() || last.len() + leaf.len() <= LEAF_MAX / 2 => {
+                    last.append(&mut leaf)
+                }
+                _ => kept.push((bound, leaf)),
+            }
+        }
+        self.leaves = kept.into_iter().collect();
+    }
+
+    /// The bound of the leaf in which `keys` begin.
+    fn first_bound(&self, keys: Keys<'_>) -> &[u8] {
+        let (Bound::Included(start) | Bound::Excluded(start)) = keys.0 else { return &[] };
+        self.leaves.range::<[u8], _>(through(start)).next_back().map_or(&[], |(bound, _)| bound)
+    }
+}
+
+fn through(key: &[u8]) -> Keys<'_> {
+    (Bound::Unbounded, Bound::Included(key))
+}
+
+fn search(leaf: &Leaf, key: &[u8]) -> Result<usize, usize> {
+    leaf.binary_search_by(|entry| entry.key().cmp(key))
+}
+
+/// The positions of `keys` in a leaf. Most leaves of a long range lie in it as a whole.
+fn within(leaf: &Leaf, (start, end): Keys<'_>) -> Range<usize> {
+    let is_in =
+        |keys: Keys<'_>, entry: &KeyIndex| RangeBounds::<[u8]>::contains(&keys, entry.key());
+    let before_start = |entry: &KeyIndex| !is_in((start, Bound::Unbounded), entry);
+    let before_end = |entry: &KeyIndex| is_in((Bound::Unbounded, end), entry);
+    if !leaf.first().is_some_and(before_start) && leaf.last().is_some_and(before_end) {
+        return 0..leaf.len();
+    }
+    leaf.partition_point(before_start)..leaf.partition_point(before_end)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::mvcc::{KeyRange, RecordKind, Revision};
+
+    fn key() -> impl Strategy<Value = Vec<u8>> {
+        vec(0..4_u8, 0..4)
+    }
+
+    proptest! {
+        #[test]
+        fn it_behaves_like_an_ordered_set(steps in vec((0..20_u8, key(), key()), 0..200)) {
+            let (mut index, mut model) = (TreeIndex::new(), BTreeSet::new());
+            for (main, (kind, key, end)) in (2..).zip(steps) {
+                let range = KeyRange::copied(&key, &end);
+                if kind == 0 {
+                    index.retain(|entry| !range.contains(entry.key()));
+                    model.retain(|key: &Vec<u8>| !range.contains(key));
+                } else {
+                    let change = RecordKind::Tombstone(key[..].into());
+                    index.update(&key, |entry| entry.add(Revision::new(main, 0), change));
+                    model.insert(key);
+                }
+                let expected = model.iter().filter(|key| range.contains(key));
+                prop_assert!(index.range(range.bounds()).map(KeyIndex::key).eq(expected.clone()));
+                prop_assert!(index.range_mut(range.bounds()).map(|it| it.key()).eq(expected));
+                prop_assert!(index.iter().map(KeyIndex::key).eq(&model));
+                prop_assert_eq!(index.get(&end).is_some(), model.contains(&end));
+                let mut lengths = index.leaves.values().skip(1).map(Vec::len);
+                prop_assert!(lengths.all(|length| (1..LEAF_MAX).contains(&length)));
+            }
+        }
+    }
+}
