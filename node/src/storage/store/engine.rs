@@ -59,6 +59,30 @@ impl Block {
     }
 }
 
+/// A [`Block`] whose checksums are verified and whose records are not decoded yet.
+pub(super) struct EncodedBlock {
+    first: Revision,
+    keys: Vec<Vec<u8>>,
+    body: Vec<u8>,
+}
+
+impl EncodedBlock {
+    pub(super) fn decode(self) -> Result<Block, StoreError> {
+        let Self { first, keys, body } = self;
+        let records = cell::unpack(&body).map_err(StoreError::Damaged)?;
+        // The revision ranges of blocks do not overlap, so if blocks are in order, all records are.
+        let mut previous = None;
+        for stored in &records {
+            let revision = stored.record.revision;
+            if revision < first || previous.is_some_and(|earlier| earlier >= revision) {
+                return Err(StoreError::Damaged("records are stored out of order".into()));
+            }
+            previous = Some(revision);
+        }
+        Ok(Block { first, keys, records })
+    }
+}
+
 /// Consecutive blocks.
 #[derive(Debug, Default)]
 pub(super) struct BlockRun {
@@ -244,7 +268,7 @@ impl Engine {
             let mut cells = self.db.range(start.as_slice()..&[cell::RECORDS + 1]);
             let mut collected = 0;
             while let Some(next) = cells.next() {
-                let block = read_block(next, &mut cells, &self.files)?;
+                let block = read_block(next, &mut cells, &self.files)?.decode()?;
                 if block.records.last().is_none_or(|stored| stored.record.revision < from) {
                     continue;
                 }
@@ -257,6 +281,33 @@ impl Engine {
             }
             run.at_end = true;
             Ok(run)
+        })
+    }
+
+    /// Passes all blocks to `f`, in order and about `run_bytes` at a time, while it returns true.
+    /// Writes wait until the end.
+    pub(super) fn read_all(
+        &self,
+        run_bytes: u64,
+        f: &mut dyn FnMut(Vec<EncodedBlock>) -> bool,
+    ) -> Result<(), StoreError> {
+        let _still = self.whole.read();
+        guarded(|| {
+            let mut cells = self.db.range([cell::RECORDS]..[cell::RECORDS + 1]);
+            loop {
+                let (mut run, mut bytes) = (Vec::new(), 0);
+                while bytes < run_bytes
+                    && let Some(next) = cells.next()
+                {
+                    let block = read_block(next, &mut cells, &self.files)?;
+                    self.count_page_uses(&block.keys[0])?;
+                    bytes += block.body.len() as u64;
+                    run.push(block);
+                }
+                if !f(run) || bytes < run_bytes {
+                    return Ok(());
+                }
+            }
         })
     }
 
@@ -320,34 +371,24 @@ fn read_block(
     head: Cell,
     cells: &mut sled::Iter,
     files: &RecordFiles,
-) -> Result<Block, StoreError> {
+) -> Result<EncodedBlock, StoreError> {
     let (key, value) = head.map_err(damaged)?;
     let Some((first, false)) = cell::parse_record_key(&key) else {
         return Err(StoreError::Damaged("a part of a large record has no head".into()));
     };
     let mut keys = vec![key.to_vec()];
     let (kind, body) = unseal(&key, &value)?;
-    let records = match kind {
-        Kind::Block => cell::unpack(body),
-        Kind::InFile => cell::unpack(unseal(&key, &files.read(&key)?)?.1),
+    let body = match kind {
+        Kind::Block => body.to_vec(),
+        Kind::InFile => unseal(&key, &files.read(&key)?)?.1.to_vec(),
         Kind::Head => {
             let (bytes, parts) = reassemble(&key, &key, &value, cells)?;
             keys.extend((1..parts).map(|part| cell::part_key(&key, part)));
-            cell::unpack(&bytes)
+            bytes
         }
-        other => Err(format!("a record is stored as {other:?}")),
+        other => return Err(StoreError::Damaged(format!("a record is stored as {other:?}"))),
     };
-    let records = records.map_err(StoreError::Damaged)?;
-    // The revision ranges of blocks do not overlap, so if blocks are in order, all records are.
-    let mut previous = None;
-    for stored in &records {
-        let revision = stored.record.revision;
-        if revision < first || previous.is_some_and(|earlier| earlier >= revision) {
-            return Err(StoreError::Damaged("records are stored out of order".into()));
-        }
-        previous = Some(revision);
-    }
-    Ok(Block { first, keys, records })
+    Ok(EncodedBlock { first, keys, body })
 }
 
 /// Reassembles a split value from its head and the parts that follow in `cells`.

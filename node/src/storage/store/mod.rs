@@ -23,7 +23,7 @@
 //! `cell`: format of sled entries · `engine`: access to sled · `directory`: directories of the
 //! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`: physical
 //! compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
-//! `record_files`: very large records.
+//! `record_files`: very large records · `open`, `load`: the startup.
 
 mod applied_index;
 mod cell;
@@ -31,6 +31,7 @@ mod compaction;
 mod corruption;
 mod directory;
 mod engine;
+mod load;
 mod open;
 mod queue;
 mod record_files;
@@ -51,14 +52,10 @@ use crate::state::MetaRow;
 use crate::state::mvcc::{History, HistoryError, KeyValue, Kv, Record, RecordKind, Revision};
 
 pub use applied_index::AppliedMark;
-use cell::Checksums;
 use queue::{Command, Shared, Source};
 
 /// Encoded size of the records that a scan reads while it holds the lock once.
 const SCAN_BYTES: u64 = 256 << 10;
-
-/// Reads of that size by which loading may be ahead of the key index.
-const LOAD_RUNS_AHEAD: usize = 8;
 
 /// Sizes, times and metrics of a store.
 #[derive(Clone, Debug)]
@@ -186,8 +183,9 @@ impl Store {
     ///
     /// If it fails with [`StoreError::Damaged`], the records passed to `f` must be discarded, and
     /// the store has been emptied.
-    pub fn load_records(&self, f: &mut dyn FnMut(Record)) -> Result<(), StoreError> {
-        match self.load_checked(f) {
+    pub fn load_records(&self, f: &mut (dyn FnMut(Record) + Send)) -> Result<(), StoreError> {
+        let loaded = load::load(&self.shared().engine(), f);
+        match loaded {
             Err(StoreError::Damaged(why)) => {
                 self.shared().run(|reply| Command::Replace(Some(why.clone()), reply))?;
                 self.shared().directory.loading_finished()?;
@@ -196,48 +194,6 @@ impl Store {
             Err(error) => Err(error),
             Ok(()) => self.shared().directory.loading_finished(),
         }
-    }
-
-    /// Reads on a second thread: that takes about as long as `f` takes to build the key index.
-    fn load_checked(&self, f: &mut dyn FnMut(Record)) -> Result<(), StoreError> {
-        let (sender, runs) = crossbeam_channel::bounded(LOAD_RUNS_AHEAD);
-        std::thread::scope(|scope| {
-            // Sending fails only after a panic of `f`.
-            let read = move || self.read_checked(&mut |records| drop(sender.send(records)));
-            let reader = std::thread::Builder::new().name("store-reader".into());
-            let reader = reader.spawn_scoped(scope, read).map_err(|error| {
-                StoreError::io("start the reader of", self.shared().engine().dir(), error)
-            })?;
-            runs.into_iter().flatten().for_each(f);
-            reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        })
-    }
-
-    fn read_checked(&self, f: &mut dyn FnMut(Vec<Record>)) -> Result<(), StoreError> {
-        let engine = self.shared().engine();
-        let expected = engine.mark()?.unwrap_or_default().sums;
-        let mut sums = Checksums::default();
-        let mut next = Revision::default();
-        loop {
-            let run = engine.read_blocks(next, SCAN_BYTES)?;
-            let mut records = Vec::new();
-            for stored in run.blocks.into_iter().flat_map(|block| block.records) {
-                if stored.record.revision < next {
-                    return Err(StoreError::Damaged("records are stored out of order".into()));
-                }
-                next = stored.record.revision.successor();
-                sums.add(stored.sums);
-                records.push(stored.record);
-            }
-            f(records);
-            if run.at_end {
-                break;
-            }
-        }
-        if sums != expected {
-            return Err(StoreError::Damaged("records are missing or duplicated".into()));
-        }
-        Ok(())
     }
 
     /// Adds the effects of applied entries. Returns at once, unless too much is unwritten.
