@@ -28,7 +28,7 @@ const HEADER_CHAIN: Chain = Chain { epoch: 0, previous: 0 };
 /// looks at all blocks of a folio.
 const ZERO_CHUNK_BYTES: usize = 32 << 10;
 /// Zeros are synced in steps, so that a sync of the log never waits for all of them.
-const ZERO_SYNC_BYTES: u64 = 8 << 20;
+const ZERO_SYNC_BYTES: u64 = 2 << 20;
 
 /// The numbers in the name of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
