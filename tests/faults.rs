@@ -385,3 +385,12 @@ fn sigterm_hands_leadership_over_and_ends_with_success() {
     cluster.restart(leader);
     assert_intact(&cluster, &load.stop());
 }
+
+/// Any web page can make a browser send such a request.
+#[test]
+fn the_peer_service_is_not_served_over_http1() {
+    let cluster = Cluster::start(Engine::Ours, 1, &[]);
+    let answer =
+        support::cluster::http_get(cluster.nodes[0].peer_port(), "/etcdtuipeer.Peer/Members");
+    assert_eq!(answer.unwrap().0, 404);
+}

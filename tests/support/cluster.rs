@@ -368,7 +368,7 @@ fn tail(path: &Path) -> String {
 }
 
 /// One HTTP/1.1 GET request.
-fn http_get(port: u16, path: &str) -> Result<(u16, String), String> {
+pub fn http_get(port: u16, path: &str) -> Result<(u16, String), String> {
     let text = |error: std::io::Error| error.to_string();
     let mut stream = TcpStream::connect(("127.0.0.1", port)).map_err(text)?;
     let limit = Some(Duration::from_secs(20));

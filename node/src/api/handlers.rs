@@ -1,8 +1,8 @@
 //! The handler of each gRPC method, with the decoding of its request and the encoding of its
 //! response.
 //!
-//! This table replaces tonic's generated servers, which allocate buffers for each call and compile
-//! the whole framing once for each method. [`super::route`] checks permissions and counts the calls.
+//! This table replaces tonic's generated servers, which allocate buffers per call and duplicate
+//! the framing code per method. [`super::route`] checks permissions and counts the calls.
 
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};

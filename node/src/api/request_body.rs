@@ -1,11 +1,11 @@
 //! Reads the gRPC messages in the body of a request.
 //!
-//! Nearly every unary request arrives as one small message in one frame. It is taken where it lies,
+//! Nearly every unary request arrives as one small message in one frame. It is read in place,
 //! without tonic's streams and buffers.
 //!
 //! # Invariant
 //! A body that is unusual in any respect (large, split, compressed, cut off) is passed unchanged to
-//! tonic's decoder, which alone produces the errors of the framing.
+//! tonic's decoder, so all framing errors come from tonic.
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};

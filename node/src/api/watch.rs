@@ -58,7 +58,8 @@ pub fn open(service: &Service, request: Request<Streaming<WatchRequest>>) -> Res
         }
     });
     let failure = Some(failure.boxed());
-    Ok(Body::new(WatchBody { service: service.clone(), stream, failure, was_large: false }))
+    let service = service.clone();
+    Ok(Body::new(WatchBody { service, stream, failure, rest: Vec::new(), was_large: false }))
 }
 
 /// The responses of a watch stream. The connection polls it while the client reads.
@@ -67,24 +68,28 @@ struct WatchBody {
     stream: Arc<WatchStream>,
     /// Handles the requests, and completes with the error that ends the stream; `None` after that.
     failure: Option<BoxFuture<'static, Status>>,
+    /// Deliveries that wait behind a fragment. Only one fragment is encoded at a time.
+    rest: Vec<Delivery>,
     /// Whether the last frame was large enough to be part of a backlog.
     was_large: bool,
 }
 
 impl WatchBody {
-    fn encode(&self, deliveries: Vec<Delivery>) -> Result<Bytes, Status> {
+    fn encode(&mut self, deliveries: Vec<Delivery>) -> Result<Bytes, Status> {
         let member = &self.service.member;
         let max = member.config.limits.max_request_bytes + RESPONSE_EXTRA;
         let (header, began) = (self.service.header_at(0), Instant::now());
-        let size = deliveries.iter().map(Delivery::size).sum();
-        let events = deliveries.iter().map(Delivery::events).sum();
-        let has_control = deliveries.iter().any(|delivery| delivery.events() == 0);
-        let mut out = Vec::with_capacity(size);
-        for delivery in deliveries {
-            if !delivery.accepts_fragments() {
-                packed::check_length(delivery.size())?;
+        let size = deliveries.iter().map(|delivery| delivery.response_size(max)).sum();
+        packed::check_length(size)?;
+        let (mut out, mut events, mut has_control) = (Vec::with_capacity(size), 0, false);
+        let mut deliveries = deliveries.into_iter();
+        while let Some(delivery) = deliveries.next() {
+            events += delivery.events();
+            has_control |= delivery.events() == 0;
+            if let Some(rest) = delivery.encode(header, max, &mut out) {
+                events -= rest.events();
+                self.rest = [rest].into_iter().chain(&mut deliveries).collect();
             }
-            delivery.encode(header, max, &mut out);
         }
         member.metrics.watch_sent(events, has_control, began.elapsed());
         Ok(out.into())
@@ -116,8 +121,11 @@ impl http_body::Body for WatchBody {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
-        ready!(self.stream.poll_woken(context));
-        let deliveries = self.stream.take(TAKE_BYTES);
+        let mut deliveries = std::mem::take(&mut self.rest);
+        if deliveries.is_empty() {
+            ready!(self.stream.poll_woken(context));
+            deliveries = self.stream.take(TAKE_BYTES);
+        }
         if deliveries.is_empty() {
             return Poll::Pending;
         }

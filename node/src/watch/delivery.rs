@@ -66,9 +66,12 @@ impl Delivery {
             }
     }
 
-    /// Whether large events are divided into several responses.
-    pub fn accepts_fragments(&self) -> bool {
-        matches!(&self.content, Content::Events(events) if events.fragment)
+    /// Approximate size of what [`Delivery::encode`] writes.
+    pub fn response_size(&self, max_response_bytes: usize) -> usize {
+        match &self.content {
+            Content::Events(events) if events.fragment => self.size().min(max_response_bytes),
+            _ => self.size(),
+        }
     }
 
     /// Number of events.
@@ -79,10 +82,16 @@ impl Delivery {
         }
     }
 
-    /// Appends the responses as gRPC messages. There are several only if the watcher accepts
-    /// fragments and its events exceed `max_response_bytes`. The header's revision is set here; the
-    /// caller provides its other fields.
-    pub fn encode(self, header: ResponseHeader, max_response_bytes: usize, out: &mut Vec<u8>) {
+    /// Appends one response as a gRPC message. If the watcher accepts fragments and its events
+    /// exceed `max_response_bytes`, the rest is returned, and must be sent next. The header's revision
+    /// is set here; the caller provides its other fields.
+    #[must_use]
+    pub fn encode(
+        self,
+        header: ResponseHeader,
+        max_response_bytes: usize,
+        out: &mut Vec<u8>,
+    ) -> Option<Self> {
         let mut response = WatchResponse {
             header: Some(ResponseHeader { revision: self.revision, ..header }),
             watch_id: self.watch_id,
@@ -105,25 +114,27 @@ impl Delivery {
                 response.canceled = true;
                 response.cancel_reason = reason;
             }
-            Content::Events(events) => return events.encode(response, max_response_bytes, out),
+            Content::Events(events) => {
+                let rest = events.encode(response, max_response_bytes, out)?;
+                return Some(Self { content: Content::Events(rest), ..self });
+            }
         }
         with_prefix(out, |out| response.encode_raw(out));
+        None
     }
 
     /// The responses as a client decodes them. Asserts that prost would write the same bytes.
     #[cfg(test)]
     pub fn into_proto(self, header: ResponseHeader, max_bytes: usize) -> Vec<WatchResponse> {
-        let (mut encoded, mut responses) = (Vec::new(), Vec::new());
-        self.encode(header, max_bytes, &mut encoded);
-        let mut rest = &encoded[..];
-        while let Some(([0, length @ ..], after)) = rest.split_first_chunk::<5>() {
-            let message;
-            (message, rest) = after.split_at(u32::from_be_bytes(*length) as usize);
-            let response = WatchResponse::decode(message).unwrap();
-            assert_eq!(response.encode_to_vec(), message);
+        let (mut rest, mut responses) = (Some(self), Vec::new());
+        while let Some(delivery) = rest {
+            let mut encoded = Vec::new();
+            rest = delivery.encode(header, max_bytes, &mut encoded);
+            let response = WatchResponse::decode(&encoded[5..]).unwrap();
+            let length = (response.encoded_len() as u32).to_be_bytes();
+            assert_eq!(encoded, [&[0], &length[..], &response.encode_to_vec()].concat());
             responses.push(response);
         }
-        assert!(rest.is_empty());
         responses
     }
 }
@@ -154,26 +165,32 @@ impl Events {
     }
 
     /// `head` has all fields of a response except the events, which are its last field.
-    fn encode(&self, mut head: WatchResponse, max_response_bytes: usize, out: &mut Vec<u8>) {
-        let mut rest = &self.events[..];
-        // The `fragment` field takes two bytes.
-        let room = self.fragment.then(|| max_response_bytes.saturating_sub(head.encoded_len() + 2));
-        while !rest.is_empty() {
-            let events;
-            (events, rest) =
-                rest.split_at(room.map_or(rest.len(), |room| self.fitting(rest, room)));
-            head.fragment = !rest.is_empty();
-            with_prefix(out, |out| {
-                head.encode_raw(out);
-                events.iter().for_each(|event| event.encode(self.prev_kv, out));
-            });
-        }
+    fn encode(
+        mut self,
+        mut head: WatchResponse,
+        max_bytes: usize,
+        out: &mut Vec<u8>,
+    ) -> Option<Self> {
+        let count = match self.fragment {
+            // The `fragment` field takes two bytes.
+            true => self.fitting(max_bytes.saturating_sub(head.encoded_len() + 2)),
+            false => self.events.len(),
+        };
+        head.fragment = count < self.events.len();
+        with_prefix(out, |out| {
+            head.encode_raw(out);
+            for event in self.events.drain(..count) {
+                event.encode(self.prev_kv, out);
+                self.size -= event.size(self.prev_kv);
+            }
+        });
+        head.fragment.then_some(self)
     }
 
-    /// How many of the first `events` fit into `room` bytes; at least one.
-    fn fitting(&self, events: &[Arc<Event>], room: usize) -> usize {
+    /// How many of the first events fit into `room` bytes; at least one.
+    fn fitting(&self, room: usize) -> usize {
         let mut used = 0;
-        let fit = events.iter().take_while(|event| {
+        let fit = self.events.iter().take_while(|event| {
             used += event.size(self.prev_kv);
             used <= room
         });
