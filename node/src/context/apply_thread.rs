@@ -31,18 +31,20 @@ use crate::metrics::op_name;
 use crate::state::MetaRow;
 use crate::state::apply::{self, ApplyError, LeaseEvent, Reply};
 use crate::state::auth::AuthEvent;
-use crate::state::mvcc::{Change, check};
+use crate::state::mvcc::{Change, RecordKind, check};
 use crate::state::v2;
 use crate::storage::snapshots;
 use crate::storage::store::{AppliedMark, Batch, Compaction};
 use crate::util::mailbox::{Receiver, Sender};
 
-/// Entries are gathered into one round up to this size.
+/// Entries are gathered into one round up to this size. A round also ends when its new versions
+/// have this size: a small put that keeps the value of its key copies that value.
 const ROUND_BYTES: usize = 1 << 20;
 /// A round ends at this many changed rows of the small tables: the store's limit for one batch.
 const ROUND_ROWS: usize = 1024;
 /// Limits of what is applied on the thread that runs raft. More is worth waking the apply thread.
 const INLINE_ENTRIES_MAX: usize = 16;
+const INLINE_TXN_OPS_MAX: usize = 2;
 const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// The state of the apply thread.
@@ -63,6 +65,8 @@ pub struct Applier {
 #[derive(Default)]
 struct Round {
     changes: Vec<Vec<Change>>,
+    /// Size of the new versions in `changes`.
+    bytes: usize,
     meta_rows: Vec<MetaRow>,
     /// The new compact revision.
     compacted: Option<i64>,
@@ -72,6 +76,22 @@ struct Round {
     auth: Vec<AuthEvent>,
     v2: Vec<v2::V2Outcome>,
     outcomes: Vec<(u64, Outcome)>,
+}
+
+impl Round {
+    /// Adds the changes of one revision.
+    fn add(&mut self, changes: Vec<Change>) {
+        for change in &changes {
+            if let RecordKind::Put(version) = &change.record.kind {
+                self.bytes += version.encoded().len();
+            }
+        }
+        self.changes.push(changes);
+    }
+
+    fn is_full(&self) -> bool {
+        self.meta_rows.len() >= ROUND_ROWS || self.bytes >= ROUND_BYTES
+    }
 }
 
 impl Applier {
@@ -134,7 +154,7 @@ impl Applier {
         entries: &mut std::slice::Iter<'_, Entry>,
     ) {
         let mut round = Round::default();
-        while round.meta_rows.len() < ROUND_ROWS
+        while !round.is_full()
             && let Some(entry) = entries.next()
         {
             state.applied.index = entry.index;
@@ -155,7 +175,7 @@ impl Applier {
             Ok(command) => self.timed(state, command),
             Err(_) => return self.reply(round, origin, id, Err(ApplyError::Unknown), state),
         };
-        round.changes.extend(applied.changes);
+        applied.changes.into_iter().for_each(|changes| round.add(changes));
         round.meta_rows.extend(applied.meta_rows);
         round.leases.extend(applied.leases);
         round.auth.extend(applied.auth);
@@ -395,7 +415,10 @@ impl ApplyInline for Applier {
 fn are_short(entries: &[Entry]) -> bool {
     let is_short = |entry: &Entry| match Command::decode(entry.data.clone()).map(|it| it.kind) {
         Ok(Some(Kind::Put(put))) => check::is_short_put(&put),
-        Ok(Some(Kind::Txn(txn))) => check::is_short_txn(&txn),
+        Ok(Some(Kind::Txn(txn))) => {
+            txn.success.len().max(txn.failure.len()) <= INLINE_TXN_OPS_MAX
+                && check::is_short_txn(&txn)
+        }
         _ => false,
     };
     entries.len() <= INLINE_ENTRIES_MAX
@@ -465,7 +488,11 @@ mod tests {
         assert!(!are_short(&vec![put(1, 0); INLINE_ENTRIES_MAX + 1]));
         let delete = DeleteRangeRequest { range_end: "z".into(), ..Default::default() };
         let compare = vec![Compare { range_end: "z".into(), ..Default::default() }];
+        let op = RequestOp { request: Some(Request::RequestPut(PutRequest::default())) };
+        let success = vec![op; INLINE_TXN_OPS_MAX + 1];
         for long in [
+            entry(Kind::Txn(TxnRequest { success, ..Default::default() })),
+            entry(Kind::Put(PutRequest { ignore_value: true, ..Default::default() })),
             put(INLINE_BYTES_MAX, 0),
             put(1, 7),
             get("z", 0),
@@ -477,6 +504,18 @@ mod tests {
             Entry { entry_type: raft::eraftpb::EntryType::EntryConfChange, ..put(1, 0) },
         ] {
             assert!(!are_short(&[put(1, 0), long.clone()]), "{long:?}");
+        }
+    }
+
+    #[test]
+    fn large_new_versions_end_a_round() {
+        use crate::state::mvcc::{Fields, Record};
+        let version = Fields { value: &vec![0; ROUND_BYTES / 2], ..Fields::default() }.pack();
+        let record = Record { revision: Default::default(), kind: RecordKind::Put(version) };
+        let mut round = Round::default();
+        for is_full in [false, true] {
+            round.add(vec![Change { record: record.clone(), previous: None }]);
+            assert_eq!(round.is_full(), is_full);
         }
     }
 }
