@@ -394,3 +394,23 @@ fn the_peer_service_is_not_served_over_http1() {
         support::cluster::http_get(cluster.nodes[0].peer_port(), "/etcdtuipeer.Peer/Members");
     assert_eq!(answer.unwrap().0, 404);
 }
+
+/// The damage is found while the store is loaded, after the older part of the log was dropped from
+/// memory.
+#[test]
+fn a_damaged_large_value_is_rebuilt_from_a_long_log() {
+    let mut cluster = Cluster::start(Engine::Ours, 1, &[]);
+    let value = "v".repeat(1 << 20);
+    for number in 0..20 {
+        cluster.client(0).put(&format!("k{number}"), &value).unwrap();
+    }
+    let before = cluster.client(0).hash_kv(0).unwrap();
+    assert!(cluster.nodes[0].stop().success());
+    let state = std::fs::read_dir(cluster.nodes[0].directory.join("member/state")).unwrap();
+    let mut files = state.map(|entry| entry.unwrap().path().join("records/2.0"));
+    std::fs::write(files.find(|file| file.is_file()).unwrap(), "").unwrap();
+    cluster.restart(0);
+    assert!(cluster.nodes[0].log().contains("rebuilding the applied state"));
+    assert!(cluster.client(0).get("k0", false) == Ok(Some(value)));
+    assert_eq!(cluster.client(0).hash_kv(0).unwrap(), before);
+}

@@ -276,7 +276,8 @@ impl Store {
         self.shared().wait_compacted(revision)
     }
 
-    /// Writes and syncs everything enqueued, so that the next startup is fast.
+    /// Writes everything enqueued and syncs sled, so that the next startup is fast. The files of
+    /// large records are left to the kernel.
     pub fn flush(&self) -> Result<(), StoreError> {
         self.shared().run(Command::Flush)
     }

@@ -1,19 +1,26 @@
-//! Very large records, each in a file of its own beside sled's.
+//! Stores each very large record in its own file, outside sled.
 //!
 //! sled writes a page again whenever it splits or consolidates it, and so writes each byte about
-//! three times. A file is written once. sled keeps the record's key, and thereby decides whether the
-//! record exists.
+//! three times. A file is written once. A record exists only if its key is in sled.
 //!
 //! # Invariant
 //! A file is complete before its key is in sled, and is removed after the key's removal was flushed.
-//! So a killed process leaves at most files without a key: they are overwritten when the log is
+//! So a killed process can leave orphan files only. They are overwritten when the log is
 //! applied again, or dropped by the next defragmentation. The files are not synced. After a power
 //! loss their checksums may fail, and the store is rebuilt as after any other damage.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use nix::libc::{EMFILE, ENFILE};
 
 use super::{StoreError, cell};
+
+/// Attempts and pause while connections have taken all file descriptors. Together they outlast
+/// connections that send nothing.
+const OPEN_TRIES: u32 = 300;
+const OPEN_PAUSE: Duration = Duration::from_millis(50);
 
 /// The files of one database, by the keys of their cells.
 pub(super) struct RecordFiles {
@@ -30,14 +37,18 @@ impl RecordFiles {
 
     pub(super) fn write(&self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         let path = self.path(key)?;
-        fs::write(&path, value).map_err(|error| StoreError::io("write", &path, error))
+        with_descriptor(|| fs::write(&path, value))
+            .map_err(|error| StoreError::io("write", &path, error))
     }
 
     /// The value as it was written, with its checksum. A file that cannot be read counts as damage, as
     /// sled's do, so that the store is rebuilt.
     pub(super) fn read(&self, key: &[u8]) -> Result<Vec<u8>, StoreError> {
         let path = self.path(key)?;
-        fs::read(&path).map_err(|error| StoreError::Damaged(format!("{}: {error}", path.display())))
+        with_descriptor(|| fs::read(&path)).map_err(|error| match lacks_descriptor(&error) {
+            true => StoreError::io("read", &path, error),
+            false => StoreError::Damaged(format!("{}: {error}", path.display())),
+        })
     }
 
     pub(super) fn remove(&self, key: &[u8]) -> Result<(), StoreError> {
@@ -49,6 +60,34 @@ impl RecordFiles {
         match cell::parse_record_key(key) {
             Some((at, false)) => Ok(self.dir.join(format!("{}.{}", at.main, at.sub))),
             _ => Err(StoreError::Damaged("only a record can be in a file".into())),
+        }
+    }
+}
+
+/// Repeats `access` for a while, as long as it gets no file descriptor.
+fn with_descriptor<T>(mut access: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    for _ in 1..OPEN_TRIES {
+        match access() {
+            Err(error) if lacks_descriptor(&error) => std::thread::sleep(OPEN_PAUSE),
+            done => return done,
+        }
+    }
+    access()
+}
+
+fn lacks_descriptor(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(EMFILE | ENFILE))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lack_of_descriptors_is_waited_out() {
+        for (code, succeeds) in [(EMFILE, true), (nix::libc::EIO, false)] {
+            let mut failure = Some(io::Error::from_raw_os_error(code));
+            assert_eq!(with_descriptor(|| failure.take().map_or(Ok(()), Err)).is_ok(), succeeds);
         }
     }
 }
