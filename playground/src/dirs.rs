@@ -7,17 +7,17 @@
 //!   state.json                          pids and member ids; written by the supervisor
 //!   lock                                flock that the supervisor holds while it runs
 //!   socket                              symbolic link to the control socket
-//!   owner-token                         accepted by our own nodes in place of a user
+//!   owner-token                         token that our nodes accept instead of a login
 //!   login.json                          the user for the supervisor's requests to an etcd
 //!   supervisor.log  events.jsonl
 //!   backups/2026-12-17T19-14-58Z.db
 //!   nodes/n1/{data,data.restored,data.trash-<seconds>,node.log,node.log.1…,faults,bit-flip.json}
-//! <home>/opened/<pid>/                  the member that shows a snapshot file; deleted afterwards
+//! <home>/opened/<pid>/                  temporary member that serves an opened snapshot
 //! ```
 //!
 //! The lock, not the socket file, shows whether a supervisor runs: the kernel releases it with the
-//! process. Directories are created with mode 0700, and one that another user could change is
-//! refused ([`ownership`]), because the plan names programs to run.
+//! process. Directories are created with mode 0700. A directory that other users can write to is
+//! refused ([`ownership`]), because `cluster.toml` names programs to run.
 
 use std::{
     fs::{self, DirBuilder, File, OpenOptions},

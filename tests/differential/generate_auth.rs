@@ -1,7 +1,7 @@
-//! Random requests about users and permissions, with the tokens of users.
+//! Generates random auth requests, sent as various users.
 //!
-//! Requests that the compared releases of etcd accept because of a security hole would leave
-//! different data behind, so they are not generated: see [`without_security_holes`].
+//! It skips requests that etcd accepts only through a security hole ([`without_security_holes`]).
+//! Our node refuses them, so the data would diverge.
 
 use proto::authpb::permission::Type;
 use proto::etcdserverpb as pb;

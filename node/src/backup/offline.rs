@@ -1,12 +1,13 @@
-//! Exports the data directory of a stopped member to an etcd database file, and defragments it.
+//! Two operations on the data directory of a stopped member: export to an etcd database file, and
+//! defragmentation.
 //!
 //! `etcdutl snapshot restore` accepts the file. An export loads the newest snapshot into a
-//! temporary store next to the output file and applies the committed log entries after it. In a
-//! cluster of one member all entries are committed; otherwise those up to the recorded commit index
-//! or the applied index.
+//! temporary store next to the output file and applies the committed log entries after it. With one
+//! member, every entry counts as committed. With more, entries count up to the commit index or the
+//! applied index, whichever is higher.
 //!
-//! The data directory is locked meanwhile. It is not changed, except that a torn tail of the WAL is
-//! truncated, as at every start.
+//! The data directory is locked meanwhile. An export does not change it, except that a torn tail
+//! of the WAL is truncated, as at every start.
 
 use std::fs::File;
 use std::io::{Read, Seek, Write};

@@ -3,7 +3,8 @@
 //! Reads that arrive during a round join the next one. Only the leader runs rounds, and every round
 //! has a new context (term, member, counter). raft 0.7 releases stale reads when a context is used
 //! twice or travels between members (the bug of etcd issue 20418). So a repeated round gets a new
-//! context, and followers ask the leader with a message of our own instead of raft's.
+//! context, and followers ask the leader with a message of our own instead of raft's. The
+//! follower's side is in [`super::read_gate`].
 //!
 //! Pure: the caller decides when a round may start, and passes in raft's confirmations.
 

@@ -5,8 +5,8 @@
 //! costs about ten small reads. Pure: the caller sends the requests.
 //!
 //! etcd counts all keys of a range before it answers, which takes up to half a second for a million. So
-//! in a large range, a read after a directory ends soon behind the name that probably comes next, and
-//! one after a key where about a page of keys ends.
+//! each read asks for a narrow range. After a directory, the range ends just past the likely next name.
+//! After a key, it covers about one page.
 
 use crate::client::key_walk::KeyWalk;
 use crate::key_range::{KeyRange, next_level, prefix_end, separator};

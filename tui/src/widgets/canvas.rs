@@ -1,4 +1,4 @@
-//! A frame that is being drawn: text by tone, boxes, and clickable areas.
+//! The drawing surface for one frame: styled text, boxes and clickable areas.
 
 use crate::text;
 use crate::widgets::hit::{Area, Hit, Hits};

@@ -2,8 +2,8 @@
 //!
 //! When a process ends, the kernel closes its connections, and new ones are refused at once. A frozen
 //! process or a cut network shows neither of the two, so their detection is left to the election
-//! timeout. If this is wrong, for example because a firewall resets all connections of a member that
-//! runs, there is one pre-vote that the other members ignore.
+//! timeout. A false alarm, such as a firewall that resets a live member's connections, costs one
+//! pre-vote that the other members ignore.
 
 /// What the connections of one peer show.
 #[derive(Debug, Default)]

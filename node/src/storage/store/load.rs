@@ -1,8 +1,8 @@
-//! Reads all records at the start of a member, and checks that they are complete.
+//! Reads all records when a member starts, and checks that they are complete.
 //!
 //! One thread reads sled's pages, another decodes the records; each has about half of the work.
-//! Neither is the caller's thread: the allocator reuses freed memory only if the thread that
-//! allocated it has ended or allocates again, and the main thread of a member does neither.
+//! Both threads are temporary, so that their memory can be reused: the allocator reclaims a thread's
+//! freed memory only when that thread ends or allocates again, and the main thread stays idle.
 
 use std::panic::resume_unwind;
 use std::thread::{self, Builder};

@@ -1,8 +1,8 @@
 //! One version of a key, kept in the form in which clients receive it.
 //!
 //! The current version of every key is in memory, so its size decides how much memory a member
-//! needs. As an encoded `mvccpb.KeyValue` it takes one allocation, and a range response is a copy
-//! of such bytes.
+//! needs. It is stored as an encoded `mvccpb.KeyValue`: one allocation, which is copied straight
+//! into range responses.
 //!
 //! # Invariant
 //! The bytes are exactly those that prost writes: the fields in the order of their numbers, without

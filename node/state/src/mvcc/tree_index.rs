@@ -5,8 +5,8 @@
 //! when keys arrive in order.
 //!
 //! # Invariant
-//! A leaf holds the keys from its bound up to the bound of the next leaf. The first bound is the
-//! empty key, so every key has a leaf.
+//! The map stores each leaf under a lower bound. A leaf holds the keys from there up to, but
+//! excluding, the next leaf's bound. The first bound is the empty key, so every key has a leaf.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range, RangeBounds};
