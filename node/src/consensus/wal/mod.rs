@@ -20,7 +20,8 @@
 //!
 //! # Invariants
 //! - A file gets its segment name only when it consists of a header and zeros, and is durable. So
-//!   `fdatasync` never has to write metadata for a segment of the normal size.
+//!   `fdatasync` need not write metadata, except for very large records, for which the zeros are
+//!   only allocated.
 //! - Every checksum includes the segment's random epoch and the previous checksum, across segments.
 //!   So old bytes of a recycled file, a misplaced record or a missing segment are always detected.
 //! - A segment's header repeats the hard state and the last snapshot marker. So an old segment is

@@ -134,6 +134,16 @@ pub(super) fn read_header(bytes: &[u8], path: &Path) -> Result<(Header, usize, C
     Ok((header, framed.end, chain))
 }
 
+/// How a file gets its zeros.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Zeros {
+    /// They are written. A later sync of a record then has no metadata to write.
+    #[default]
+    Written,
+    /// The space is only allocated, as in etcd. That halves the bytes that the log writes.
+    Allocated,
+}
+
 /// A file full of zeros that can become a segment.
 #[derive(Debug)]
 pub(super) struct ZeroedFile {
@@ -148,6 +158,7 @@ impl ZeroedFile {
     pub(super) fn prepare(
         path: PathBuf,
         options: WalOptions,
+        zeros: Zeros,
         stop: &AtomicBool,
     ) -> Result<Self, WalError> {
         let bytes = options.segment_bytes;
@@ -157,10 +168,23 @@ impl ZeroedFile {
             opened => opened,
         };
         let file = file.map_err(WalError::io("create", &path))?;
-        let filled = file.set_len(bytes).and_then(|()| fill(&file, bytes, options, stop));
+        let filled = match zeros {
+            Zeros::Written => file.set_len(bytes).and_then(|()| fill(&file, bytes, options, stop)),
+            Zeros::Allocated => allocate(&file, bytes, options, stop),
+        };
         filled.map_err(WalError::io("fill with zeros", &path))?;
         Ok(Self { file, path, bytes })
     }
+}
+
+fn allocate(file: &File, bytes: u64, options: WalOptions, stop: &AtomicBool) -> io::Result<()> {
+    // A recycled file loses its old records.
+    file.set_len(0)?;
+    if nix::fcntl::posix_fallocate(file, 0, bytes as _).is_err() {
+        // Not every file system can do it, and a full disk fails again.
+        return fill(file, bytes, options, stop);
+    }
+    if options.unsafe_no_fsync { Ok(()) } else { file.sync_all() }
 }
 
 fn fill(file: &File, bytes: u64, options: WalOptions, stop: &AtomicBool) -> io::Result<()> {

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use super::segment::{ZeroedFile, sync_directory};
+use super::segment::{ZeroedFile, Zeros, sync_directory};
 use super::{WalError, WalOptions};
 
 /// Number of retired segments to keep for reuse.
@@ -51,6 +51,7 @@ struct Shared {
 struct SpareState {
     /// Whether files are to be prepared. Never reset.
     wanted: bool,
+    zeros: Zeros,
     retired: VecDeque<PathBuf>,
     ready: Option<Result<ZeroedFile, WalError>>,
     failure: Option<WalError>,
@@ -85,12 +86,13 @@ impl Spares {
         self.shared.changed.notify_all();
     }
 
-    /// Returns the prepared file; waits for it if necessary.
-    pub(super) fn take(&self) -> Result<ZeroedFile, WalError> {
+    /// Returns the prepared file; waits for it if necessary. `next` applies to the file after it.
+    pub(super) fn take(&self, next: Zeros) -> Result<ZeroedFile, WalError> {
         self.start_preparing();
         let mut state = self.shared.state.lock();
         loop {
             if let Some(ready) = state.ready.take() {
+                state.zeros = next;
                 self.shared.changed.notify_all();
                 return ready;
             }
@@ -191,7 +193,8 @@ impl Worker {
 
     fn prepare(&mut self) {
         let path = self.reusable.pop().unwrap_or_else(|| self.temporary_name());
-        let zeroed = ZeroedFile::prepare(path.clone(), self.options, &self.shared.stop);
+        let zeros = self.shared.state.lock().zeros;
+        let zeroed = ZeroedFile::prepare(path.clone(), self.options, zeros, &self.shared.stop);
         let mut state = self.shared.state.lock();
         if let Err(error) = &zeroed {
             // The incomplete file may occupy the space that is missing.

@@ -11,7 +11,7 @@ use raft::eraftpb::{Entry, HardState};
 
 use super::record::{HEADER_BYTES, PAYLOAD_BYTES_MAX, framed_bytes};
 use super::recover::{self, Resume};
-use super::segment::{FullSegment, Header, Name, Segment, ZeroedFile};
+use super::segment::{FullSegment, Header, Name, Segment, ZeroedFile, Zeros};
 use super::spare::Spares;
 use super::state::LogState;
 use super::{Identity, Recovered, SnapshotMarker, WalError, WalOptions, batch};
@@ -19,6 +19,8 @@ use crate::storage::files;
 
 /// A buffer that has grown beyond this is freed after its sync.
 const BUFFER_BYTES_KEPT: usize = 4 << 20;
+/// With records of this size the disk's bandwidth is the limit, and not the time of a sync.
+const LARGE_RECORD_BYTES: usize = 256 << 10;
 
 /// The write-ahead log of one member, open for appending.
 #[derive(Debug)]
@@ -87,7 +89,8 @@ impl Wal {
             return Err(WalError::AlreadyExists { dir: dir.to_owned() });
         }
         recover::remove_temporary_files(dir)?;
-        let zeroed = ZeroedFile::prepare(dir.join("first.tmp"), options, &Default::default())?;
+        let path = dir.join("first.tmp");
+        let zeroed = ZeroedFile::prepare(path, options, Zeros::Written, &Default::default())?;
         let header = Header {
             identity: *identity,
             name: Name { sequence: 1, first_index: 1 },
@@ -289,7 +292,10 @@ impl Wal {
             hard_state: self.durable.hard_state.clone(),
             marker: self.durable.marker.as_deref().cloned(),
         };
-        let zeroed = self.segments.spares.take()?;
+        // The record that reaches the end of a segment is a fair sample of its bytes.
+        let next =
+            if record_bytes < LARGE_RECORD_BYTES { Zeros::Written } else { Zeros::Allocated };
+        let zeroed = self.segments.spares.take(next)?;
         let new = Segment::begin(zeroed, &self.dir, &header, record_bytes, self.options)?;
         let old = std::mem::replace(&mut self.segments.active, new);
         let used = old.offset as u64;

@@ -289,3 +289,24 @@ fn bytes_since_the_last_snapshot_include_those_before_a_restart() {
     let (wal, _) = Wal::open(&dir, options(4096), 0).unwrap();
     assert_eq!(wal.bytes_since_snapshot(), since);
 }
+
+#[test]
+fn a_recycled_file_holds_only_zeros_however_they_are_made() {
+    use crate::consensus::wal::segment::{ZeroedFile, Zeros};
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("spare.tmp");
+    for zeros in [Zeros::Written, Zeros::Allocated] {
+        std::fs::write(&path, [7; 8192]).unwrap();
+        ZeroedFile::prepare(path.clone(), options(8192), zeros, &Default::default()).unwrap();
+        assert!(std::fs::read(&path).unwrap() == [0; 8192], "{zeros:?}");
+    }
+}
+
+#[test]
+fn large_records_survive_in_segments_that_were_only_allocated() {
+    let (_temp, dir, mut wal) = create(1 << 20);
+    let written = entries(1..=14, 1, 300 << 10);
+    written.chunks(1).for_each(|entry| put(&mut wal, entry));
+    drop(wal);
+    assert!(recovered(&dir).unwrap().entries == written);
+}
