@@ -13,6 +13,10 @@ use crate::state::mvcc::{Record, Revision};
 use crate::storage::codec::put_number;
 use crate::storage::record_codec;
 
+/// The file is synced after this many blocks (2 MiB). A sync of the log waits for the data that the
+/// disk has queued, and one sync at the end would queue the whole snapshot.
+const BLOCKS_PER_SYNC: u64 = 32;
+
 /// A snapshot that is being written. If it is dropped before [`SnapshotWriter::finish`], the file
 /// is removed.
 #[derive(Debug)]
@@ -117,6 +121,9 @@ impl BlockWriter {
         payload.clear();
         self.payload = payload;
         self.number += 1;
+        if self.number.is_multiple_of(BLOCKS_PER_SYNC) {
+            self.temporary.sync()?;
+        }
         Ok(())
     }
 

@@ -9,10 +9,12 @@
 //! applied again, or dropped by the next defragmentation. The files are not synced. After a power
 //! loss their checksums may fail, and the store is rebuilt as after any other damage.
 
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::libc::{EMFILE, ENFILE};
 
 use super::{StoreError, cell};
@@ -37,7 +39,7 @@ impl RecordFiles {
 
     pub(super) fn write(&self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         let path = self.path(key)?;
-        with_descriptor(|| fs::write(&path, value))
+        with_descriptor(|| write_through(&path, value))
             .map_err(|error| StoreError::io("write", &path, error))
     }
 
@@ -62,6 +64,15 @@ impl RecordFiles {
             _ => Err(StoreError::Damaged("only a record can be in a file".into())),
         }
     }
+}
+
+/// Writes a file and starts its writeback. The kernel would otherwise collect gigabytes and write
+/// them at once, and syncs of the log would wait for more than a second.
+fn write_through(path: &Path, value: &[u8]) -> io::Result<()> {
+    let mut file = fs::File::create(path)?;
+    file.write_all(value)?;
+    let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+    Ok(())
 }
 
 /// Repeats `access` for a while, as long as it gets no file descriptor.
