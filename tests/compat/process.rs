@@ -169,9 +169,10 @@ fn free_space_is_released_at_the_start() {
     let mut cluster =
         Cluster::start(Engine::Ours, 1, &["--bootstrap-defrag-threshold-megabytes=2"]);
     let client = cluster.client(0);
-    let value = "v".repeat(1 << 20);
+    // Much larger values are in files of their own, which a compaction removes at once.
+    let value = "v".repeat(8 << 10);
     let mut revision = 0;
-    for _ in 0..8 {
+    for _ in 0..1024 {
         revision = client.put("k", &value).unwrap();
     }
     let compact = CompactionRequest { revision, physical: true };
