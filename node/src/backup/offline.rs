@@ -6,8 +6,8 @@
 //! member, every entry counts as committed. With more, entries count up to the commit index or the
 //! applied index, whichever is higher.
 //!
-//! The data directory is locked meanwhile. An export does not change it, except that a torn tail
-//! of the WAL is truncated, as at every start.
+//! Both operations lock the data directory. An export makes one change to it: it truncates a torn
+//! tail of the WAL, as every start does.
 
 use std::fs::File;
 use std::io::{Read, Seek, Write};

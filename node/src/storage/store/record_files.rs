@@ -39,7 +39,7 @@ impl RecordFiles {
 
     pub(super) fn write(&self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         let path = self.path(key)?;
-        with_descriptor(|| write_through(&path, value))
+        with_descriptor(|| write_file(&path, value))
             .map_err(|error| StoreError::io("write", &path, error))
     }
 
@@ -68,7 +68,7 @@ impl RecordFiles {
 
 /// Writes a file and starts its writeback. The kernel would otherwise collect gigabytes and write
 /// them at once, and syncs of the log would wait for more than a second.
-fn write_through(path: &Path, value: &[u8]) -> io::Result<()> {
+fn write_file(path: &Path, value: &[u8]) -> io::Result<()> {
     let mut file = fs::File::create(path)?;
     file.write_all(value)?;
     let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
