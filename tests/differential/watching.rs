@@ -25,6 +25,8 @@ pub struct Watching {
     requests: Sender<pb::WatchRequest>,
     responses: tonic::Streaming<pb::WatchResponse>,
     watches: BTreeMap<i64, Watch>,
+    /// Whether the watch that opened the stream still exists. It has id 0 and is not in `watches`.
+    has_first_watch: bool,
     /// Responses that belong to no watch, in order.
     answers: Vec<pb::WatchResponse>,
 }
@@ -53,8 +55,9 @@ impl Watching {
         requests.try_send(pb::WatchRequest { request_union: Some(union) }).expect("room");
         let call = watches.watch(ReceiverStream::new(receiver));
         let responses = client.block_on(call).expect("a watch stream").into_inner();
+        let (watches, answers) = Default::default();
         let mut watching =
-            Watching { requests, responses, watches: BTreeMap::new(), answers: Vec::new() };
+            Watching { requests, responses, watches, has_first_watch: true, answers };
         let created = watching.answer(client, "the first watch");
         assert!(created.created && created.watch_id == 0, "{created:?}");
         watching
@@ -131,6 +134,7 @@ impl Watching {
     pub fn cancel(&mut self, client: &Client, id: i64) -> String {
         let request = pb::WatchCancelRequest { watch_id: id };
         self.send(client, RequestUnion::CancelRequest(request));
+        self.has_first_watch &= id != 0;
         let Some(watch) = self.watches.get(&id) else { return "no such watch".into() };
         let had_ended = watch.ended.is_some();
         while self.watches[&id].ended.is_none() {
@@ -216,7 +220,7 @@ impl Watching {
 
     /// Repeats a progress request until there is a response, because etcd drops the request while a
     /// watch has not caught up. A watch that starts in the future, at `revision`, never catches up;
-    /// only etcd 3.5.1 responds then.
+    /// only etcd 3.5.1 responds then, or on a stream without watches.
     pub fn progress(
         &mut self,
         client: &Client,
@@ -226,7 +230,8 @@ impl Watching {
         let caught_up = self.catch_up(client, names, compacted);
         let future =
             |watch: &Watch| watch.ended.is_none() && watch.request.start_revision > revision;
-        if self.watches.values().any(future) {
+        let is_empty = self.watches.is_empty() && !self.has_first_watch;
+        if is_empty || self.watches.values().any(future) {
             return caught_up;
         }
         self.answers.clear();
