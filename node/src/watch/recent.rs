@@ -60,12 +60,11 @@ impl Recent {
 fn size(changes: &[Change]) -> usize {
     const FIXED: usize = 200;
     let size = |change: &Change| {
-        let value = match &change.record.kind {
-            RecordKind::Put(kv) => kv.fields().value.len(),
-            RecordKind::Tombstone(_) => 0,
+        let record = match &change.record.kind {
+            RecordKind::Put(kv) => kv.encoded().len(),
+            RecordKind::Tombstone(key) => key.len(),
         };
-        let previous = change.previous.as_ref().map_or(0, |kv| kv.fields().value.len());
-        FIXED + change.record.key().len() + value + previous
+        FIXED + record + change.previous.as_ref().map_or(0, |kv| kv.encoded().len())
     };
     changes.iter().map(size).sum()
 }

@@ -109,22 +109,35 @@ impl Fields<'_> {
         let present = fields.iter().filter(|(_, number, _)| *number != 0);
         let sizes =
             present.clone().map(|(_, number, bytes)| 1 + encoded_len_varint(*number) + bytes.len());
-        let mut out = Vec::with_capacity(sizes.sum());
-        present.for_each(|(first, number, bytes)| put_field(*first, *number, bytes, &mut out));
-        KeyValue(out.into())
+        // Written in place: a vector would be copied once more.
+        let mut packed: Arc<[u8]> = std::iter::repeat_n(0, sizes.sum()).collect();
+        let (out, mut at) = (Arc::make_mut(&mut packed), 0);
+        for (first, number, bytes) in present {
+            put_head(*first, *number, |byte| {
+                out[at] = byte;
+                at += 1;
+            });
+            out[at..][..bytes.len()].copy_from_slice(bytes);
+            at += bytes.len();
+        }
+        KeyValue(packed)
     }
 }
 
 /// Appends a protobuf field: its first byte, a varint and further bytes. prost's functions would
 /// copy a slice for each byte of the varint.
-pub(super) fn put_field(first: u8, mut number: u64, bytes: &[u8], out: &mut Vec<u8>) {
-    out.push(first);
+pub(super) fn put_field(first: u8, number: u64, bytes: &[u8], out: &mut Vec<u8>) {
+    put_head(first, number, |byte| out.push(byte));
+    out.extend_from_slice(bytes);
+}
+
+fn put_head(first: u8, mut number: u64, mut put: impl FnMut(u8)) {
+    put(first);
     while number >= 0x80 {
-        out.push(number as u8 | 0x80);
+        put(number as u8 | 0x80);
         number >>= 7;
     }
-    out.push(number as u8);
-    out.extend_from_slice(bytes);
+    put(number as u8);
 }
 
 /// Takes the next field's number off `rest`; 0 if that field does not begin with `first`.

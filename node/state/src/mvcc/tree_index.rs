@@ -9,6 +9,7 @@
 //! excluding, the next leaf's bound. The first bound is the empty key, so every key has a leaf.
 
 use std::collections::BTreeMap;
+use std::hash::BuildHasher as _;
 use std::ops::{Bound, Range, RangeBounds};
 
 use super::index::KeyIndex;
@@ -18,7 +19,14 @@ const LEAF_MAX: usize = if cfg!(test) { 4 } else { 64 };
 /// A leaf grows by this many entries at a time; doubling would waste a third of the memory.
 const LEAF_STEP: usize = 8;
 
-type Leaf = Vec<KeyIndex>;
+#[derive(Clone, Debug, Default)]
+struct Leaf {
+    entries: Vec<KeyIndex>,
+    /// A hash of each entry's key. Every step of a binary search reads another allocation; with the
+    /// hashes, a lookup usually reads only the key that it looks for.
+    hashes: Vec<u8>,
+}
+
 /// Bounds of keys. They must not be inverted.
 type Keys<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
@@ -34,7 +42,7 @@ impl TreeIndex {
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&KeyIndex> {
         let (_, leaf) = self.leaves.range::<[u8], _>(through(key)).next_back()?;
-        search(leaf, key).ok().map(|at| &leaf[at])
+        leaf.find(key, hash(key)).map(|at| &leaf.entries[at])
     }
 
     /// Calls `change` with the entry of `key`. A new entry is empty, and `change` must add a change
@@ -48,40 +56,36 @@ impl TreeIndex {
                 leaves.next_back().expect("the first bound is the empty key").1
             }
         };
-        let at = search(leaf, key).unwrap_or_else(|at| {
-            if leaf.len() == leaf.capacity() {
-                leaf.reserve_exact(LEAF_STEP);
-            }
-            leaf.insert(at, KeyIndex::default());
-            at
-        });
-        let result = change(&mut leaf[at]);
-        debug_assert_eq!(leaf[at].key(), key);
-        if leaf.len() >= LEAF_MAX {
+        let hash = hash(key);
+        let at = leaf.find(key, hash).unwrap_or_else(|| leaf.insert(key, hash));
+        let result = change(&mut leaf.entries[at]);
+        debug_assert_eq!(leaf.entries[at].key(), key);
+        if leaf.entries.len() >= LEAF_MAX {
             // The upper half keeps the spare room, for keys that arrive in order.
-            let lower = leaf.drain(..LEAF_MAX / 2).collect();
-            let upper = std::mem::replace(leaf, lower);
-            self.leaves.insert(upper[0].key().into(), upper);
+            let entries = leaf.entries.drain(..LEAF_MAX / 2).collect();
+            let hashes = leaf.hashes.drain(..LEAF_MAX / 2).collect();
+            let upper = std::mem::replace(leaf, Leaf { entries, hashes });
+            self.leaves.insert(upper.entries[0].key().into(), upper);
         }
         result
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &KeyIndex> {
-        self.leaves.values().flatten()
+        self.leaves.values().flat_map(|leaf| &leaf.entries)
     }
 
     pub(super) fn range(&self, keys: Keys<'_>) -> impl Iterator<Item = &KeyIndex> {
         let leaves =
             self.leaves.range::<[u8], _>((Bound::Included(self.first_bound(keys)), keys.1));
-        leaves.flat_map(move |(_, leaf)| &leaf[within(leaf, keys)])
+        leaves.flat_map(move |(_, leaf)| &leaf.entries[within(&leaf.entries, keys)])
     }
 
     pub(super) fn range_mut(&mut self, keys: Keys<'_>) -> impl Iterator<Item = &mut KeyIndex> {
         let first = self.first_bound(keys).to_vec();
         let leaves = self.leaves.range_mut::<[u8], _>((Bound::Included(&first[..]), keys.1));
         leaves.flat_map(move |(_, leaf)| {
-            let within = within(leaf, keys);
-            &mut leaf[within]
+            let within = within(&leaf.entries, keys);
+            &mut leaf.entries[within]
         })
     }
 
@@ -89,10 +93,12 @@ impl TreeIndex {
     pub(super) fn retain(&mut self, mut keep: impl FnMut(&mut KeyIndex) -> bool) {
         let mut kept: Vec<(Box<[u8]>, Leaf)> = Vec::new();
         for (bound, mut leaf) in std::mem::take(&mut self.leaves) {
-            leaf.retain_mut(&mut keep);
+            leaf.retain(&mut keep);
+            let length = leaf.entries.len();
             match kept.last_mut() {
-                Some((_, last)) if leaf.is_empty() || last.len() + leaf.len() <= LEAF_MAX / 2 => {
-                    last.append(&mut leaf)
+                Some((_, last)) if length == 0 || last.entries.len() + length <= LEAF_MAX / 2 => {
+                    last.entries.append(&mut leaf.entries);
+                    last.hashes.append(&mut leaf.hashes);
                 }
                 _ => kept.push((bound, leaf)),
             }
@@ -111,12 +117,47 @@ fn through(key: &[u8]) -> Keys<'_> {
     (Bound::Unbounded, Bound::Included(key))
 }
 
-fn search(leaf: &Leaf, key: &[u8]) -> Result<usize, usize> {
-    leaf.binary_search_by(|entry| entry.key().cmp(key))
+fn hash(key: &[u8]) -> u8 {
+    foldhash::quality::FixedState::default().hash_one(key) as u8
+}
+
+impl Leaf {
+    fn find(&self, key: &[u8], hash: u8) -> Option<usize> {
+        let mut entries = self.hashes.iter().zip(&self.entries);
+        entries.position(|(other, entry)| *other == hash && entry.key() == key)
+    }
+
+    /// Adds an empty entry for a new key, and returns its position.
+    fn insert(&mut self, key: &[u8], hash: u8) -> usize {
+        let is_before = |entry: &KeyIndex| entry.key() < key;
+        let at = match self.entries.last().is_some_and(is_before) {
+            true => self.entries.len(),
+            false => self.entries.partition_point(is_before),
+        };
+        if self.entries.len() == self.entries.capacity() {
+            self.entries.reserve_exact(LEAF_STEP);
+        }
+        self.entries.insert(at, KeyIndex::default());
+        self.hashes.insert(at, hash);
+        at
+    }
+
+    fn retain(&mut self, mut keep: impl FnMut(&mut KeyIndex) -> bool) {
+        let mut at = 0;
+        self.entries.retain_mut(|entry| {
+            let stays = keep(entry);
+            if stays {
+                at += 1;
+            } else {
+                self.hashes.remove(at);
+            }
+            stays
+        });
+    }
 }
 
 /// The positions of `keys` in a leaf. Most leaves of a long range lie in it as a whole.
-fn within(leaf: &Leaf, (start, end): Keys<'_>) -> Range<usize> {
+fn within(leaf: &[KeyIndex], (start, end): Keys<'_>) -> Range<usize> {
     let is_in =
         |keys: Keys<'_>, entry: &KeyIndex| RangeBounds::<[u8]>::contains(&keys, entry.key());
     let before_start = |entry: &KeyIndex| !is_in((start, Bound::Unbounded), entry);
@@ -160,7 +201,7 @@ mod tests {
                 prop_assert!(index.range_mut(range.bounds()).map(|it| it.key()).eq(expected));
                 prop_assert!(index.iter().map(KeyIndex::key).eq(&model));
                 prop_assert_eq!(index.get(&end).is_some(), model.contains(&end));
-                let mut lengths = index.leaves.values().skip(1).map(Vec::len);
+                let mut lengths = index.leaves.values().skip(1).map(|leaf| leaf.entries.len());
                 prop_assert!(lengths.all(|length| (1..LEAF_MAX).contains(&length)));
             }
         }
