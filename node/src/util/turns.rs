@@ -16,6 +16,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use nix::time::ClockId;
 use tokio::task::JoinHandle;
 
 use super::poll_times::PollTimes;
@@ -148,8 +149,7 @@ fn cpu_time_at(now: Instant) -> Option<Duration> {
 
 /// The CPU time of this thread, where the kernel reports it.
 fn cpu_time() -> Option<Duration> {
-    let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
-    text.split(' ').next()?.parse().ok().map(Duration::from_nanos)
+    ClockId::CLOCK_THREAD_CPUTIME_ID.now().ok().map(Duration::from)
 }
 
 #[cfg(test)]

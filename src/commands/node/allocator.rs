@@ -1,9 +1,9 @@
 //! Settings of the allocator (mimalloc) that make a node return freed memory to the system.
 //!
-//! By default mimalloc keeps free pages until the same thread uses their segment again, and asks
-//! the kernel for huge pages, which count in full when one byte is used. After a large delete a
-//! node would then take several times the memory that it needs. Returning pages at once would cost
-//! a tenth of the processor time of a read, because most of them are needed again right away.
+//! By default mimalloc keeps free pages for a second, and asks the kernel for huge pages, which
+//! count in full when one byte is used. After a large delete a node would then take several times
+//! the memory that it needs. Returning pages at once would cost a tenth of the processor time of a
+//! read, because most of them are needed again right away.
 //!
 //! mimalloc reads its settings from the environment before `main`. So a node that was started
 //! without them executes its own program again with them; pid, standard streams and signal settings
