@@ -39,8 +39,35 @@ pub fn encode(record: &Record, out: &mut Vec<u8>) {
     }
 }
 
+/// A record whose key and value still are in the encoded bytes.
+pub struct RecordView<'a> {
+    pub revision: Revision,
+    kind: KindView<'a>,
+}
+
+enum KindView<'a> {
+    Put(Fields<'a>),
+    Tombstone(&'a [u8]),
+}
+
+impl RecordView<'_> {
+    /// Copies key and value.
+    pub fn to_record(&self) -> Record {
+        let kind = match self.kind {
+            KindView::Put(fields) => RecordKind::Put(fields.pack()),
+            KindView::Tombstone(key) => RecordKind::Tombstone(Arc::from(key)),
+        };
+        Record { revision: self.revision, kind }
+    }
+}
+
 /// Decodes one record from the front of `bytes`, and returns the number of bytes it took.
 pub fn decode(bytes: &[u8]) -> Result<(Record, usize), CodecError> {
+    view(bytes).map(|(record, length)| (record.to_record(), length))
+}
+
+/// Like [`decode`], without a copy.
+pub fn view(bytes: &[u8]) -> Result<(RecordView<'_>, usize), CodecError> {
     let mut decoder = Decoder::new(bytes);
     let tag = decoder.byte()?;
     if tag != PUT && tag != TOMBSTONE {
@@ -56,12 +83,11 @@ pub fn decode(bytes: &[u8]) -> Result<(Record, usize), CodecError> {
         lease.copy_from_slice(decoder.slice(8)?);
         let lease = i64::from_le_bytes(lease);
         let value = decoder.bytes()?;
-        let kv = Fields { key, value, create_revision, mod_revision, version, lease };
-        RecordKind::Put(kv.pack())
+        KindView::Put(Fields { key, value, create_revision, mod_revision, version, lease })
     } else {
-        RecordKind::Tombstone(Arc::from(key))
+        KindView::Tombstone(key)
     };
-    Ok((Record { revision, kind }, decoder.position()))
+    Ok((RecordView { revision, kind }, decoder.position()))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use crate::state::mvcc::{KeyValue, Record, Revision};
 use crate::storage::snapshot_file::{
     self, SnapshotError, SnapshotInfo, SnapshotMeta, SnapshotReader, SnapshotWriter,
 };
-use crate::storage::store::{AppliedMark, Batch, CompactionPause, Store, StoreError};
+use crate::storage::store::{AppliedMark, Batch, Compaction, CompactionPause, Store, StoreError};
 
 /// The tag of the table with all meta rows in a snapshot file.
 const ROWS_TAG: u8 = 1;
@@ -174,7 +174,9 @@ pub fn load_into(directory: &Path, store: &Store, index: u64, term: u64) -> Resu
 /// The loaded data is valid only after this batch, which contains the applied position.
 fn last_batch(state: &State, records: Vec<Record>, meta_rows: Vec<MetaRow>) -> Batch {
     let mark = mark(&state.applied, state.kv.revision(), state.kv.compacted());
-    Batch { mark, records, meta_rows, compaction: None }
+    // The snapshot may have been made in the middle of a physical compaction.
+    let compaction = (mark.compacted > 0).then(|| Compaction::of(&state.kv));
+    Batch { mark, records, meta_rows, compaction }
 }
 
 /// Attaches the keys to their leases, because leases are stored without their keys.
@@ -185,5 +187,29 @@ pub fn attach_leases(state: &mut State) {
     }
     for version in kv.current().map(KeyValue::fields).filter(|version| version.lease != 0) {
         leases.attach(version.lease, &version.key.into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::mvcc::{Fields, RecordKind};
+
+    #[test]
+    fn compacted_records_in_a_snapshot_are_removed_after_loading_it() {
+        let home = tempfile::tempdir().unwrap();
+        let meta =
+            SnapshotMeta { index: 9, term: 1, kv_revision: 4, compacted: 4, ..Default::default() };
+        let mut writer = SnapshotWriter::create(home.path(), &meta).unwrap();
+        for main in 2..=4 {
+            let kv = Fields { key: b"k", value: &[7; 1000], ..Fields::default() }.pack();
+            let revision = Revision::new(main, 0);
+            writer.push(&Record { revision, kind: RecordKind::Put(kv) }).unwrap();
+        }
+        writer.finish().unwrap();
+        let (store, _) = Store::open(&home.path().join("state"), Default::default()).unwrap();
+        load_into(home.path(), &store, 9, 1).unwrap();
+        store.wait_compacted(4).unwrap();
+        assert_eq!(store.logical_bytes() / 1000, 1);
     }
 }

@@ -5,7 +5,7 @@ use crate::state::mvcc::Revision;
 
 use super::cell::Checksums;
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 /// The log position whose effects are in the store.
 ///

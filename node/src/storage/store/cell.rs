@@ -1,16 +1,11 @@
 //! Format of sled's keys and values.
 //!
-//! A *cell* is one sled entry. Records are packed into cells in revision order, several per cell,
-//! and the key is the revision of the first. A value that is larger than a cell (a large record or
-//! meta row) is split into a head and numbered parts. A very large record is one block in a file of
-//! its own; see `record_files`.
+//! A *cell* is one sled entry. Records are stored in runs (see `run`), one cell for each. A meta
+//! row that is larger than a cell is split into a head and numbered parts.
 //!
 //! | key | value |
 //! |---|---|
-//! | `r` main sub | block: consecutive records |
-//! | `r` main sub | head: total length, first bytes of one large record |
-//! | `r` main sub | nothing: the block is in a file |
-//! | `r` main sub part | next bytes of that record |
+//! | `r` main sub | the run that ends at this revision: its records, or the index of its file |
 //! | `s` table length key part | head or part of a meta row |
 //! | `m` | the applied position |
 //!
@@ -20,13 +15,10 @@
 //! up to twenty entries in a page, and moves pages of more than 128 KiB to blob files, which it never
 //! syncs.
 
-use crate::state::mvcc::{Record, Revision};
-use crate::storage::record_codec;
+use crate::state::mvcc::Revision;
 
 /// Largest sled value. 22 of them with their keys fit into sled's limit of 128 KiB per page.
 pub(super) const CELL_LIMIT: usize = 5632;
-/// A record of this size is not split; from here on a file costs less than the parts.
-const FILE_BYTES_MIN: usize = 16 << 10;
 /// Longest key of a meta row.
 pub(super) const ROW_KEY_LIMIT: usize = 1024;
 
@@ -38,7 +30,8 @@ pub(super) const RECORDS: u8 = b'r';
 pub(super) const ROWS: u8 = b's';
 
 const HEADER: usize = 5;
-const BODY_LIMIT: usize = CELL_LIMIT - HEADER;
+/// Largest contents of a cell.
+pub(super) const BODY_LIMIT: usize = CELL_LIMIT - HEADER;
 const LENGTH: usize = 8;
 
 /// The kind of a cell's contents.
@@ -54,7 +47,7 @@ pub(super) enum Kind {
 /// A sled key and its new value; `None` removes the key.
 pub(super) type Write = (Vec<u8>, Option<Vec<u8>>);
 
-/// The key of the cell whose first record is `revision`.
+/// The key of the cell whose last record is `revision`.
 pub(super) fn record_key(revision: Revision) -> [u8; 17] {
     let mut key = [0; 17];
     key[0] = RECORDS;
@@ -63,16 +56,10 @@ pub(super) fn record_key(revision: Revision) -> [u8; 17] {
     key
 }
 
-/// The revision in the key of a record's cell, and whether the cell is a part of a large record.
-pub(super) fn parse_record_key(key: &[u8]) -> Option<(Revision, bool)> {
-    let part = match key.len() {
-        17 => false,
-        21 => true,
-        _ => return None,
-    };
-    let main = i64::from_be_bytes(key.get(1..9)?.try_into().ok()?);
-    let sub = i64::from_be_bytes(key.get(9..17)?.try_into().ok()?);
-    (key[0] == RECORDS).then_some((Revision { main, sub }, part))
+/// The revision in a [`record_key`].
+pub(super) fn parse_record_key(key: &[u8]) -> Option<Revision> {
+    let (main, sub) = key.strip_prefix(&[RECORDS])?.split_first_chunk()?;
+    Some(Revision::new(i64::from_be_bytes(*main), i64::from_be_bytes(sub.try_into().ok()?)))
 }
 
 /// The key of a meta row, without the part number.
@@ -127,21 +114,16 @@ pub(super) fn unseal<'a>(key: &[u8], value: &'a [u8]) -> Result<(Kind, &'a [u8])
     Ok((kind, body))
 }
 
-/// Splits `value` into a head under `head_key` and parts under `part_stem` + 1, 2, …; returns the
-/// number of cells.
-pub(super) fn split_value(
-    head_key: &[u8],
-    part_stem: &[u8],
-    value: &[u8],
-    out: &mut Vec<Write>,
-) -> u32 {
+/// Splits `value` into a head and parts, under `stem` + 0, 1, …; returns the number of cells.
+pub(super) fn split_value(stem: &[u8], value: &[u8], out: &mut Vec<Write>) -> u32 {
+    let head_key = &part_key(stem, 0);
     let (first, mut rest) = value.split_at(value.len().min(BODY_LIMIT - LENGTH));
     let length = (value.len() as u64).to_le_bytes();
     out.push((head_key.to_vec(), Some(seal(head_key, Kind::Head, &[&length, first]))));
     let mut parts = 1;
     while !rest.is_empty() {
         let (chunk, left) = rest.split_at(rest.len().min(BODY_LIMIT));
-        let key = part_key(part_stem, parts);
+        let key = part_key(stem, parts);
         let sealed = seal(&key, Kind::Part, &[chunk]);
         out.push((key, Some(sealed)));
         rest = left;
@@ -194,22 +176,26 @@ impl Reassembly {
 }
 
 /// Checksums of the stored records. They are written atomically with the applied position, so that
-/// loading detects missing, duplicated and outdated records.
+/// loading detects missing and duplicated records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Checksums {
     /// Number of records.
     pub(super) count: u64,
     /// Total encoded size.
     pub(super) bytes: u64,
-    /// Wrapping sum of the records' checksums, independent of their order.
+    /// Wrapping sum of the hashes of the revisions, independent of their order.
     pub(super) digest: u64,
 }
 
 impl Checksums {
-    /// The checksums of one encoded record.
-    pub(super) fn of(encoded: &[u8]) -> Self {
-        let digest = u64::from(crc32c::crc32c(encoded));
-        Self { count: 1, bytes: encoded.len() as u64, digest }
+    /// The checksums of one record of this encoded size. Its block has a checksum of the contents.
+    pub(super) fn of(revision: Revision, bytes: usize) -> Self {
+        let hash = |number: u64| {
+            let product = u128::from(number) * 0x9e37_79b9_7f4a_7c15;
+            product as u64 ^ (product >> 64) as u64
+        };
+        let digest = hash(hash(revision.main as u64) ^ revision.sub as u64);
+        Self { count: 1, bytes: bytes as u64, digest }
     }
 
     pub(super) fn add(&mut self, other: Self) {
@@ -222,77 +208,5 @@ impl Checksums {
         self.count = self.count.wrapping_sub(other.count);
         self.bytes = self.bytes.wrapping_sub(other.bytes);
         self.digest = self.digest.wrapping_sub(other.digest);
-    }
-}
-
-/// A record that was read from the database.
-#[derive(Clone, Debug)]
-pub(super) struct Stored {
-    pub(super) record: Record,
-    pub(super) sums: Checksums,
-}
-
-/// Decodes the records of a block, or of one reassembled large record.
-pub(super) fn unpack(mut body: &[u8]) -> Result<Vec<Stored>, String> {
-    let mut records = Vec::new();
-    while !body.is_empty() {
-        let (record, used) = record_codec::decode(body).map_err(|error| error.to_string())?;
-        let (encoded, rest) = body.split_at(used);
-        records.push(Stored { record, sums: Checksums::of(encoded) });
-        body = rest;
-    }
-    Ok(records)
-}
-
-/// Packs records, given in revision order, into cells.
-#[derive(Default)]
-pub(super) struct Packer {
-    cells: Vec<Write>,
-    first: Revision,
-    block: Vec<u8>,
-    sums: Checksums,
-}
-
-impl Packer {
-    /// Adds one record.
-    pub(super) fn push(&mut self, record: &Record) {
-        let start = self.block.len();
-        record_codec::encode(record, &mut self.block);
-        self.sums.add(Checksums::of(&self.block[start..]));
-        if start == 0 {
-            self.first = record.revision;
-        } else if self.block.len() > BODY_LIMIT {
-            // The record does not fit, and starts the next block.
-            let encoded = self.block.split_off(start);
-            self.close();
-            self.block = encoded;
-            self.first = record.revision;
-        }
-        if self.block.len() >= FILE_BYTES_MIN {
-            self.close();
-        } else if self.block.len() > BODY_LIMIT {
-            let key = record_key(self.first);
-            split_value(&key, &key, &self.block, &mut self.cells);
-            self.block.clear();
-        }
-    }
-
-    fn close(&mut self) {
-        if !self.block.is_empty() {
-            let key = record_key(self.first);
-            self.cells.push((key.to_vec(), Some(seal(&key, Kind::Block, &[&self.block]))));
-            self.block.clear();
-        }
-    }
-
-    /// Encoded size of all records added so far.
-    pub(super) fn bytes(&self) -> u64 {
-        self.sums.bytes
-    }
-
-    /// The cells, and the checksums of all records.
-    pub(super) fn finish(mut self) -> (Vec<Write>, Checksums) {
-        self.close();
-        (self.cells, self.sums)
     }
 }

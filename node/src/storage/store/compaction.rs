@@ -2,8 +2,9 @@
 //!
 //! Which versions those are is decided by `state::mvcc::store`, when a compaction is applied.
 //!
-//! A step reads some consecutive blocks, drops the records that are no longer needed, and packs the
-//! rest of neighbouring blocks together, so that no small blocks remain. It only plans the changes.
+//! A step reads some consecutive runs and drops the records that are no longer needed. A file that has
+//! lost only a few keeps its bytes and gets a new index. Other runs are written again, joined with
+//! their neighbours so that no small runs remain. A step only plans the changes.
 //! The writer applies them in one write together with the applied position.
 //!
 //! # Invariant
@@ -13,14 +14,17 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::state::mvcc::{Record, Revision};
+use crate::state::mvcc::Revision;
 
-use super::cell::{CELL_LIMIT, Checksums, Packer, Write};
-use super::engine::{Block, Engine};
+use super::cell::{self, Checksums};
+use super::engine::Engine;
+use super::run::{Blocks, Changes, Packer, Run, Stored};
 use super::{Compaction, StoreError};
 
 /// Encoded size of the records that a step reads.
-const STEP_BYTES: u64 = 256 << 10;
+const STEP_BYTES: u64 = 1 << 20;
+/// A run of less than this size is joined with small neighbours.
+const SMALL_BYTES: usize = 64 << 10;
 
 /// A compaction in progress.
 pub(super) struct CompactionScan {
@@ -30,22 +34,21 @@ pub(super) struct CompactionScan {
 }
 
 /// The changes of one step.
-#[derive(Default)]
 pub(super) struct CompactionStep {
-    pub(super) cells: Vec<Write>,
+    pub(super) changes: Changes,
     pub(super) removed: Checksums,
-    /// Encoded size of the records in `cells`.
+    /// Encoded size of the records in `changes`.
     pub(super) written: u64,
     pub(super) done: bool,
 }
 
-/// Neighbouring blocks that are packed together.
-#[derive(Default)]
-struct Group {
-    keys: Vec<Vec<u8>>,
-    kept: Vec<Record>,
-    blocks: usize,
-    has_holes: bool,
+/// What a compaction leaves of a run.
+struct Remainder<'a> {
+    run: &'a Run,
+    kept: Vec<Stored<'a>>,
+    /// The positions of `kept` in the run.
+    blocks: Blocks,
+    has_changed: bool,
 }
 
 impl CompactionScan {
@@ -61,62 +64,76 @@ impl CompactionScan {
         self.compaction.revision
     }
 
-    /// Processes the next blocks.
+    /// Processes the next runs.
     pub(super) fn step(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
-        let run = engine.read_blocks(self.next, STEP_BYTES)?;
-        let mut step = CompactionStep { done: run.at_end, ..CompactionStep::default() };
-        let mut group = Group::default();
-        for block in run.blocks {
-            if block.first.main > self.compaction.revision {
-                step.done = true;
-                break;
+        let mut read = engine.read_runs(self.next, STEP_BYTES)?;
+        let older = read.runs.partition_point(|run| run.last.main <= self.revision());
+        let done = read.next.is_none() || older < read.runs.len();
+        // The run after the older ones may begin before the revision.
+        read.runs.truncate(older + 1);
+        self.next = read.next.unwrap_or(self.next);
+        let mut removed = Checksums::default();
+        let remainders = read.runs.iter().map(|run| self.remainder(run, &mut removed));
+        let remainders = remainders.collect::<Result<Vec<_>, _>>()?;
+        let mut packer = Packer::default();
+        for group in remainders.chunk_by(|one, next| one.needs_packing() && next.needs_packing()) {
+            match group {
+                [one] if !one.has_changed => {}
+                [one] if !one.needs_packing() => one.replace_index(&mut packer.changes),
+                _ => repack(group, &mut packer),
             }
-            if let Some(last) = block.records.last() {
-                self.next = last.record.revision.successor();
-            }
-            self.add_block(block, &mut group, &mut step);
         }
-        group.close(&mut step);
-        Ok(step)
+        let (changes, written) = packer.finish();
+        Ok(CompactionStep { changes, removed, written: written.bytes, done })
     }
 
-    fn add_block(&self, block: Block, group: &mut Group, step: &mut CompactionStep) {
-        let is_small = block.bytes() < CELL_LIMIT as u64 / 2;
+    fn remainder<'a>(
+        &self,
+        run: &'a Run,
+        removed: &mut Checksums,
+    ) -> Result<Remainder<'a>, StoreError> {
         let Compaction { revision, keep } = &*self.compaction;
-        let stays = |at: &Revision| at.main > *revision || keep.contains(at);
-        let has_holes = block.records.iter().any(|stored| !stays(&stored.record.revision));
-        if !has_holes && !is_small {
-            group.close(step);
-            return;
-        }
-        group.blocks += 1;
-        group.has_holes |= has_holes;
-        group.keys.extend(block.keys);
-        for stored in block.records {
-            if stays(&stored.record.revision) {
-                group.kept.push(stored.record);
+        let (mut kept, mut blocks, mut has_changed) = (Vec::new(), Blocks::default(), false);
+        for stored in run.records()? {
+            let at = stored.record.revision;
+            if at.main > *revision || keep.contains(&at) {
+                blocks.push(at, stored.range.clone());
+                kept.push(stored);
             } else {
-                step.removed.add(stored.sums);
+                removed.add(stored.sums());
+                has_changed = true;
             }
         }
+        Ok(Remainder { run, kept, blocks, has_changed })
     }
 }
 
-impl Group {
-    /// Adds the new cells to the step and starts a new group.
-    fn close(&mut self, step: &mut CompactionStep) {
-        let group = std::mem::take(self);
-        if !group.has_holes && group.blocks < 2 {
-            return;
-        }
-        step.cells.extend(group.keys.into_iter().map(|key| (key, None)));
-        let mut packer = Packer::default();
-        for record in &group.kept {
-            packer.push(record);
-        }
-        // Added after the removals, which may contain the same keys.
-        let (cells, sums) = packer.finish();
-        step.written += sums.bytes;
-        step.cells.extend(cells);
+impl Remainder<'_> {
+    /// Whether the run is worth writing again: it is small, mostly unused, or has too many gaps for
+    /// an index.
+    fn needs_packing(&self) -> bool {
+        let has_too_many_gaps = self.has_changed && self.blocks.is_full();
+        has_too_many_gaps || self.blocks.bytes() < SMALL_BYTES.max(self.run.bytes.len() / 2)
     }
+
+    /// Call it before adding the new cells, which may have the same key.
+    fn remove_cell(&self, changes: &mut Changes) {
+        changes.cells.push((cell::record_key(self.run.last).to_vec(), None));
+    }
+
+    fn replace_index(&self, changes: &mut Changes) {
+        let id = self.run.file.expect("a run in a cell is small");
+        self.remove_cell(changes);
+        changes.put_index(id, &self.run.bytes, &self.blocks);
+    }
+}
+
+/// Replaces neighbouring runs by new ones.
+fn repack(group: &[Remainder<'_>], packer: &mut Packer) {
+    for remainder in group {
+        remainder.remove_cell(&mut packer.changes);
+        packer.changes.old_files.extend(remainder.run.file);
+        remainder.kept.iter().for_each(|stored| packer.copy(remainder.run, stored));
+    }
+    packer.end_run();
 }

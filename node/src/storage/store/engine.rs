@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //! - A write is one sled batch, so after a crash it is there completely or not at all. The same
-//!   holds for readers: a read collects a limited number of blocks under the same lock. So a block
+//!   holds for readers: a read collects a limited number of runs under the same lock. So a run
 //!   that is rewritten between two reads can neither hide nor duplicate a record.
 //! - The checksum of every value is verified before it is used. The first error ends a read: sled
 //!   repeats an error forever, so an attempt to skip it would never end.
@@ -21,19 +21,20 @@ use std::time::Duration;
 use parking_lot::RwLock;
 
 use crate::state::MetaRow;
-use crate::state::mvcc::Revision;
+use crate::state::mvcc::{Record, Revision};
 
 use super::StoreError;
 use super::applied_index::StoredMark;
-use super::cell::{self, Kind, Reassembly, Stored, Write};
+use super::cell::{self, Kind, Reassembly};
 use super::record_files::RecordFiles;
+use super::run::{Changes, FileIndex, Run};
 
 /// Number of attempts and pause while waiting for the lock of a database that this process is about
 /// to close.
 const LOCK_TRIES: u32 = 100;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
-/// Extra uses of a page for each block read from it; see [`Engine::count_page_uses`].
+/// Extra uses of a page for each run read from it; see [`Engine::count_page_uses`].
 const EXTRA_PAGE_USES: usize = 4;
 
 /// Number of cells whose replaced pages are freed by one step; see [`free_replaced_pages`].
@@ -42,58 +43,17 @@ const CELLS_PER_STEP: usize = 128;
 /// Approximate number of small meta rows in one page of sled.
 const ROWS_PER_PAGE: usize = 32;
 
-/// A cell, or a head with its parts, that was read from the database.
-#[derive(Debug)]
-pub(super) struct Block {
-    /// The revision in its key.
-    pub(super) first: Revision,
-    /// Its keys in sled.
-    pub(super) keys: Vec<Vec<u8>>,
-    pub(super) records: Vec<Stored>,
-}
-
-impl Block {
-    /// Encoded size of its records.
-    pub(super) fn bytes(&self) -> u64 {
-        self.records.iter().map(|stored| stored.sums.bytes).sum()
-    }
-}
-
-/// A [`Block`] whose checksums are verified and whose records are not decoded yet.
-pub(super) struct EncodedBlock {
-    first: Revision,
-    keys: Vec<Vec<u8>>,
-    body: Vec<u8>,
-}
-
-impl EncodedBlock {
-    pub(super) fn decode(self) -> Result<Block, StoreError> {
-        let Self { first, keys, body } = self;
-        let records = cell::unpack(&body).map_err(StoreError::Damaged)?;
-        // The revision ranges of blocks do not overlap, so if blocks are in order, all records are.
-        let mut previous = None;
-        for stored in &records {
-            let revision = stored.record.revision;
-            if revision < first || previous.is_some_and(|earlier| earlier >= revision) {
-                return Err(StoreError::Damaged("records are stored out of order".into()));
-            }
-            previous = Some(revision);
-        }
-        Ok(Block { first, keys, records })
-    }
-}
-
-/// Consecutive blocks.
-#[derive(Debug, Default)]
-pub(super) struct BlockRun {
-    pub(super) blocks: Vec<Block>,
-    /// Whether these are the last blocks.
-    pub(super) at_end: bool,
+/// Consecutive runs.
+#[derive(Default)]
+pub(super) struct Runs {
+    pub(super) runs: Vec<Run>,
+    /// Where to continue reading; `None` if these are the last runs.
+    pub(super) next: Option<Revision>,
 }
 
 /// Consecutive meta rows.
 #[derive(Debug, Default)]
-pub(super) struct RowRun {
+pub(super) struct Rows {
     /// The rows, and the number of cells that each one takes.
     pub(super) entries: Vec<(MetaRow, u32)>,
     /// Where to continue reading; `None` if these are the last rows.
@@ -103,7 +63,7 @@ pub(super) struct RowRun {
 /// An open database.
 pub(super) struct Engine {
     db: sled::Db,
-    files: RecordFiles,
+    pub(super) files: RecordFiles,
     dir: PathBuf,
     /// Held for reading by a read, for writing by a write.
     whole: RwLock<()>,
@@ -150,30 +110,21 @@ impl Engine {
         &self.dir
     }
 
-    /// Writes all cells and the applied position, or nothing.
+    /// Writes all changes and the applied position, or nothing.
     pub(super) fn write(
         &self,
-        cells: Vec<Write>,
+        Changes { cells, new_files, old_files }: Changes,
         mark: Option<&StoredMark>,
     ) -> Result<(), StoreError> {
         #[cfg(test)]
         self.largest_write.fetch_max(cells.len(), std::sync::atomic::Ordering::Relaxed);
         let count = cells.len();
         let mut batch = sled::Batch::default();
-        let mut unused_files = Vec::new();
+        new_files.into_iter().try_for_each(|(id, bytes)| self.files.write(id, &bytes))?;
         for (key, value) in cells {
             match value {
-                Some(value) if value.len() > cell::CELL_LIMIT => {
-                    self.files.write(&key, &value)?;
-                    batch.insert(&key[..], cell::seal(&key, Kind::InFile, &[]));
-                }
                 Some(value) => batch.insert(key, value),
-                None => {
-                    if self.has_file(&key)? {
-                        unused_files.push(key.clone());
-                    }
-                    batch.remove(key);
-                }
+                None => batch.remove(key),
             }
         }
         if let Some(mark) = mark {
@@ -184,16 +135,10 @@ impl Engine {
         guarded(|| self.db.apply_batch(batch).map_err(write_failed))?;
         free_replaced_pages(count);
         drop(alone);
-        if !unused_files.is_empty() {
+        if !old_files.is_empty() {
             self.flush()?;
         }
-        unused_files.iter().try_for_each(|key| self.files.remove(key))
-    }
-
-    fn has_file(&self, key: &[u8]) -> Result<bool, StoreError> {
-        let Some((_, false)) = cell::parse_record_key(key) else { return Ok(false) };
-        let value = guarded(|| self.db.get(key).map_err(damaged))?;
-        Ok(value.is_some_and(|value| is_in_file(key, &value)))
+        old_files.into_iter().try_for_each(|id| self.files.remove(id))
     }
 
     /// Waits until sled has passed everything to the operating system.
@@ -224,17 +169,17 @@ impl Engine {
             };
             let (_, body) = unseal(cell::MARK_KEY, &value)?;
             let mark = StoredMark::decode(body).ok_or_else(|| {
-                StoreError::Damaged("the applied position cannot be decoded".into())
+                StoreError::Damaged("it has the format of another version".into())
             })?;
             Ok(Some(mark))
         })
     }
 
     /// Up to `limit` meta rows from the cell key `from` on, in order.
-    pub(super) fn read_rows(&self, from: &[u8], limit: usize) -> Result<RowRun, StoreError> {
+    pub(super) fn read_rows(&self, from: &[u8], limit: usize) -> Result<Rows, StoreError> {
         let _still = self.whole.read();
         guarded(|| {
-            let mut run = RowRun::default();
+            let mut rows = Rows::default();
             let start = from.max(&[cell::ROWS]);
             let mut cells = self.db.range(start..&[cell::ROWS + 1]);
             while let Some(next) = cells.next() {
@@ -244,78 +189,70 @@ impl Engine {
                 })?;
                 let stem = &key[..key.len() - 4];
                 let (value, count) = reassemble(stem, &key, &value, &mut cells)?;
-                run.entries.push((MetaRow { table, key: name, value: Some(value) }, count));
-                if run.entries.len() % ROWS_PER_PAGE == 0 {
+                rows.entries.push((MetaRow { table, key: name, value: Some(value) }, count));
+                if rows.entries.len() % ROWS_PER_PAGE == 0 {
                     self.count_page_uses(&key)?;
                 }
-                if run.entries.len() >= limit {
+                if rows.entries.len() >= limit {
                     // This key lies after all parts of the row, and before the next row.
-                    run.next = Some(cell::part_key(stem, u32::MAX));
-                    return Ok(run);
+                    rows.next = Some(cell::part_key(stem, u32::MAX));
+                    return Ok(rows);
                 }
             }
-            Ok(run)
+            Ok(rows)
         })
     }
 
-    /// Blocks with records at or after `from`, in order, until about `limit` bytes of records are
-    /// collected. Returns at least one block if there is any.
-    pub(super) fn read_blocks(&self, from: Revision, limit: u64) -> Result<BlockRun, StoreError> {
+    /// The runs with records at or after `from`, in order, until about `limit` bytes are collected.
+    /// Returns at least one if there is any. The first may also have earlier records.
+    pub(super) fn read_runs(&self, from: Revision, limit: u64) -> Result<Runs, StoreError> {
         let _still = self.whole.read();
         guarded(|| {
-            let mut run = BlockRun::default();
-            let start = self.floor(from)?;
-            let mut cells = self.db.range(start.as_slice()..&[cell::RECORDS + 1]);
-            let mut collected = 0;
-            while let Some(next) = cells.next() {
-                let block = read_block(next, &mut cells, &self.files)?.decode()?;
-                if block.records.last().is_none_or(|stored| stored.record.revision < from) {
-                    continue;
-                }
-                collected += block.bytes();
-                self.count_page_uses(&block.keys[0])?;
-                run.blocks.push(block);
+            let (mut runs, mut collected) = (Vec::new(), 0);
+            for cell in self.cells_from(from) {
+                let run = self.read_run(cell, None)?;
+                let next = Some(run.last.successor());
+                collected += run.bytes.len() as u64;
+                runs.push(run);
                 if collected >= limit {
-                    return Ok(run);
+                    return Ok(Runs { runs, next });
                 }
             }
-            run.at_end = true;
-            Ok(run)
-        })
-    }
-
-    /// Passes all blocks to `f`, in order and about `run_bytes` at a time, while it returns true.
-    /// Writes wait until the end.
-    pub(super) fn read_all(
-        &self,
-        run_bytes: u64,
-        f: &mut dyn FnMut(Vec<EncodedBlock>) -> bool,
-    ) -> Result<(), StoreError> {
-        let _still = self.whole.read();
-        guarded(|| {
-            let mut cells = self.db.range([cell::RECORDS]..[cell::RECORDS + 1]);
-            loop {
-                let (mut run, mut bytes) = (Vec::new(), 0);
-                while bytes < run_bytes
-                    && let Some(next) = cells.next()
-                {
-                    let block = read_block(next, &mut cells, &self.files)?;
-                    self.count_page_uses(&block.keys[0])?;
-                    bytes += block.body.len() as u64;
-                    run.push(block);
-                }
-                if !f(run) || bytes < run_bytes {
-                    return Ok(());
-                }
-            }
+            Ok(Runs { runs, next: None })
         })
     }
 
     /// The record at `revision`.
-    pub(super) fn record_at(&self, revision: Revision) -> Result<Option<Stored>, StoreError> {
-        let run = self.read_blocks(revision, 0)?;
-        let records = run.blocks.into_iter().flat_map(|block| block.records);
-        Ok(records.into_iter().find(|stored| stored.record.revision == revision))
+    pub(super) fn record_at(&self, revision: Revision) -> Result<Option<Record>, StoreError> {
+        let _still = self.whole.read();
+        guarded(|| {
+            let Some(cell) = self.cells_from(revision).next() else { return Ok(None) };
+            let run = self.read_run(cell, Some(revision))?;
+            let found = run.records()?.into_iter().find(|it| it.record.revision == revision);
+            Ok(found.map(|stored| stored.record.to_record()))
+        })
+    }
+
+    fn cells_from(&self, from: Revision) -> sled::Iter {
+        self.db.range(&cell::record_key(from)[..]..&[cell::RECORDS + 1])
+    }
+
+    /// Reads the run of a cell. If `only` is set, just the block for that revision is read.
+    fn read_run(&self, cell: Cell, only: Option<Revision>) -> Result<Run, StoreError> {
+        let (key, value) = cell.map_err(damaged)?;
+        self.count_page_uses(&key)?;
+        match (cell::parse_record_key(&key), unseal(&key, &value)?) {
+            (Some(last), (Kind::Block, block)) => Ok(Run::in_cell(last, block)),
+            (Some(last), (Kind::InFile, index)) => {
+                let mut index = FileIndex::decode(index)?;
+                if let Some(revision) = only {
+                    index.narrow_to(revision);
+                }
+                let bytes = self.files.read(index.id, index.range.clone())?;
+                index.verify(last, bytes)
+            }
+            _ => Err(StoreError::Damaged("a run has an invalid key or kind".into())),
+        }
     }
 
     /// Makes sled notice that a page is in its cache. sled checks the size of its cache only after
@@ -326,19 +263,6 @@ impl Engine {
             self.db.contains_key(key).map_err(damaged)?;
         }
         Ok(())
-    }
-
-    /// The key of the block that may contain `revision`.
-    fn floor(&self, revision: Revision) -> Result<Vec<u8>, StoreError> {
-        let key = cell::record_key(revision);
-        let before = self.db.range(&[cell::RECORDS][..]..=key.as_slice()).next_back();
-        match before.transpose().map_err(damaged)? {
-            Some((found, value)) if found.len() == key.len() && !is_in_file(&found, &value) => {
-                Ok(found.to_vec())
-            }
-            // A large record, whose cells contain nothing else, or no cell at all.
-            _ => Ok(key.to_vec()),
-        }
     }
 
     /// Size of the files.
@@ -362,34 +286,6 @@ fn free_replaced_pages(cells: usize) {
 }
 
 type Cell = sled::Result<(sled::IVec, sled::IVec)>;
-
-fn is_in_file(key: &[u8], value: &[u8]) -> bool {
-    value == cell::seal(key, Kind::InFile, &[])
-}
-
-fn read_block(
-    head: Cell,
-    cells: &mut sled::Iter,
-    files: &RecordFiles,
-) -> Result<EncodedBlock, StoreError> {
-    let (key, value) = head.map_err(damaged)?;
-    let Some((first, false)) = cell::parse_record_key(&key) else {
-        return Err(StoreError::Damaged("a part of a large record has no head".into()));
-    };
-    let mut keys = vec![key.to_vec()];
-    let (kind, body) = unseal(&key, &value)?;
-    let body = match kind {
-        Kind::Block => body.to_vec(),
-        Kind::InFile => unseal(&key, &files.read(&key)?)?.1.to_vec(),
-        Kind::Head => {
-            let (bytes, parts) = reassemble(&key, &key, &value, cells)?;
-            keys.extend((1..parts).map(|part| cell::part_key(&key, part)));
-            bytes
-        }
-        other => return Err(StoreError::Damaged(format!("a record is stored as {other:?}"))),
-    };
-    Ok(EncodedBlock { first, keys, body })
-}
 
 /// Reassembles a split value from its head and the parts that follow in `cells`.
 fn reassemble(

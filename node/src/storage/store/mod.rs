@@ -1,5 +1,5 @@
 //! The applied state on disk: every record, the meta rows (leases, users, members …) and the
-//! applied log position, in sled.
+//! applied log position, in sled and in files that sled indexes.
 //!
 //! The store is a cache. Acknowledged data is in the write-ahead log and in snapshots. The store
 //! may lag behind them, may be deleted at any time, and is rebuilt from them. That makes it cheap:
@@ -23,7 +23,7 @@
 //! `cell`: format of sled entries · `engine`: access to sled · `directory`: directories of the
 //! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`: physical
 //! compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
-//! `record_files`: very large records · `open`, `load`: the startup.
+//! `run`, `record_files`: format and files of records · `open`, `load`: the startup.
 
 mod applied_index;
 mod cell;
@@ -35,6 +35,7 @@ mod load;
 mod open;
 mod queue;
 mod record_files;
+mod run;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -50,6 +51,7 @@ use std::time::Duration;
 use crate::metrics::{CompactionCounts, Histogram};
 use crate::state::MetaRow;
 use crate::state::mvcc::{History, HistoryError, KeyValue, Kv, Record, RecordKind, Revision};
+use crate::storage::codec::CodecError;
 
 pub use applied_index::AppliedMark;
 use queue::{Command, Shared, Source};
@@ -142,6 +144,12 @@ pub enum StoreError {
     RowKeyTooLong(usize),
 }
 
+impl From<CodecError> for StoreError {
+    fn from(error: CodecError) -> Self {
+        Self::Damaged(error.to_string())
+    }
+}
+
 impl StoreError {
     fn io(action: &'static str, path: &Path, source: io::Error) -> Self {
         Self::Io { action, path: path.to_path_buf(), source }
@@ -230,22 +238,20 @@ impl Store {
                     return Ok(());
                 }
                 Source::Database(engine, first_pending) => {
-                    let run = self.report_damage(engine.read_blocks(next, SCAN_BYTES))?;
+                    let read = self.report_damage(engine.read_runs(next, SCAN_BYTES))?;
                     // A defragmentation waits for this, and `f` may take long.
                     drop(engine);
-                    for stored in run.blocks.into_iter().flat_map(|block| block.records) {
-                        let revision = stored.record.revision;
-                        if revision < next {
-                            continue;
-                        }
-                        next = revision.successor();
-                        if !give(stored.record) {
+                    for run in &read.runs {
+                        let records = self.report_damage(run.records())?;
+                        let mut wanted = records.iter().filter(|it| it.record.revision >= next);
+                        if !wanted.all(|stored| give(stored.record.to_record())) {
                             return Ok(());
                         }
+                        next = run.last.successor();
                     }
                     match first_pending {
-                        Some(first) if run.at_end => next = next.max(first),
-                        None if run.at_end => return Ok(()),
+                        Some(first) if read.next.is_none() => next = next.max(first),
+                        None if read.next.is_none() => return Ok(()),
                         _ => {}
                     }
                 }
@@ -277,7 +283,7 @@ impl Store {
     }
 
     /// Writes everything enqueued and syncs sled, so that the next startup is fast. The files of
-    /// large records are left to the kernel.
+    /// records are left to the kernel.
     pub fn flush(&self) -> Result<(), StoreError> {
         self.shared().run(Command::Flush)
     }
@@ -301,6 +307,11 @@ impl Store {
     /// Encoded size of all records, written or not.
     pub fn logical_bytes(&self) -> u64 {
         self.shared().logical_bytes()
+    }
+
+    /// Like [`Store::logical_bytes`], but `None` until all scheduled compactions are complete.
+    pub fn compacted_bytes(&self) -> Option<u64> {
+        self.shared().compacted_bytes()
     }
 
     /// Waits until a read finds damage; returns its description.
@@ -335,8 +346,7 @@ impl History for Store {
             Err(None) => None,
             Err(Some(engine)) => self
                 .report_damage(engine.record_at(revision))
-                .map_err(|error| HistoryError(error.to_string()))?
-                .map(|stored| stored.record),
+                .map_err(|error| HistoryError(error.to_string()))?,
         };
         Ok(record.and_then(|record| match record.kind {
             RecordKind::Put(kv) => Some(kv),

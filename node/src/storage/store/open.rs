@@ -84,7 +84,7 @@ fn read(
 ) -> Result<Option<Opened>, StoreError> {
     let engine = Engine::open(&directory.generation(generation), options.cache_bytes)?;
     let Some(mark) = engine.mark()? else {
-        let empty = engine.read_blocks(Default::default(), 0)?.blocks.is_empty();
+        let empty = engine.read_runs(Default::default(), 0)?.runs.is_empty();
         return match empty && engine.read_rows(&[], 1)?.entries.is_empty() {
             true => Ok(None),
             false => Err(StoreError::Damaged("the applied position is missing".into())),
@@ -98,14 +98,14 @@ fn read(
     let mut row_cells = HashMap::new();
     let mut next = Some(Vec::new());
     while let Some(from) = next {
-        let run = engine.read_rows(&from, ROWS_AT_ONCE)?;
-        for (entry, cells) in run.entries {
+        let rows = engine.read_rows(&from, ROWS_AT_ONCE)?;
+        for (entry, cells) in rows.entries {
             if cells > 1 {
                 row_cells.insert(cell::row_key(entry.table, &entry.key), cells);
             }
             meta_rows.push(entry);
         }
-        next = run.next;
+        next = rows.next;
     }
     let loaded = Some(Loaded { mark: mark.applied.clone(), meta_rows });
     Ok(Some(Opened { engine, generation, mark, row_cells, loaded }))

@@ -149,6 +149,12 @@ impl Shared {
         state.stored_bytes + state.pending_bytes as u64
     }
 
+    pub(super) fn compacted_bytes(&self) -> Option<u64> {
+        let state = self.state.lock();
+        let bytes = state.stored_bytes + state.pending_bytes as u64;
+        (state.compacted >= state.scheduled).then_some(bytes)
+    }
+
     pub(super) fn has_room(&self) -> bool {
         self.state.lock().pending_bytes <= self.options.pending_limit
     }

@@ -1,15 +1,18 @@
-//! Stores each very large record in its own file, outside sled.
+//! The files that hold all but the smallest runs of records, beside sled.
 //!
 //! sled writes a page again whenever it splits or consolidates it, and so writes each byte about
-//! three times. A file is written once. A record exists only if its key is in sled.
+//! three times. A file is written once and never changed. Its index is a cell in sled.
 //!
 //! # Invariant
-//! A file is complete before its key is in sled, and is removed after the key's removal was flushed.
-//! So a killed process can leave orphan files only. They are overwritten when the log is
-//! applied again, or dropped by the next defragmentation. The files are not synced. After a power
-//! loss their checksums may fail, and the store is rebuilt as after any other damage.
+//! A file is complete before its index is in sled, and is removed after the removal of the index was
+//! flushed. So a killed process can leave orphan files only, which the next startup removes. The
+//! files are not synced. After a power loss their checksums may fail, and the store is rebuilt as
+//! after any other damage.
 
+use std::collections::HashSet;
 use std::io::Write as _;
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -17,14 +20,14 @@ use std::{fs, io};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::libc::{EMFILE, ENFILE};
 
-use super::{StoreError, cell};
+use super::StoreError;
 
 /// Attempts and pause while connections have taken all file descriptors. Together they outlast
 /// connections that send nothing.
 const OPEN_TRIES: u32 = 300;
 const OPEN_PAUSE: Duration = Duration::from_millis(50);
 
-/// The files of one database, by the keys of their cells.
+/// The files of one database, by their ids.
 pub(super) struct RecordFiles {
     dir: PathBuf,
 }
@@ -37,32 +40,43 @@ impl RecordFiles {
         Ok(Self { dir })
     }
 
-    pub(super) fn write(&self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
-        let path = self.path(key)?;
+    pub(super) fn write(&self, id: u64, value: &[u8]) -> Result<(), StoreError> {
+        let path = self.path(id);
         with_descriptor(|| write_file(&path, value))
             .map_err(|error| StoreError::io("write", &path, error))
     }
 
-    /// The value as it was written, with its checksum. A file that cannot be read counts as damage, as
-    /// sled's do, so that the store is rebuilt.
-    pub(super) fn read(&self, key: &[u8]) -> Result<Vec<u8>, StoreError> {
-        let path = self.path(key)?;
-        with_descriptor(|| fs::read(&path)).map_err(|error| match lacks_descriptor(&error) {
+    /// A part of a file. A file that cannot be read counts as damage, as sled's do, so that the store
+    /// is rebuilt.
+    pub(super) fn read(&self, id: u64, range: Range<usize>) -> Result<Vec<u8>, StoreError> {
+        let (path, mut bytes) = (self.path(id), vec![0; range.len()]);
+        let file = with_descriptor(|| fs::File::open(&path));
+        let read = file.and_then(|file| file.read_exact_at(&mut bytes, range.start as u64));
+        read.map(|()| bytes).map_err(|error| match lacks_descriptor(&error) {
             true => StoreError::io("read", &path, error),
             false => StoreError::Damaged(format!("{}: {error}", path.display())),
         })
     }
 
-    pub(super) fn remove(&self, key: &[u8]) -> Result<(), StoreError> {
-        let path = self.path(key)?;
+    pub(super) fn remove(&self, id: u64) -> Result<(), StoreError> {
+        let path = self.path(id);
         fs::remove_file(&path).map_err(|error| StoreError::io("remove", &path, error))
     }
 
-    fn path(&self, key: &[u8]) -> Result<PathBuf, StoreError> {
-        match cell::parse_record_key(key) {
-            Some((at, false)) => Ok(self.dir.join(format!("{}.{}", at.main, at.sub))),
-            _ => Err(StoreError::Damaged("only a record can be in a file".into())),
-        }
+    /// Removes the orphans.
+    pub(super) fn remove_all_except(&self, used: &[u64]) -> Result<(), StoreError> {
+        let used: HashSet<_> = used.iter().map(|id| self.path(*id)).collect();
+        let removed = fs::read_dir(&self.dir).and_then(|mut entries| {
+            entries.try_for_each(|entry| match entry?.path() {
+                path if used.contains(&path) => Ok(()),
+                path => fs::remove_file(path),
+            })
+        });
+        removed.map_err(|error| StoreError::io("remove unused files in", &self.dir, error))
+    }
+
+    fn path(&self, id: u64) -> PathBuf {
+        self.dir.join(format!("{id:016x}"))
     }
 }
 

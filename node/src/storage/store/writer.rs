@@ -1,6 +1,6 @@
 //! The writer thread, the only one that changes the database.
 //!
-//! It takes batches from the queue, packs their records into cells, and writes cells, meta rows and
+//! It takes batches from the queue, packs their records into runs, and writes runs, meta rows and
 //! applied position in one sled batch. Between batches it runs commands and steps of compaction,
 //! the latter at half speed.
 //!
@@ -23,10 +23,11 @@ use std::time::{Duration, Instant};
 use crate::state::mvcc::Revision;
 
 use super::applied_index::StoredMark;
-use super::cell::{self, Checksums, Packer, Write};
+use super::cell::{self, Checksums, Write};
 use super::compaction::CompactionScan;
 use super::engine::Engine;
 use super::queue::{Command, PendingBatch, Shared, Work};
+use super::run::{Changes, Packer};
 use super::{Compaction, StoreError};
 use crate::state::MetaRow;
 
@@ -41,7 +42,7 @@ const PIECE_CELLS: usize = 4096;
 /// Approximate size that sled writes for a small cell in addition to its contents.
 const CELL_COST: u64 = 512;
 /// Encoded size of the records that a defragmentation copies at a time.
-const COPY_BYTES: u64 = 1 << 20;
+const COPY_BYTES: u64 = 4 << 20;
 
 pub(super) struct Writer {
     pub(super) shared: Arc<Shared>,
@@ -91,7 +92,7 @@ impl Writer {
         let mut packer = Packer::default();
         for record in batches.iter().flat_map(|pending| &pending.records) {
             packer.push(record);
-            if packer.bytes() >= PIECE_BYTES {
+            if packer.sums.bytes >= PIECE_BYTES {
                 self.mark.last = record.revision;
                 self.write_piece(&mut packer, &mut Vec::new())?;
             }
@@ -127,12 +128,12 @@ impl Writer {
 
     /// Performs one write: the packed records, the cells of meta rows, and the current position.
     fn write_packed(&mut self, packer: Packer, row_cells: Vec<Write>) -> Result<(), StoreError> {
-        let (mut cells, sums) = packer.finish();
+        let (mut changes, sums) = packer.finish();
         let written = sums.bytes + cost(&row_cells);
-        cells.extend(row_cells);
+        changes.cells.extend(row_cells);
         self.mark.sums.add(sums);
         let begin = Instant::now();
-        self.engine.write(cells, Some(&self.mark))?;
+        self.engine.write(changes, Some(&self.mark))?;
         self.shared.options.writes.observe(begin.elapsed());
         self.flush_after(written)
     }
@@ -150,7 +151,7 @@ impl Writer {
         let stem = cell::row_key(row.table, &row.key);
         let before = self.row_cells.remove(&stem).unwrap_or(1);
         let now = match &row.value {
-            Some(value) => cell::split_value(&cell::part_key(&stem, 0), &stem, value, cells),
+            Some(value) => cell::split_value(&stem, value, cells),
             None => 0,
         };
         cells.extend((now..before).map(|part| (cell::part_key(&stem, part), None)));
@@ -211,8 +212,8 @@ impl Writer {
             );
             self.compaction_scan = self.next_compaction.take().map(CompactionScan::new);
         }
-        if step.done || !step.cells.is_empty() {
-            self.engine.write(step.cells, Some(&self.mark))?;
+        if step.done || !step.changes.cells.is_empty() {
+            self.engine.write(step.changes, Some(&self.mark))?;
         }
         self.flush_after(step.written)?;
         self.shared.stepped(self.mark.sums.bytes, self.mark.compacted);
@@ -248,40 +249,37 @@ impl Writer {
 
     fn copy_to(&self, fresh: &Engine) -> Result<(), StoreError> {
         let mut sums = Checksums::default();
-        let mut next = Revision { main: 0, sub: 0 };
-        loop {
-            let run = self.engine.read_blocks(next, COPY_BYTES)?;
+        let mut next = Some(Revision::default());
+        while let Some(from) = next {
+            let read = self.engine.read_runs(from, COPY_BYTES)?;
             let mut packer = Packer::default();
-            for stored in run.blocks.iter().flat_map(|block| &block.records) {
-                packer.push(&stored.record);
-                next = stored.record.revision.successor();
+            for run in &read.runs {
+                run.records()?.iter().for_each(|stored| packer.copy(run, stored));
             }
-            let (cells, copied) = packer.finish();
+            let (changes, copied) = packer.finish();
             sums.add(copied);
-            fresh.write(cells, None)?;
+            fresh.write(changes, None)?;
             fresh.flush()?;
-            if run.at_end {
-                break;
-            }
+            next = read.next;
         }
         if sums != self.mark.sums {
             return Err(StoreError::Damaged("records are missing or duplicated".into()));
         }
         let mut next = Some(Vec::new());
         while let Some(from) = next {
-            let run = self.engine.read_rows(&from, PIECE_CELLS)?;
+            let rows = self.engine.read_rows(&from, PIECE_CELLS)?;
             let mut cells = Vec::new();
-            for (MetaRow { table, key, value }, _) in run.entries {
+            for (MetaRow { table, key, value }, _) in rows.entries {
                 let stem = cell::row_key(table, &key);
                 let value = value.unwrap_or_default();
-                cell::split_value(&cell::part_key(&stem, 0), &stem, &value, &mut cells);
+                cell::split_value(&stem, &value, &mut cells);
             }
-            fresh.write(cells, None)?;
+            fresh.write(cells.into(), None)?;
             fresh.flush()?;
-            next = run.next;
+            next = rows.next;
         }
         // The new database becomes valid only with the applied position.
-        fresh.write(Vec::new(), Some(&self.mark))?;
+        fresh.write(Changes::default(), Some(&self.mark))?;
         fresh.sync()
     }
 

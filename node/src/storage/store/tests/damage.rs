@@ -10,9 +10,9 @@ fn a_bad_checksum_is_an_error_and_the_next_open_starts_empty() {
     store.enqueue(batch(1, vec![put(2, 0, 20), put(3, 0, 20)])).unwrap();
     store.drain().unwrap();
     let engine = store.handle.shared.engine();
-    let key = cell::record_key(Revision::new(2, 0));
+    let key = cell::record_key(Revision::new(3, 0));
     let sealed_for_another_key = cell::seal(b"x", cell::Kind::Block, &[b"data"]);
-    engine.write(vec![(key.to_vec(), Some(sealed_for_another_key))], None).unwrap();
+    engine.write(vec![(key.to_vec(), Some(sealed_for_another_key))].into(), None).unwrap();
     drop(engine);
     assert!(store.put_at(Revision::new(3, 0)).is_err());
     assert!(store.scan(Revision::default(), 9, &mut |_| ControlFlow::Continue(())).is_err());
@@ -31,10 +31,12 @@ fn a_missing_record_is_detected_while_loading() {
     let (store, _) = Store::open(&dir, quick()).unwrap();
     for main in 2..9 {
         store.enqueue(batch(main as u64, vec![put(main, 0, 4000)])).unwrap();
+        store.drain().unwrap();
     }
-    store.drain().unwrap();
     let engine = store.handle.shared.engine();
-    engine.write(vec![(cell::record_key(Revision::new(5, 0)).to_vec(), None)], None).unwrap();
+    engine
+        .write(vec![(cell::record_key(Revision::new(5, 0)).to_vec(), None)].into(), None)
+        .unwrap();
     drop((engine, store));
 
     let (store, loaded) = Store::open(&dir, quick()).unwrap();
@@ -164,7 +166,7 @@ fn an_interrupted_defragmentation_leaves_the_old_database() {
 }
 
 #[test]
-fn a_missing_empty_or_misplaced_file_of_a_record_is_damage() {
+fn a_missing_empty_or_misplaced_record_file_is_damage() {
     let damages: [fn(&[PathBuf]); 3] = [
         |files| fs::remove_file(&files[0]).unwrap(),
         |files| fs::write(&files[0], "").unwrap(),
@@ -174,11 +176,39 @@ fn a_missing_empty_or_misplaced_file_of_a_record_is_damage() {
         let home = tempfile::tempdir().unwrap();
         let dir = home.path().join("state");
         let (store, _) = Store::open(&dir, quick()).unwrap();
-        store.enqueue(batch(1, vec![put(2, 0, 70_000), put(3, 0, 70_000)])).unwrap();
+        store.enqueue(batch(1, vec![put(2, 0, 600_000), put(3, 0, 600_000)])).unwrap();
         drop(store);
         damage(&record_files(&dir));
         let (store, _) = Store::open(&dir, quick()).unwrap();
         assert!(matches!(load(&store), Err(StoreError::Damaged(_))));
         assert_eq!(all(&store), []);
     }
+}
+
+#[test]
+fn a_flipped_bit_in_a_record_file_is_never_served() {
+    let home = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(home.path(), quick()).unwrap();
+    store.enqueue(batch(1, (2..100).map(|main| put(main, 0, 1000)).collect())).unwrap();
+    store.drain().unwrap();
+    let file = &record_files(home.path())[0];
+    let mut bytes = fs::read(file).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(file, bytes).unwrap();
+    assert_eq!(value_at(&store, 50, 0), kv_of(&put(50, 0, 1000)), "only one block is read");
+    assert!(store.put_at(Revision::new(99, 0)).is_err());
+    assert!(store.scan(Revision::default(), 99, &mut |_| ControlFlow::Continue(())).is_err());
+}
+
+#[test]
+fn a_record_file_without_an_index_is_removed_at_the_start() {
+    let home = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(home.path(), quick()).unwrap();
+    store.enqueue(batch(1, vec![put(2, 0, 70_000)])).unwrap();
+    store.drain().unwrap();
+    let used = record_files(home.path());
+    store.handle.shared.engine().files.write(7, b"written before a kill").unwrap();
+    drop(store);
+    assert_eq!(load(&Store::open(home.path(), quick()).unwrap().0).unwrap(), [put(2, 0, 70_000)]);
+    assert_eq!(record_files(home.path()), used);
 }

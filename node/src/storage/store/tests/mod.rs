@@ -148,7 +148,8 @@ fn values_of_a_mebibyte_need_no_blob_files() {
     let compaction = Some(Compaction { revision: 8, keep: keep.clone() });
     store.enqueue(Batch { compaction, ..batch(12, vec![]) }).unwrap();
     store.wait_compacted(8).unwrap();
-    assert_eq!(record_files(&dir).len(), 9, "the file of revision 8 is removed");
+    let large = record_files(&dir).into_iter().filter(|it| it.metadata().unwrap().len() > 1 << 20);
+    assert_eq!(large.count(), 9, "the file of revision 8 is removed");
     store.defragment().unwrap();
     drop(store);
     assert_eq!(blob_count(home.path()), 0);
@@ -197,7 +198,7 @@ fn pages_that_writes_replace_are_freed_soon() {
             let key = [&[cell::ROWS][..], &number.to_be_bytes(), &write.to_be_bytes()].concat();
             (key, Some(vec![7; 30]))
         });
-        engine.write(cells.collect(), None).unwrap();
+        engine.write(Vec::from_iter(cells).into(), None).unwrap();
         // It is freed after the pages of this write.
         let freed = freed.clone();
         sled::pin().defer(move || freed.fetch_add(1, Ordering::Relaxed));
@@ -267,6 +268,44 @@ fn compaction_frees_logical_bytes_and_defragment_frees_files() {
 }
 
 #[test]
+fn compaction_rewrites_a_file_only_when_it_is_half_empty_or_has_many_gaps() {
+    // The records that stay, and whether their file does.
+    let few_gaps: fn(i64) -> bool = |main| main % 100 != 0;
+    for (stays, is_kept) in [(few_gaps, true), (|it| it % 3 != 0, false), (|it| it < 800, false)] {
+        let home = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open(home.path(), quick()).unwrap();
+        let mut records: Vec<_> = (2..=2000).map(|main| put(main, 0, 200)).collect();
+        store.enqueue(batch(1, records.clone())).unwrap();
+        store.drain().unwrap();
+        let before = record_files(home.path());
+        records.retain(|record| stays(record.revision.main));
+        let keep = records.iter().map(|record| record.revision).collect();
+        let compaction = Some(Compaction { revision: 2000, keep });
+        store.enqueue(Batch { compaction, ..batch(2, vec![]) }).unwrap();
+        store.wait_compacted(2000).unwrap();
+        let after = record_files(home.path());
+        assert_eq!((after.len(), after == before), (1, is_kept));
+        for main in 2..=2000 {
+            assert_eq!(value_at(&store, main, 0).is_some(), stays(main), "{main}");
+        }
+        drop(store);
+        assert!(load(&Store::open(home.path(), quick()).unwrap().0).unwrap() == records);
+    }
+}
+
+#[test]
+fn the_index_of_a_file_fits_into_a_cell_with_the_largest_numbers() {
+    let (mut blocks, mut end) = (run::Blocks::default(), 0);
+    while !blocks.is_full() {
+        blocks.push(Revision::new(i64::MAX, i32::MAX.into()), end..end + 20_000);
+        end += 20_000;
+    }
+    let mut changes = run::Changes::default();
+    changes.put_index(u64::MAX, &vec![7; end], &blocks);
+    assert!(changes.cells[0].1.as_ref().unwrap().len() <= cell::CELL_LIMIT);
+}
+
+#[test]
 fn a_paused_compaction_removes_nothing() {
     let home = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(home.path(), quick()).unwrap();
@@ -279,8 +318,10 @@ fn a_paused_compaction_removes_nothing() {
     store.enqueue(batch(3, vec![put(5, 0, 20)])).unwrap();
     store.flush().unwrap();
     assert_eq!(all(&store).len(), 4);
+    assert_eq!(store.compacted_bytes(), None);
     drop(pause);
     store.wait_compacted(3).unwrap();
+    assert_eq!(store.compacted_bytes(), Some(store.logical_bytes()));
     assert_eq!(all(&store), [put(4, 0, 20), put(5, 0, 20)]);
 }
 

@@ -63,7 +63,12 @@ fn damages() -> impl Strategy<Value = Damage> {
 }
 
 fn actions() -> impl Strategy<Value = Action> {
-    let size = prop_oneof![8 => 0..400usize, 3 => 400..6000usize, 1 => 6000..40_000usize];
+    let size = prop_oneof![
+        32 => 0..400usize,
+        12 => 400..6000usize,
+        4 => 6000..40_000usize,
+        1 => 70_000..300_000usize,
+    ];
     let batches = prop::collection::vec(prop::collection::vec(size, 0..12), 1..5);
     let side_size = prop::option::of(prop_oneof![4 => 0..50usize, 1 => 5000..20_000usize]);
     let damage = prop_oneof![4 => Just(None), 1 => damages().prop_map(Some)];
