@@ -219,8 +219,8 @@ impl Watching {
     }
 
     /// Repeats a progress request until there is a response, because etcd drops the request while a
-    /// watch has not caught up. A watch that starts in the future, at `revision`, never catches up;
-    /// only etcd 3.5.1 responds then, or on a stream without watches.
+    /// watch has not caught up. A watch that starts in the future, at `revision`, never catches up.
+    /// A stream without watches gets no response either. Only etcd 3.5.1 responds in these cases.
     pub fn progress(
         &mut self,
         client: &Client,

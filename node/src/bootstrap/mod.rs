@@ -126,7 +126,7 @@ pub async fn boot(
 ) -> Result<Bootstrapped, Error> {
     snapshot_file::sweep(&directories.snapshots)?;
     if Wal::exists(&directories.wal)? {
-        let (wal, recovered) = Wal::open(&directories.wal, wal_options(config), 0)?;
+        let (wal, recovered) = Wal::open_recent(&directories.wal, wal_options(config))?;
         if let Some(repaired) = &recovered.repaired {
             tracing::warn!("{repaired}");
         }

@@ -37,26 +37,19 @@ pub(super) fn restart(
     }
     let (found, snapshot) = newest_snapshot(&directories.snapshots, &recovered)?;
     let (store, loaded) = Store::open(&directories.state, store_options)?;
-    let usable = |loaded: &Loaded| fits(loaded.mark.index, loaded.mark.term, &snapshot, &recovered);
-    let state = match loaded.filter(usable) {
-        Some(loaded) => {
-            // First, so that the keys take the memory of the log's segments.
-            keep_needed(&mut recovered.entries, loaded.mark.index);
-            let state = load_store(&store, loaded);
-            if state.is_none() {
-                // A rebuild needs the older entries as well.
-                drop(wal);
-                (wal, recovered) = Wal::open(&directories.wal, wal_options(config), 0)?;
-            }
-            state
+    let mut state = None;
+    if let Some(loaded) = loaded.filter(|loaded| loaded.mark.index >= snapshot.index) {
+        // This frees the log's segments, so that loading the keys can reuse their memory.
+        (wal, recovered) = entries_from(loaded.mark.index, config, directories, wal, recovered)?;
+        if fits(loaded.mark.index, loaded.mark.term, &snapshot, &recovered) {
+            state = load_store(&store, loaded);
         }
-        None => None,
-    };
+    }
     let state = match state {
         Some(state) => state,
         None => {
             tracing::info!(index = snapshot.index, "rebuilding the applied state");
-            keep_needed(&mut recovered.entries, snapshot.index);
+            (wal, recovered) = entries_from(snapshot.index, config, directories, wal, recovered)?;
             snapshots::load_into(&directories.snapshots, &store, snapshot.index, snapshot.term)?
         }
     };
@@ -73,6 +66,24 @@ pub(super) fn restart(
         return super::force_new_cluster::force_new_cluster(bootstrapped, directories);
     }
     Ok(bootstrapped)
+}
+
+/// Leaves in `recovered` the entries that a state at index `applied` needs. Reads the log again if
+/// some of them are missing.
+fn entries_from(
+    applied: u64,
+    config: &Config,
+    directories: &Directories,
+    mut wal: Wal,
+    mut recovered: Recovered,
+) -> Result<(Wal, Recovered), Error> {
+    let needed = applied.max(recovered.first_index);
+    if needed < recovered.entries.first().map_or(recovered.last_index + 1, |entry| entry.index) {
+        drop((wal, recovered));
+        (wal, recovered) = Wal::open(&directories.wal, wal_options(config), needed)?;
+    }
+    keep_needed(&mut recovered.entries, applied);
+    Ok((wal, recovered))
 }
 
 /// The newest valid snapshot file that has a marker in the WAL, with its size.
@@ -181,7 +192,7 @@ pub(crate) fn log_view(
     Ok(LogView::new(base, entries.into(), hard_state, conf_state, snapshot.clone()))
 }
 
-/// Keeps the entries from the applied one on, and as many before it as the in-memory log holds.
+/// Keeps the entries from the applied one on, and earlier ones up to the limit of the in-memory log.
 /// They are copied, which frees the segments that recovery has read.
 fn keep_needed(entries: &mut Vec<Entry>, applied: u64) {
     let mut bytes = 0;

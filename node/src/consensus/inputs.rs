@@ -69,6 +69,8 @@ pub enum LogJob {
         release: u64,
         size: u64,
     },
+    /// Decide whether a snapshot is due. Sent at each tick, with the applied index.
+    CheckSize(u64),
     Stop,
 }
 

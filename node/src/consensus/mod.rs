@@ -16,6 +16,7 @@
 //!
 //! Commands are opaque bytes here. Only [`core`] and [`router`] call raft.
 
+mod batching;
 pub mod configuration;
 pub mod core;
 pub mod entry;

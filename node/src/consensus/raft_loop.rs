@@ -50,6 +50,7 @@ pub struct RaftLoop {
     pub progress: Arc<Progress>,
     /// The heartbeat interval.
     pub tick: Duration,
+    pub started: Instant,
 }
 
 /// Raft and its inputs; see the module's documentation.
@@ -125,11 +126,12 @@ impl RaftLoop {
             self.progress.late_heartbeats.fetch_add(1, Ordering::Relaxed);
         }
         self.router.tick();
+        let _ = self.log.send(LogJob::CheckSize(self.router.applied_index()));
     }
 
     /// Lets raft work on its inputs, and carries out the effects.
     fn carry_out(&mut self) {
-        self.router.poll();
+        self.router.poll(self.started.elapsed());
         self.publish();
         let (messages, mut others): (Vec<_>, Vec<_>) =
             self.router.take_effects().into_iter().partition(Effect::is_message);

@@ -12,9 +12,12 @@
 //! * The in-memory log is compacted only up to the applied index, and not past a snapshot that is
 //!   being made for a follower or sent to one (unless the log exceeds its size limit).
 
+use std::time::Duration;
+
 use proto::peer::{self, frame};
 use raft::eraftpb::{ConfChange, ConfState, Entry, Message, MessageType, SnapshotMetadata};
 
+use super::batching::Batching;
 use super::core::{Actions, FollowerProgress, Persist, RaftCore, RaftError, RaftStatus};
 use super::entry::{conf_change, entry_origin};
 use super::guard::LostEntries;
@@ -82,8 +85,7 @@ pub struct Router {
     /// Proposals to append together with our own: those of other members, and those bound to a
     /// term.
     forwarded: Vec<Forwarded>,
-    /// Whether a record went to the write-ahead log since its last sync ended.
-    awaits_sync: bool,
+    batching: Batching,
     proposal_ticks: u64,
     retention: Retention,
     applied: u64,
@@ -109,7 +111,7 @@ impl Router {
             core,
             pending: Proposals::default(),
             forwarded: Vec::new(),
-            awaits_sync: false,
+            batching: Batching::default(),
             proposal_ticks,
             retention,
             applied,
@@ -190,7 +192,7 @@ impl Router {
 
     /// The record with this number and all earlier ones are on disk.
     pub fn persisted(&mut self, number: u64) {
-        self.awaits_sync = false;
+        self.batching.is_syncing = false;
         self.core.persisted(number);
     }
 
@@ -248,9 +250,10 @@ impl Router {
         self.pending.tick();
     }
 
-    /// Processes a batch of inputs and collects the resulting effects.
-    pub fn poll(&mut self) {
-        if !self.gathers_proposals() {
+    /// Processes a batch of inputs and collects the resulting effects. `now` counts from any fixed
+    /// moment.
+    pub fn poll(&mut self, now: Duration) {
+        if !self.batching.waits(self.core.status(), now) {
             self.send_proposals();
         }
         while let Some(actions) = self.core.poll() {
@@ -268,6 +271,11 @@ impl Router {
     /// Leader, term and indexes.
     pub fn status(&self) -> RaftStatus {
         self.core.status()
+    }
+
+    /// The last index passed to [`Router::applied`].
+    pub fn applied_index(&self) -> u64 {
+        self.applied
     }
 
     /// Replication progress of every member; empty unless this member is the leader.
@@ -309,14 +317,6 @@ impl Router {
                 Effect::Frame { to: member, frame: frame::Kind::ReadAnswer(answer) }
             }
         });
-    }
-
-    /// Whether proposals wait for the sync that is running. This member could not write them
-    /// earlier, and as one batch they cost all members one message and one sync. The wait also ends
-    /// when the log is committed, so that one slow disk does not slow down the cluster.
-    fn gathers_proposals(&self) -> bool {
-        let status = self.core.status();
-        self.awaits_sync && status.commit < status.last_index
     }
 
     /// Appends proposals if this member leads, otherwise forwards them to the leader.
@@ -376,7 +376,7 @@ impl Router {
         if !actions.send.is_empty() {
             self.effects.push(Effect::Send(actions.send));
         }
-        self.awaits_sync |= actions.persist.is_some();
+        self.batching.is_syncing |= actions.persist.is_some();
         self.effects.extend(actions.persist.map(Effect::Persist));
         if let Some(meta) = actions.install {
             self.pending.skipped_entries();
@@ -441,7 +441,7 @@ mod tests {
     /// Carries out writes and applies at once; returns the other effects.
     fn settle(router: &mut Router) -> Vec<Effect> {
         let mut rest = Vec::new();
-        router.poll();
+        router.poll(Duration::ZERO);
         let mut effects = router.take_effects();
         while !effects.is_empty() {
             for effect in effects {
@@ -453,7 +453,7 @@ mod tests {
                     other => rest.push(other),
                 }
             }
-            router.poll();
+            router.poll(Duration::ZERO);
             effects = router.take_effects();
         }
         rest
@@ -504,7 +504,7 @@ mod tests {
         // In the same batch of inputs, another member turns out to lead a later term. Member 3 may
         // already have sent its proposal again there.
         router.step(message(MessageType::MsgHeartbeat, 2, 4));
-        router.poll();
+        router.poll(Duration::ZERO);
         let refused = router.take_effects().into_iter().find_map(|effect| match effect {
             Effect::Frame { to: 3, frame: frame::Kind::ProposalRefused(refused) } => Some(refused),
             _ => None,
@@ -521,7 +521,7 @@ mod tests {
             for &id in ids {
                 router.propose(Proposal { id, data: "command".into(), member_change: false });
             }
-            router.poll();
+            router.poll(Duration::ZERO);
             router.take_effects().into_iter().find_map(|effect| match effect {
                 Effect::Persist(persist) => Some((persist.number, persist.entries.len())),
                 _ => None,

@@ -41,7 +41,7 @@ use crate::consensus::raft_loop::{RaftLoop, SharedRaft};
 use crate::consensus::router::{Retention, Router};
 use crate::consensus::transport::Transport;
 use crate::consensus::wal::Wal;
-use crate::consensus::wal_thread::{LogThread, SNAPSHOT_BYTES_MIN};
+use crate::consensus::wal_thread::LogThread;
 use crate::context::apply_thread::Applier;
 use crate::context::{Directories, ServerContext};
 use crate::maintenance;
@@ -468,8 +468,10 @@ fn log_thread(
         applier: applier.clone(),
         transport: member.transport.clone(),
         counts: member.metrics.wal.clone(),
-        snapshot_bytes: snapshot_bytes.max(SNAPSHOT_BYTES_MIN),
-        snapshot_asked: false,
+        store: member.store.clone(),
+        snapshot_bytes,
+        snapshot_asked: None,
+        replayed: member.replayed,
         snapshots: member.directories.snapshots.clone(),
     }
 }
@@ -500,6 +502,7 @@ fn shared_raft(
         leadership,
         progress,
         tick: timing.heartbeat,
+        started: member.started,
     };
     let raft = SharedRaft::new(inbox, inputs, raft);
     member.transport.deliver_to(&raft);

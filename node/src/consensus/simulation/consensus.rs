@@ -25,6 +25,8 @@ impl SimulatedCluster {
             self.handle(node, input)?;
         }
         let incarnation = self.member(node).incarnation;
+        // With simulated time as milliseconds, `batching` sees both quick and late commits.
+        let now = std::time::Duration::from_millis(self.now);
         let run = self.running(node);
         if std::mem::take(&mut run.tick_due) {
             run.ticks += 1;
@@ -32,7 +34,7 @@ impl SimulatedCluster {
             run.router.core().pin_election_timeout(10 + (draw % spread) as usize);
             run.router.tick();
         }
-        run.router.poll();
+        run.router.poll(now);
         let effects = run.router.take_effects();
         for effect in effects {
             self.perform(node, effect)?;

@@ -69,20 +69,23 @@ fn file_paths(dir: &Path) -> Result<Vec<PathBuf>, WalError> {
     paths.collect::<Result<_, _>>().map_err(WalError::io("list directory", dir))
 }
 
-/// Reads the whole log; see [`super::Wal::open`].
+/// Reads the whole log. Keeps the entries from `keep_from` on, by default those of the last two
+/// segments.
 pub(super) fn recover(
     dir: &Path,
     options: WalOptions,
-    keep_from: u64,
+    keep_from: Option<u64>,
 ) -> Result<(Resume, Recovered), WalError> {
     let mut names = list(dir)?;
     let Some((last_name, last_path)) = names.pop() else {
         return Err(WalError::Missing { dir: dir.to_owned() });
     };
-    let mut replay = Replay::new(keep_from);
+    let recent = names.last().map_or(0, |(name, _)| name.first_index);
+    let mut replay = Replay::new(keep_from.unwrap_or(recent));
+    let mut bytes = Bytes::new();
     let mut full = VecDeque::new();
     for (name, path) in names {
-        let bytes = read(&path)?;
+        bytes = read(&path, bytes)?;
         let (offset, error) = replay.segment(name, &path, &bytes)?;
         if let Ending::Corrupt(why) | Ending::Torn(why) =
             tail::classify_end_of_full_segment(&bytes, offset, error)
@@ -92,14 +95,14 @@ pub(super) fn recover(
         full.push_back(FullSegment { path, name, used: offset as u64 });
     }
 
-    let bytes = read(&last_path)?;
+    let bytes = read(&last_path, bytes)?;
     let (offset, error) = replay.segment(last_name, &last_path, &bytes)?;
     let torn = match tail::classify_end(&bytes, offset, replay.chain, error) {
         Ending::Clean => None,
         Ending::Torn(why) => Some(why),
         Ending::Corrupt(why) => return Err(WalError::corrupt(&last_path, offset, why)),
     };
-    replay.check_wanted_entries()?;
+    replay.check_wanted_entries(keep_from.unwrap_or(0))?;
 
     remove_temporary_files(dir)?;
     let repaired = match torn {
@@ -240,10 +243,10 @@ impl Replay {
         Ok(())
     }
 
-    fn check_wanted_entries(&self) -> Result<(), WalError> {
+    fn check_wanted_entries(&self, needed: u64) -> Result<(), WalError> {
         let first = self.state.base() + 1;
-        if self.keep_from > 0 && first > self.keep_from {
-            return Err(WalError::MissingEntries { needed: self.keep_from, first });
+        if needed > 0 && first > needed {
+            return Err(WalError::MissingEntries { needed, first });
         }
         Ok(())
     }
@@ -271,11 +274,18 @@ impl Replay {
     }
 }
 
-/// Reads the whole file. Pages of zeros are not written to memory; most of a new segment is zeros.
-fn read(path: &Path) -> Result<Bytes, WalError> {
+/// Reads the whole file. Reuses the buffer `previous` unless entries refer to it.
+fn read(path: &Path, previous: Bytes) -> Result<Bytes, WalError> {
     let io = || WalError::io("read", path);
     let file = std::fs::File::open(path).map_err(io())?;
     let length = file.metadata().map_err(io())?.len();
+    if let Ok(mut bytes) = previous.try_into_mut()
+        && bytes.len() as u64 == length
+    {
+        file.read_exact_at(&mut bytes, 0).map_err(io())?;
+        return Ok(bytes.freeze());
+    }
+    // Most of a new segment is zeros, which take no memory as long as they are not copied.
     let mut bytes = vec![0; usize::try_from(length).unwrap_or(usize::MAX)];
     let mut piece = vec![0; PIECE_BYTES.min(bytes.len())];
     let mut offset = 0;

@@ -118,7 +118,14 @@ impl Wal {
         options: WalOptions,
         keep_from: u64,
     ) -> Result<(Self, Recovered), WalError> {
-        let (resume, recovered) = recover::recover(dir, options, keep_from)?;
+        let (resume, recovered) = recover::recover(dir, options, Some(keep_from))?;
+        Ok((Self::resume(dir, options, resume)?, recovered))
+    }
+
+    /// Like [`Wal::open`], but returns only the entries of the last two segments. The others are
+    /// verified as well, and take no memory.
+    pub fn open_recent(dir: &Path, options: WalOptions) -> Result<(Self, Recovered), WalError> {
+        let (resume, recovered) = recover::recover(dir, options, None)?;
         Ok((Self::resume(dir, options, resume)?, recovered))
     }
 

@@ -132,6 +132,22 @@ fn segments_are_deleted_only_up_to_a_durable_snapshot_marker() {
 }
 
 #[test]
+fn opening_for_recent_entries_verifies_the_older_segments_too() {
+    let (_temp, dir, mut wal) = create(4096);
+    for index in 1..=40 {
+        put(&mut wal, &entries(index..=index, 1, 700));
+    }
+    drop(wal);
+    let (_, recovered) = Wal::open_recent(&dir, options(4096)).unwrap();
+    assert_eq!((recovered.first_index, recovered.entries), (1, entries(31..=40, 1, 700)));
+    let old = &segments(&dir)[2];
+    let mut bytes = std::fs::read(old).unwrap();
+    bytes[1000] ^= 1;
+    std::fs::write(old, bytes).unwrap();
+    assert!(matches!(Wal::open_recent(&dir, options(4096)), Err(WalError::Corrupt { .. })));
+}
+
+#[test]
 fn hard_state_and_marker_survive_the_deletion_of_their_segment() {
     let (_temp, dir, mut wal) = create(4096);
     wal.append(&entries(1..=2, 3, 10), Some(&hard_state(3, 9, 2))).unwrap();
