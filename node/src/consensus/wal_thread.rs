@@ -96,6 +96,7 @@ impl LogThread {
                     self.snapshot_asked = None;
                 }
                 LogJob::CheckSize(applied) if release.is_none() => self.request_snapshot(applied),
+                // Until the new marker is synced, the log still reports its old size.
                 LogJob::CheckSize(_) => {}
                 LogJob::Stop => running = false,
             }
