@@ -348,8 +348,14 @@ fn the_terminal_ui_is_a_client_of(engine: Engine) {
 /// Otherwise the error names the failed step and the remedy.
 #[test]
 fn the_terminal_ui_trusts_what_etcdctl_trusts() {
+    for engine in engines() {
+        the_terminal_ui_connects_to_auto_tls_of(engine);
+    }
+}
+
+fn the_terminal_ui_connects_to_auto_tls_of(engine: Engine) {
     let pki = Pki::new();
-    let member = Member::new(Engine::Ours, "n1", pki.directory.path());
+    let member = Member::new(engine, "n1", pki.directory.path());
     let url = member.client_url("https");
     let member = member.alone(&url).with(&["--auto-tls".to_owned()]).start();
     let certificate = member.directory.join("fixtures/client/cert.pem");

@@ -11,7 +11,7 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion, version};
 
 use super::verify::{AcceptAnyServer, ClientVerifier, Rules, ServerVerifier};
-use super::{Protocol, TlsError, TlsOptions, Version, ciphers, files};
+use super::{Protocol, TlsError, TlsOptions, Version, ciphers, files, signatures};
 
 /// ALPN protocols. The handshake fails for clients that offer neither.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -126,7 +126,8 @@ pub fn check_client_pair(options: &TlsOptions) -> Result<(), TlsError> {
 
 /// The configuration of outgoing connections.
 pub fn client(options: &TlsOptions) -> Result<Arc<ClientConfig>, TlsError> {
-    let provider = provider(&options.protocol)?;
+    let mut provider = provider(&options.protocol)?;
+    Arc::make_mut(&mut provider).signature_verification_algorithms = *signatures::OF_SERVERS;
     let verifier: Arc<dyn ServerCertVerifier> = if options.self_signed {
         Arc::new(AcceptAnyServer(provider.clone()))
     } else {

@@ -20,6 +20,7 @@ mod files;
 mod missing_certificate;
 mod names;
 mod self_signed;
+mod signatures;
 mod verify;
 
 use std::io;
