@@ -14,6 +14,8 @@ pub struct Interrupted(pub String);
 
 /// Waits for `work` until Ctrl-C; `continues` describes what happens after that.
 ///
+/// After the first call, Ctrl-C no longer ends the process. So every later wait needs a call, too.
+///
 /// # Errors
 /// [`Interrupted`], or the error of the work.
 pub async fn or_interrupted<T, E>(
@@ -24,8 +26,9 @@ where
     anyhow::Error: From<E>,
 {
     tokio::select! {
-        done = work => Ok(done?),
+        biased;
         Ok(()) = tokio::signal::ctrl_c() => Err(Interrupted(continues()).into()),
+        done = work => Ok(done?),
     }
 }
 

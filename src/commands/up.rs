@@ -129,10 +129,17 @@ fn continues_to_start(cluster: &str) -> String {
     format!("cluster {cluster} continues to start; {ps} shows its state, {down} stops it")
 }
 
+fn is_unchanged(up: &launch::Up) -> String {
+    format!("cluster {} is unchanged", up.client.cluster)
+}
+
 /// Starts all nodes where the supervisor runs and none of them does.
 async fn start_if_all_are_down(up: &mut launch::Up) -> anyhow::Result<()> {
-    let view = up.client.view().await?;
-    if up.outcome != UpOutcome::Attached || view.nodes.iter().any(|node| node.state.is_live()) {
+    if up.outcome != UpOutcome::Attached {
+        return Ok(());
+    }
+    let view = or_interrupted(up.client.view(), || is_unchanged(up)).await?;
+    if view.nodes.iter().any(|node| node.state.is_live()) {
         return Ok(());
     }
     let started = up.client.act(NodeAction::Start, "all");
@@ -145,7 +152,9 @@ async fn start_if_all_are_down(up: &mut launch::Up) -> anyhow::Result<()> {
 async fn report(up: &launch::Up) -> anyhow::Result<ExitCode> {
     let view = match up.outcome {
         // Nodes that were killed on purpose do not make `up` fail, as long as there is a quorum.
-        UpOutcome::Attached => launch::wait_quorum(&up.client).await?,
+        UpOutcome::Attached => {
+            or_interrupted(launch::wait_quorum(&up.client), || is_unchanged(up)).await?
+        }
         UpOutcome::Created | UpOutcome::Restarted => wait_ready(up).await?,
     };
     let outcome = match up.outcome {
