@@ -51,7 +51,7 @@ impl Comparison {
 
     /// The calls per second of all rows as bars on one scale.
     pub fn picture(&self) -> String {
-        let rate = |report: &Report| report.calls_per_second as u64;
+        let rate = |report: &Report| report.calls_per_second.round() as u64;
         let most = self.rows.iter().flat_map(|row| &row.reports).map(rate).max().unwrap_or(0);
         let width = self.engines.iter().map(String::len).max().unwrap_or(0);
         let mut text = String::new();

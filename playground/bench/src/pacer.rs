@@ -65,11 +65,14 @@ impl Pacer {
         // The default of 50 µs would count as latency. Without this right, it does.
         let _ = nix::sys::prctl::set_timerslack(1);
         let mut released = 0;
-        while !self.is_stopped() && self.elapsed() < self.duration + LATE_MAX {
+        while !self.is_stopped() {
             let now = self.elapsed();
             let due = schedule.count_before((now + Duration::from_nanos(1)).min(self.duration));
             self.due.add_permits(usize::try_from(due - released).unwrap_or(0));
             released = due;
+            if now >= self.duration + LATE_MAX {
+                break;
+            }
             let next = match schedule.start(released) {
                 start if start < self.duration => start,
                 _ => self.duration + LATE_MAX,
@@ -148,6 +151,14 @@ mod tests {
         }
         assert_eq!(starts.len() as u64 + pacer.unsent(), 100);
         assert!(starts.is_sorted());
+    }
+
+    #[test]
+    fn calls_are_reported_if_the_thread_runs_only_after_the_end() {
+        let pacer = Pacer::new(Duration::from_millis(50), Some(2000));
+        pacer.began.set(Instant::now() - Duration::from_secs(1)).unwrap();
+        pacer.release(Schedule::new(2000));
+        assert_eq!(pacer.unsent(), 100);
     }
 
     #[tokio::test]
