@@ -345,7 +345,7 @@ fn tls_error(host: &str, cause: &std::io::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
+    use clap::{CommandFactory as _, FromArgMatches as _, Parser};
 
     use super::*;
 
@@ -357,7 +357,11 @@ mod tests {
 
     fn arguments(line: &str) -> ClientArguments {
         let words = std::iter::once("x").chain(line.split_whitespace());
-        Line::try_parse_from(words).unwrap_or_else(|error| panic!("{line}: {error}")).client
+        // The shell that runs the tests may have `ETCDCTL_*` variables.
+        let command = Line::command().mut_args(|argument| argument.env(None));
+        let matches = command.try_get_matches_from(words);
+        let parsed = matches.and_then(|matches| Line::from_arg_matches(&matches));
+        parsed.unwrap_or_else(|error| panic!("{line}: {error}")).client
     }
 
     #[tokio::test]

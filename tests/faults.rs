@@ -236,6 +236,7 @@ fn grow_by_one(cluster: &mut Cluster, client: &Client) -> usize {
     let members = changed("a learner to be added", || client.add_member(&url, true));
     let learner = members.iter().find(|member| member.peer_url == url).expect("the learner").id;
     let name = cluster.nodes[index].name.clone();
+    cluster.catch_up();
     cluster.join(index, &initial_cluster(&members, &name));
     eventually("the learner to be promoted", || {
         // Only the leader knows the progress of the learner; other members of etcd forward the
@@ -262,6 +263,7 @@ fn a_dead_member_is_replaced(engine: Engine) {
     let members = changed("a new member to be added", || client.add_member(&url, false));
     assert_eq!(members.len(), 3);
     let name = cluster.nodes[index].name.clone();
+    cluster.catch_up();
     cluster.join(index, &initial_cluster(&members, &name));
     cluster.nodes[index].wait_healthy();
     load.wait_for(SOME);
@@ -276,6 +278,7 @@ fn three_grow_to_five_through_learners(engine: Engine) {
         let client = cluster.client(cluster.leader());
         grow_by_one(&mut cluster, &client);
     }
+    cluster.catch_up();
     let members = cluster.client(0).members().expect("a list");
     assert_eq!(members.iter().filter(|member| !member.is_learner).count(), 5, "{members:?}");
     // Five members tolerate the loss of two, also if one of them is the leader.

@@ -8,7 +8,7 @@ mod support;
 use std::path::Path;
 
 use support::cluster::Cluster;
-use support::etcdctl::Etcdctl;
+use support::etcdctl::{Etcdctl, Outcome};
 use support::machine::Machine;
 use support::tools::{self, Ctl, Engine};
 
@@ -26,16 +26,19 @@ fn assert_shows_the_keys(frame: &str) {
     }
 }
 
-/// A member with a key, a key whose lease ends soon, and authentication.
-fn filled(engine: Engine) -> (Cluster, Etcdctl) {
+fn start(engine: Engine) -> (Cluster, Etcdctl) {
     let cluster = Cluster::start(engine, 1, &[]);
     let ctl = if engine == Engine::Etcd34 { Ctl::V34 } else { Ctl::V35 };
     let ctl = Etcdctl::new(ctl, &cluster.endpoints());
     ctl.ok(&["put", "greeting", "hello"]);
-    let granted = ctl.ok(&["lease", "grant", "2"]);
-    let lease = granted.split_whitespace().nth(1).unwrap();
-    ctl.ok(&["put", "leased", "x", &format!("--lease={lease}")]);
     (cluster, ctl)
+}
+
+/// Writes the key `leased`. That fails if its lease expires first.
+fn put_leased(ctl: &Etcdctl, flags: &[&str], seconds: &str) -> Outcome {
+    let granted = ctl.ok(&[flags, &["lease", "grant", seconds]].concat());
+    let lease = format!("--lease={}", granted.split_whitespace().nth(1).unwrap());
+    ctl.run(&[flags, &["put", "leased", "x", &lease]].concat())
 }
 
 fn enable_authentication(ctl: &Etcdctl) {
@@ -50,10 +53,15 @@ fn its_snapshot_is_shown(engine: Engine) {
         return;
     }
     let machine = Machine::new();
-    let (_cluster, ctl) = filled(engine);
+    let (_cluster, ctl) = start(engine);
     enable_authentication(&ctl);
     let file = machine.home.path().join("monday.db");
-    ctl.ok(&["--user=root:secret", "snapshot", "save", file.to_str().unwrap()]);
+    let root = "--user=root:secret";
+    support::eventually("a snapshot before the end of a short lease", || {
+        let put = put_leased(&ctl, &[root], "2");
+        ctl.ok(&[root, "snapshot", "save", file.to_str().unwrap()]);
+        if ctl.ok(&[root, "get", "leased"]).is_empty() { Err(put.err) } else { Ok(()) }
+    });
     // Left behind by a killed process.
     let left = machine.home.path().join("opened/999999999");
     std::fs::create_dir_all(left.join("nodes")).unwrap();
@@ -96,7 +104,8 @@ fn the_data_of_an_etcd_is_shown_and_not_touched() {
         return;
     }
     let machine = Machine::new();
-    let (mut cluster, _) = filled(engine);
+    let (mut cluster, ctl) = start(engine);
+    put_leased(&ctl, &[], "600").ok();
     let directory = cluster.nodes[0].directory.clone();
     let database = directory.join("member/snap/db");
     // etcd writes the database within 0.1 s after a change.

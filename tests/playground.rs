@@ -28,6 +28,9 @@ use support::{
     machine::{Machine, is_alive, kill},
 };
 
+/// Longer than a member waits for a quorum.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
 fn running(machine: &Machine) -> Vec<i64> {
     machine.nodes("default").iter().filter_map(|node| node["pid"].as_i64()).collect()
 }
@@ -44,7 +47,7 @@ async fn put(url: &str, key: &str, value: &str) -> Result<(), tonic::Status> {
         ..PutRequest::default()
     };
     let mut request = tonic::Request::new(request);
-    request.set_timeout(Duration::from_secs(2));
+    request.set_timeout(CALL_TIMEOUT);
     KvClient::new(channel).put(request).await.map(drop)
 }
 
@@ -53,7 +56,7 @@ async fn get(url: &str, key: &str, serializable: bool) -> Result<Option<Vec<u8>>
     let request =
         RangeRequest { key: key.as_bytes().to_vec().into(), serializable, ..Default::default() };
     let mut request = tonic::Request::new(request);
-    request.set_timeout(Duration::from_secs(2));
+    request.set_timeout(CALL_TIMEOUT);
     let response = KvClient::new(channel).range(request).await?.into_inner();
     Ok(response.kvs.first().map(|kv| kv.value.to_vec()))
 }
@@ -265,6 +268,7 @@ fn replace_grow_and_shrink_keep_the_data_on_every_member() {
     let old = machine.nodes("default")[1]["member_id"].clone();
     machine.ok(&["kill", "n2"]);
     machine.ok(&["wipe", "n2"]);
+    machine.await_health("default", "at-risk");
     let said = machine.ok(&["replace", "n2"]);
     assert!(said.contains("n2 is replaced, all members have the same data"), "{said}");
     let ps = machine.await_health("default", "healthy");

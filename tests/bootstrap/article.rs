@@ -58,6 +58,9 @@ fn from_top_to_bottom(engine: Engine) {
     wait_health(&v2, 2, "cluster is degraded");
     v2.ok(&["set", "/service/web", "10.0.0.2"]);
     v3.ok(&["put", "config", "green"]);
+    for survivor in [0, 2] {
+        infra[survivor].client().catch_up();
+    }
     assert_eq!(v2.ok(&["get", "/service/web"]), "10.0.0.2\n");
 
     // The member is lost and is replaced.
@@ -78,6 +81,9 @@ fn from_top_to_bottom(engine: Engine) {
     for gone in [infra[1].directory.clone(), infra[1].directory.with_extension("wal")] {
         std::fs::remove_dir_all(gone).unwrap();
     }
+    for survivor in [0, 2] {
+        infra[survivor].client().catch_up();
+    }
     start(&mut infra[1], &list, "existing");
     infra[1].wait_healthy();
     wait_health(&v2, 3, "cluster is healthy");
@@ -91,8 +97,8 @@ fn from_top_to_bottom(engine: Engine) {
     });
     infra[0].kill();
     infra[2].kill();
-    let alone = Etcdctl::new(Ctl::V34, &[infra[1].client_url()]).with_timeout("2s");
-    assert_ne!(alone.run(&["put", "config", "red"]).code, 0);
+    let alone = Etcdctl::new(Ctl::V34, &[infra[1].client_url()]);
+    assert_ne!(alone.with_timeout("2s").run(&["put", "config", "red"]).code, 0);
     assert_eq!(alone.ok(&["get", "config", "--consistency=s", "--print-value-only"]), "green\n");
     wait_health(&v2, 0, "cluster is unavailable");
 

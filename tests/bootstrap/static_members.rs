@@ -79,13 +79,14 @@ fn a_failed_member_is_replaced_by_hand(engine: Engine, version: Ctl) {
         let outcome = ctl.run(&["member", "remove", &dead]);
         if outcome.code == 0 { Ok(outcome.out) } else { Err(outcome.err) }
     });
-    assert!(removed.starts_with(&format!("Member {dead} removed from cluster")), "{removed}");
+    assert!(removed.starts_with(&format!("Member {dead:>16} removed from cluster")), "{removed}");
     let peer = format!("--peer-urls={}", all[1].peer_url());
     let added = eventually("the addition", || {
         let outcome = ctl.run(&["member", "add", "n2", &peer]);
         if outcome.code == 0 { Ok(outcome.out) } else { Err(outcome.err) }
     });
     assert!(added.contains("ETCD_INITIAL_CLUSTER_STATE=\"existing\""), "{added}");
+    all[2].client().catch_up();
     // Started on its old data, the member learns that it was removed, and stays stopped.
     all[1].start(&[&list, EXISTING]);
     all[1].wait_exit();

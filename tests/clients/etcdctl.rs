@@ -28,9 +28,9 @@ const API3: &[(&str, &str)] = &[
 const API2: &[(&str, &str)] = &[
     ("mkdir /NAME", ""),
     ("set /NAME/a one", "one"),
-    ("get /NAME/a", "one"),
+    ("get --quorum /NAME/a", "one"),
     ("update /NAME/a two", "two"),
-    ("ls --recursive /", "/NAME/a"),
+    ("ls --quorum --recursive /", "/NAME/a"),
     ("set /NAME/a three --swap-with-value two", "three"),
     ("rm /NAME/a", "PrevNode.Value: three"),
     ("rmdir /NAME", ""),

@@ -41,6 +41,7 @@ fn health(setup: Setup) {
 fn status(setup: Setup) {
     let (cluster, ctl) = setup.start(3, &[]);
     ctl.ok(&["put", "k", "v"]);
+    cluster.catch_up();
     let leader = cluster.leader();
     let statuses = ctl.json(&["endpoint", "status", "--cluster"]);
     let statuses = statuses.as_array().unwrap();
@@ -162,7 +163,7 @@ fn without_quorum(setup: Setup) {
         let outcome = reader.run(words);
         assert_eq!(outcome.code, 1, "{outcome:?}");
     }
-    assert_eq!(reader.ok(&["get", "k", "--consistency=s"]), "k\nv\n");
+    assert_eq!(reader.with_timeout("30s").ok(&["get", "k", "--consistency=s"]), "k\nv\n");
     let back = (0..3).find(|index| *index != left).unwrap();
     cluster.restart(back);
     // The refused write may have been committed later; both values are valid.

@@ -11,9 +11,9 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
 
 use crate::against_every_server;
-use crate::support::TIMEOUT;
 use crate::support::cluster::Cluster;
 use crate::support::tools::Engine;
+use crate::support::{TIMEOUT, eventually};
 
 against_every_server!(
     a_lock_is_passed_on_in_order,
@@ -329,6 +329,13 @@ fn a_lock_over_three_members(engine: Engine) {
         let lease = two.grant().await;
         let call = tokio::spawn(async move { two.lock(lease).await });
         three.wait_for_line("m/", 2).await;
+        // The call reads the queue before it watches, and etcd fails a read when the leader changes.
+        eventually("a watch on the holder's key", || {
+            match members.cluster.nodes[1].watchers()? {
+                0 => Err("no watcher".to_owned()),
+                _ => Ok(()),
+            }
+        });
         // The queue consists of keys, so it does not depend on the member that was used for the
         // lock.
         members.cluster.nodes[0].kill();

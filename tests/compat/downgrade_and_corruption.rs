@@ -181,6 +181,10 @@ fn a_corrupt_cluster(engine: Engine) {
     client.put("k", "v").unwrap();
     let corrupt = Refusal { code: Code::DataLoss, text: "etcdserver: corrupt cluster".to_string() };
     assert_eq!(alarm(&client, Activate, 7), [(7, pb::AlarmType::Corrupt)]);
+    if engine != Engine::Ours {
+        // A single etcd 3.5.1 answers before its log is written (etcd issue 14370).
+        alarms(&client);
+    }
     // The alarm survives a restart, and may name a member that does not exist.
     cluster.nodes[0].kill();
     cluster.spawn(0);
@@ -372,5 +376,6 @@ fn a_member_with_a_damaged_value_never_serves_it_and_recovers(_: Engine) {
     assert_eq!(alarms(&client), [], "it could mend that alone");
     let other = cluster.client((corrupt + 1) % 3);
     let now = client.put("k", "v").unwrap();
+    other.catch_up();
     assert_eq!(client.hash_kv(now).unwrap(), other.hash_kv(now).unwrap());
 }

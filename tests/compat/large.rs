@@ -106,13 +106,7 @@ fn many_leases_are_listed(engine: Engine) {
 fn many_watchers_end_with_their_stream(engine: Engine) {
     const WATCHERS: usize = 2000;
     let cluster = Cluster::start(engine, 1, &[]);
-    let watchers = || {
-        let (_, page) = cluster.nodes[0].http("/metrics")?;
-        let value = page.lines().find_map(|line| {
-            line.strip_prefix("etcd_debugging_mvcc_watcher_total ")?.parse::<usize>().ok()
-        });
-        value.ok_or_else(|| "no count of watchers".to_owned())
-    };
+    let watchers = || cluster.nodes[0].watchers();
     let client = cluster.client(0);
     let create = |number: usize| {
         let key = name(number).into();

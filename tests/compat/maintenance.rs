@@ -1,5 +1,6 @@
 //! `compaction`, `defrag`, `alarm` and `snapshot save`, and the recovery of a full database.
 
+use crate::support::eventually;
 use crate::{Ctl, Setup, against_every_engine};
 
 against_every_engine!(
@@ -56,8 +57,11 @@ fn physical_compaction_and_defrag(setup: Setup) {
     for _ in 0..16 {
         ctl.run_with(&["put", "k"], &value).ok();
     }
-    let (full, in_use) = sizes(&ctl);
-    assert!(in_use >= 16 * 256 * 1024, "{in_use}");
+    // etcd's sizes change when it commits its database, within 0.1 s.
+    let full = eventually("all values in the database", || match sizes(&ctl) {
+        (full, in_use) if in_use >= 16 * 256 * 1024 => Ok(full),
+        sizes => Err(format!("{sizes:?}")),
+    });
     assert_eq!(ctl.ok(&["compaction", "17", "--physical"]), "compacted revision 17\n");
     let url = cluster.nodes[0].client_url();
     assert_eq!(ctl.ok(&["defrag"]), format!("Finished defragmenting etcd member[{url}]\n"));

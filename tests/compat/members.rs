@@ -243,9 +243,10 @@ fn remove_a_member(setup: Setup) {
             refused => Err(refused.err),
         });
     assert_eq!(member_in(&out, "removed"), id);
-    assert_eq!(rows(&others).len(), 2);
     // The removed member learns of it and stops by itself.
     cluster.nodes[follower].wait_exit();
+    cluster.catch_up();
+    assert_eq!(rows(&others).len(), 2);
     assert_eq!(others.ok(&["get", "k"]), "k\nv\n");
     others
         .run(&["member", "remove", &id])
@@ -268,6 +269,7 @@ fn the_five_second_rule(setup: Setup) {
     let words = ["member", "add", "n4", "--peer-urls=http://127.0.0.1:1"];
     ctl.run(&words).refused("Unavailable", "etcdserver: unhealthy cluster");
     add(&ctl, &words[2..]);
+    cluster.catch_up();
     assert_eq!(rows(&ctl).len(), 4);
 }
 

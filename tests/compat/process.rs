@@ -116,6 +116,8 @@ fn events_are_logged_with_etcds_messages(engine: Engine) {
     let learner = "http://127.0.0.1:9";
     let added = client.add_member(learner, true).unwrap();
     let id = added.iter().find(|member| member.is_learner).unwrap().id;
+    // etcd drops a membership change that directly follows another one.
+    client.put("k", "v").unwrap();
     client.remove_member(id).unwrap();
     let request = DefragmentRequest::default();
     client.wait(MaintenanceClient::new(client.channel()).defragment(request)).unwrap();

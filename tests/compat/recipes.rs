@@ -44,7 +44,7 @@ fn a_dead_holder_loses_the_lock(setup: Setup) {
     let key = first.line();
     // After SIGKILL the lock is released only when its lease expires.
     drop(first);
-    let mut second = ctl.spawn(&["lock", "mutex", "--ttl=2"]);
+    let mut second = ctl.spawn(&["lock", "mutex", "--ttl=60"]);
     assert_ne!(second.line(), key);
 }
 

@@ -4,6 +4,7 @@
 //! that would leave different data behind are never generated, because all later responses would
 //! differ too; see [`Reference`].
 
+use prost::Message as _;
 use proto::etcdserverpb as pb;
 
 use crate::json_notation::Parser;
@@ -106,6 +107,17 @@ const ACCEPTED: &[Accepted] = &[
         is_it: |_, _, ours, theirs| {
             let denied = ours.contains("permission denied") || has_no_user(ours);
             denied && theirs.contains("etcdserver: request is too large")
+        },
+    },
+    Accepted {
+        reason: "our node reads only 64 KiB of a request without a user, and so finds no other error",
+        is_it: |_, step, ours, theirs| {
+            let bytes = match inner(step) {
+                Step::Put(put) => put.encoded_len(),
+                Step::Txn(txn) => txn.encoded_len(),
+                _ => 0,
+            };
+            bytes > 64 << 10 && has_no_user(ours) && theirs.starts_with("refused")
         },
     },
     Accepted {

@@ -36,6 +36,7 @@ pub struct Server {
 impl Server {
     pub fn start(engine: Engine, way: Way) -> Server {
         let cluster = Cluster::start(engine, 1, &["--bcrypt-cost=4"]);
+        cluster.wait_for_version();
         let node = &cluster.nodes[0];
         let names = Names::new(vec![
             (node.client_url(), "the node's client URL"),

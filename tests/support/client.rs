@@ -108,6 +108,11 @@ impl Client {
         Ok(answer.kvs.first().map(value))
     }
 
+    /// Waits until the member has applied all that is committed, by a linearizable read.
+    pub fn catch_up(&self) {
+        super::eventually("a linearizable read", || Ok(self.get("any", false)?));
+    }
+
     pub fn status(&self) -> Result<pb::StatusResponse, Refusal> {
         let mut client = MaintenanceClient::new(self.channel.clone());
         self.wait(client.status(pb::StatusRequest::default()))

@@ -5,6 +5,7 @@
 //! If a test fails, the last lines of all logs are printed.
 
 use nix::sys::signal::Signal;
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -139,6 +140,15 @@ impl Node {
         http_get(self.client_port.number, path)
     }
 
+    /// The number of its watchers, from its metrics.
+    pub fn watchers(&self) -> Result<usize, String> {
+        let (_, page) = self.http("/metrics")?;
+        let count = page
+            .lines()
+            .find_map(|line| line.strip_prefix("etcd_debugging_mvcc_watcher_total ")?.parse().ok());
+        count.ok_or_else(|| "no count of watchers".to_owned())
+    }
+
     /// Kills the process with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
@@ -156,6 +166,10 @@ impl Node {
     /// Pauses the process with SIGSTOP.
     pub fn pause(&self) {
         self.signal(Signal::SIGSTOP);
+        // Other threads still run until one of them has handled the signal.
+        let pid = Pid::from_raw(i32::try_from(self.pid()).expect("a pid"));
+        let status = waitpid(pid, Some(WaitPidFlag::WUNTRACED));
+        assert_eq!(status, Ok(WaitStatus::Stopped(pid, Signal::SIGSTOP)));
     }
 
     /// Resumes the process.
@@ -200,6 +214,8 @@ impl Cluster {
         for node in &mut cluster.nodes {
             node.wait_healthy();
         }
+        // A health check is a linearizable read: after it, a node knows the names of later ones.
+        cluster.nodes[..count - 1].iter_mut().for_each(Node::wait_healthy);
         cluster
     }
 
@@ -311,6 +327,22 @@ impl Cluster {
 
     pub fn running(&self) -> Vec<usize> {
         (0..self.nodes.len()).filter(|index| self.nodes[*index].is_running()).collect()
+    }
+
+    /// Waits until the members have decided on the cluster version. etcd is healthy before that, and
+    /// the decision takes an index of the v2 store.
+    pub fn wait_for_version(&self) {
+        for node in &self.nodes {
+            eventually("the cluster version", || match node.http("/version")?.1 {
+                page if page.contains("not_decided") || page.contains("\"3.0.0\"") => Err(page),
+                _ => Ok(()),
+            });
+        }
+    }
+
+    /// Waits until every running node has applied all that is committed.
+    pub fn catch_up(&self) {
+        self.running().into_iter().for_each(|index| self.client(index).catch_up());
     }
 
     /// The running leader, once the other running nodes follow it.

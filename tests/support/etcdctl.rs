@@ -64,6 +64,7 @@ impl Etcdctl {
             command.arg("--dial-timeout=10s");
             command.arg(format!("--command-timeout={}", self.timeout));
         } else {
+            command.arg("--timeout=10s");
             command.arg(format!("--total-timeout={}", self.timeout));
         }
         command.args(words);

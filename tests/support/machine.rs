@@ -42,9 +42,14 @@ impl Machine {
             .env("ETCD_NAME", "impostor")
             .env("NO_PROXY", "*")
             .stdin(Stdio::null());
-        let is_default = matches!(arguments, ["up", flag, ..] if flag.starts_with('-'));
-        if is_default && !arguments.contains(&"--base-port") && !self.directory("default").exists()
-        {
+        let cluster = match arguments {
+            ["up", flag, ..] if flag.starts_with('-') => Some("default"),
+            // The launcher's own choice of ports is tested with ephemeral clusters.
+            ["up", name, ..] if !arguments.contains(&"--ephemeral") => Some(*name),
+            _ => None,
+        };
+        let is_new = cluster.is_some_and(|name| !self.directory(name).exists());
+        if is_new && !arguments.contains(&"--base-port") {
             command.args(["--base-port", &own_ports().to_string()]);
         }
         command

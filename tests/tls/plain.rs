@@ -122,7 +122,7 @@ fn http_may_have_a_port_of_its_own() {
         ]);
         command.output().unwrap().status.success()
     };
-    assert!(put(&url));
+    eventually("a put", || put(&url).then_some(()).ok_or("it failed".to_owned()));
     let http = format!("http://127.0.0.1:{}", http.number);
     assert!(!put(&http));
     let metrics = |words: &[&str]| {

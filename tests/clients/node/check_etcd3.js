@@ -145,6 +145,8 @@ const checks = {
     assert.equal(left.grantedTTL, '60');
     assert.deepEqual(left.keys.map(String), [`${prefix}leased`]);
     assert.equal((await lease.keepaliveOnce()).TTL, '60');
+    // The list is local; after a linearizable read the member has the lease.
+    await two.get('leased');
     const all = await last.leaseClient.leaseLeases();
     assert(all.leases.some((known) => known.ID === id));
     await lease.revoke();

@@ -44,6 +44,7 @@ fn a_member_is_added_joins_and_is_removed(engine: Engine) {
     let initial = told.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=\""));
     let initial = initial.unwrap().trim_end_matches('"');
     assert!(initial.contains(&format!("n4={url}")) && initial.contains("n1="), "{initial}");
+    cluster.catch_up();
     let listed = ctl.ok(&["member", "list"]);
     assert!(listed.contains(&format!("{id}[unstarted]: peerURLs={url}\n")), "{listed}");
     let members: Vec<(String, String)> = initial
@@ -60,14 +61,15 @@ fn a_member_is_added_joins_and_is_removed(engine: Engine) {
         let listed = ctl.ok(&["member", "list"]);
         if listed.contains(&line) { Ok(()) } else { Err(listed) }
     });
-    let removed =
-        eventually("a member to be removed", || match ctl.run(&["member", "remove", &id]) {
-            done if done.code == 0 => Ok(done.out),
-            refused => Err(refused.err),
-        });
+    // etcdctl would choose any member, also the one that is removed.
+    let ctl = Etcdctl::of_v2(ctl.version, &cluster.endpoints()[..1]);
+    let remove = || ctl.run(&["--no-sync", "member", "remove", &id]);
+    let removed = eventually("a member to be removed", || match remove() {
+        done if done.code == 0 => Ok(done.out),
+        refused => Err(refused.err),
+    });
     assert_eq!(removed, format!("Removed member {id} from cluster\n"));
-    ctl.run(&["member", "remove", &id])
-        .failed(1, &format!("Couldn't find a member in the cluster with an ID of {id}."));
+    remove().failed(1, &format!("Couldn't find a member in the cluster with an ID of {id}."));
     let again =
         request(&cluster.nodes[0].client_url(), "DELETE", &format!("/v2/members/{id}"), &[], b"");
     assert_eq!(
@@ -163,11 +165,14 @@ fn requests_and_refusals(engine: Engine) {
     });
     assert_eq!(conflict.status, 409);
     assert_eq!(conflict.body, "{\"message\":\"membership: peerURL exists\"}");
+    // etcd drops a membership change that directly follows another one.
+    cluster.client(0).put("k", "v").unwrap();
     let missing = request(&url, "DELETE", "/v2/members/1234", &[], b"");
     assert_eq!(missing.status, 404);
     assert_eq!(missing.body, "{\"message\":\"No such member: 1234\"}");
     let own = members.iter().find(|one| one["name"] == "n1").unwrap()["id"].as_str().unwrap();
     let same = format!("{{\"peerURLs\":[\"{}\"]}}", cluster.nodes[0].peer_url());
     let path = format!("/v2/members/{own}");
+    cluster.client(0).put("k", "v").unwrap();
     request(&url, "PUT", &path, &json, same.as_bytes()).with_status(204);
 }

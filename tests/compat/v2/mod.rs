@@ -44,7 +44,9 @@ fn run(engine: Engine, scenario: fn(Engine)) {
 
 /// A node that serves the v2 API.
 fn start(engine: Engine, count: usize) -> Cluster {
-    Cluster::start(engine, count, &["--enable-v2=true"])
+    let cluster = Cluster::start(engine, count, &["--enable-v2=true"]);
+    cluster.wait_for_version();
+    cluster
 }
 
 /// `ETCDCTL_API=2 etcdctl` of all nodes.

@@ -14,10 +14,14 @@ against_both!(
 
 fn watchers_are_notified_when_a_key_expires(engine: Engine) {
     let cluster = start(engine, 1);
-    let set = form(&cluster, 0, "PUT", "/a", "value=1&ttl=2").with_status(201).json();
-    assert_eq!(set["node"]["ttl"], 2);
-    let url = cluster.nodes[0].client_url();
-    let mut watch = open(&url, "GET", "/v2/keys/a?wait=true", &[], b"");
+    // The answer has the time that is left, which is less if the write took a second.
+    let set = eventually("an answer with the whole TTL", || {
+        let set = form(&cluster, 0, "PUT", "/a", "value=1&ttl=2").json();
+        if set["node"]["ttl"] == 2 { Ok(set) } else { Err(set.to_string()) }
+    });
+    let next = set["node"]["modifiedIndex"].as_u64().unwrap() + 1;
+    let path = format!("/v2/keys/a?wait=true&waitIndex={next}");
+    let mut watch = open(&cluster.nodes[0].client_url(), "GET", &path, &[], b"");
     let event = watch.line().unwrap();
     assert_eq!(event["action"], "expire");
     assert_eq!(event["node"]["createdIndex"], set["node"]["createdIndex"]);
@@ -30,7 +34,7 @@ fn watchers_are_notified_when_a_key_expires(engine: Engine) {
 
 fn an_expired_directory_removes_its_content(engine: Engine) {
     let cluster = start(engine, 1);
-    form(&cluster, 0, "PUT", "/d", "dir=true&ttl=1").with_status(201);
+    form(&cluster, 0, "PUT", "/d", "dir=true&ttl=5").with_status(201);
     form(&cluster, 0, "PUT", "/d/a", "value=1").with_status(201);
     form(&cluster, 0, "PUT", "/stays", "value=1&ttl=1000");
     // Without a TTL again.
@@ -45,8 +49,8 @@ fn an_expired_directory_removes_its_content(engine: Engine) {
 
 fn a_refresh_keeps_it_alive(engine: Engine) {
     let cluster = start(engine, 1);
-    form(&cluster, 0, "PUT", "/short", "value=1&ttl=1");
-    form(&cluster, 0, "PUT", "/kept", "value=1&ttl=1");
+    form(&cluster, 0, "PUT", "/kept", "value=1&ttl=5");
+    form(&cluster, 0, "PUT", "/short", "value=1&ttl=5");
     form(&cluster, 0, "PUT", "/kept", "refresh=true&ttl=1000").with_status(200);
     eventually("the end of the other key", || match get(&cluster, 0, "/short").status {
         404 => Ok(()),

@@ -71,6 +71,7 @@ struct Server {
 impl Server {
     fn start(engine: Engine) -> Server {
         let cluster = Cluster::start(engine, 1, &["--enable-v2=true"]);
+        cluster.wait_for_version();
         let mut server = Server { cluster, base: 0 };
         server.base = server.index();
         server

@@ -137,6 +137,7 @@ async fn watch(world: &mut World) -> Outcome {
     let key = world.key("watch/a");
     let options = WatchOptions::new().with_prefix().with_prev_key();
     let mut stream = world.two.watch(world.key("watch/"), Some(options)).await?;
+    assert!(stream.message().await?.ok_or("the watch ended")?.created());
     let first = world.one.put(key.as_str(), "1", None).await?;
     world.one.put(key.as_str(), "2", None).await?;
     world.one.delete(key.as_str(), None).await?;
@@ -176,13 +177,17 @@ async fn leases(world: &mut World) -> Outcome {
     let options = etcd_client::LeaseTimeToLiveOptions::new().with_keys();
     let left = world.two.lease_time_to_live(lease.id(), Some(options)).await?;
     assert_eq!((left.granted_ttl(), left.keys()), (60, &[key.clone().into_bytes()][..]));
-    let all = world.two.leases().await?;
-    assert!(all.leases().iter().any(|known| known.id() == lease.id()));
-    world.two.lease_revoke(lease.id()).await?;
+    // The list is local, and the member that answers may be behind.
+    let asked = std::time::Instant::now();
+    while !world.two.leases().await?.leases().iter().any(|known| known.id() == lease.id()) {
+        assert!(asked.elapsed().as_secs() < 30, "the lease is not listed");
+    }
+    let revoked = world.two.lease_revoke(lease.id()).await?.header().ok_or("no header")?.revision();
     assert!(world.one.get(key.as_str(), None).await?.kvs().is_empty());
     refused(world.one.lease_revoke(lease.id()).await, "etcdserver: requested lease not found");
     let short = world.one.lease_grant(5, None).await?;
-    let mut stream = world.two.watch(key.as_str(), None).await?;
+    let options = WatchOptions::new().with_start_revision(revoked + 1);
+    let mut stream = world.two.watch(key.as_str(), Some(options)).await?;
     world.one.put(key.as_str(), "x", Some(PutOptions::new().with_lease(short.id()))).await?;
     let mut seen = Vec::new();
     while seen.len() < 2 {
