@@ -27,7 +27,7 @@ const PICTURES: &[(&str, &str, &str)] = &[
     (
         "drill",
         "drill-recovered-80x24",
-        "A drill: the leader is killed, and writes stop for a second",
+        "A drill: the leader is killed, and another member takes over",
     ),
     ("search", "keys-value-search-80x24", "A search in the values of all keys, with its progress"),
     ("values", "keys-value-search-120x36", "A Kubernetes pod, decoded to YAML"),

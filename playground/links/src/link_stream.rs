@@ -154,7 +154,7 @@ pub enum StreamAction {
     Send(Bytes),
     /// Everything is forwarded: close the connection.
     End,
-    /// ProxyRequest again then, or when something has changed.
+    /// Try again then, or when something has changed.
     Wait(Option<Duration>),
 }
 

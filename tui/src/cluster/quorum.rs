@@ -131,7 +131,7 @@ fn lose(voters: Voters, target: Target, action: MemberAction) -> Consequence {
     };
     let writes = match (target.leader, action) {
         (true, MemberAction::Node(NodeAction::Kill) | MemberAction::Node(NodeAction::Pause)) => {
-            "it is the leader: writes stop for about a second, until a new leader is elected"
+            "it is the leader: writes stop until a new leader is elected"
         }
         (true, _) => "it is the leader and hands over first: writes continue",
         (false, _) => "writes continue",
