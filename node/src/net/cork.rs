@@ -18,12 +18,11 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::coop::unconstrained;
 
+use crate::state::copy;
+
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 /// A larger buffer is freed when it is written, because most connections are idle.
 const BUFFER_BYTES_KEPT: usize = 4 << 10;
-/// For longer copies glibc uses `rep movsb`, which took a quarter of the time of a large range
-/// response on a Xeon.
-const COPY_BYTES: usize = 2 << 10;
 
 /// The stream for the HTTP library.
 pub struct CorkedIo<S>(Arc<Mutex<Buffered<S>>>);
@@ -125,8 +124,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CorkedIo<S> {
             // In one step: each doubling would copy the bytes again.
             buffered.bytes.reserve_exact(BUFFER_BYTES_MAX - buffered.bytes.len());
         }
-        let pieces = slices.iter().flat_map(|slice| slice.chunks(COPY_BYTES));
-        pieces.for_each(|piece| buffered.bytes.extend_from_slice(piece));
+        slices.iter().for_each(|slice| copy::append(&mut buffered.bytes, slice));
         Poll::Ready(Ok(length))
     }
 

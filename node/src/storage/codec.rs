@@ -39,7 +39,7 @@ pub(crate) fn put_signed(out: &mut Vec<u8>, number: i64) {
 /// Appends a length and the bytes.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, bytes.len() as u64);
-    out.extend_from_slice(bytes);
+    crate::state::copy::append(out, bytes);
 }
 
 /// Appends a raft configuration, joint or not.

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 pub use super::codec::CodecError;
-use super::codec::{Decoder, put_bytes, put_number, put_signed};
+use super::codec::{Decoder, put_bytes, put_signed};
 use crate::state::mvcc::{Fields, Record, RecordKind, Revision};
 
 const PUT: u8 = 1;
@@ -27,8 +27,7 @@ pub fn encode(record: &Record, out: &mut Vec<u8>) {
             put_signed(out, kv.version);
             // Lease numbers are random 64-bit numbers, so a varint would not save anything.
             out.extend_from_slice(&kv.lease.to_le_bytes());
-            put_number(out, kv.value.len() as u64);
-            out.extend_from_slice(kv.value);
+            put_bytes(out, kv.value);
         }
         RecordKind::Tombstone(key) => {
             out.push(TOMBSTONE);

@@ -3,6 +3,7 @@
 
 pub mod apply;
 pub mod auth;
+pub mod copy;
 pub mod lease;
 pub mod membership;
 pub mod meta_row;

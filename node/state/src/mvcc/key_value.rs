@@ -2,7 +2,7 @@
 //!
 //! The current version of every key is in memory, so its size decides how much memory a member
 //! needs. It is stored as an encoded `mvccpb.KeyValue`: one allocation, which is copied straight
-//! into range responses.
+//! into range responses and watch events.
 //!
 //! # Invariant
 //! The bytes are exactly those that prost writes: the fields in the order of their numbers, without
@@ -126,9 +126,16 @@ impl Fields<'_> {
 
 /// Appends a protobuf field: its first byte, a varint and further bytes. prost's functions would
 /// copy a slice for each byte of the varint.
-pub(super) fn put_field(first: u8, number: u64, bytes: &[u8], out: &mut Vec<u8>) {
+#[inline]
+pub fn put_field(first: u8, number: u64, bytes: &[u8], out: &mut Vec<u8>) {
     put_head(first, number, |byte| out.push(byte));
-    out.extend_from_slice(bytes);
+    crate::copy::append(out, bytes);
+}
+
+/// The size of a protobuf field with `length` bytes.
+#[inline]
+pub fn field_len(length: usize) -> usize {
+    1 + encoded_len_varint(length as u64) + length
 }
 
 fn put_head(first: u8, mut number: u64, mut put: impl FnMut(u8)) {

@@ -43,7 +43,7 @@ mod write;
 
 pub use error::KvError;
 pub use key_range::KeyRange;
-pub use key_value::{Fields, KeyValue};
+pub use key_value::{Fields, KeyValue, field_len, put_field};
 pub use range::{Page, Query};
 pub use range_reader::{Chunk, Pin, RangeReader, has_revision_filters, has_sort_order};
 pub use range_result::RangeResult;

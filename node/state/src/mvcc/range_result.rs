@@ -7,10 +7,9 @@
 //! [`RangeResult::encode`] writes the same bytes as prost does for [`RangeResult::to_proto`].
 
 use prost::Message as _;
-use prost::encoding::encoded_len_varint;
 use proto::etcdserverpb::RangeResponse;
 
-use super::key_value::{KeyValue, put_field};
+use super::key_value::{KeyValue, field_len, put_field};
 
 /// The first byte of the field `RangeResponse.kvs`: its number and its wire type.
 const KVS: u8 = 2 << 3 | 2;
@@ -47,11 +46,6 @@ impl RangeResult {
     fn totals(&self) -> RangeResponse {
         RangeResponse { more: self.more, count: self.count, ..RangeResponse::default() }
     }
-}
-
-/// The size of a field with `length` bytes.
-fn field_len(length: usize) -> usize {
-    1 + encoded_len_varint(length as u64) + length
 }
 
 #[cfg(test)]
