@@ -6,6 +6,16 @@ use std::error::Error;
 use std::time::Duration;
 use tonic::{Code, Status};
 
+const RESET: &str = "connection reset";
+const CLOSED: &str = "connection closed";
+
+/// Adds the likely reason why a first connection was closed: etcd with TLS closes those without it.
+pub fn suggest_https(failure: &mut Failure, endpoint: &str) {
+    if endpoint.starts_with("http://") && [RESET, CLOSED].contains(&failure.text.as_str()) {
+        failure.text += "; does the member use https?";
+    }
+}
+
 /// The kind and the description of a failed call.
 pub fn from_status(status: &Status) -> Failure {
     if let Some(error) = dial_error(status) {
@@ -20,9 +30,9 @@ pub fn from_status(status: &Status) -> Failure {
     let has = |text: &str| message.contains(text) || chain.contains(text);
     let known = [
         ("Connection refused", FailureKind::Refused, "connection refused"),
-        ("Connection reset", FailureKind::Refused, "connection reset"),
-        ("connection closed", FailureKind::Refused, "connection closed"),
-        ("broken pipe", FailureKind::Refused, "connection closed"),
+        ("Connection reset", FailureKind::Refused, RESET),
+        ("connection closed", FailureKind::Refused, CLOSED),
+        ("broken pipe", FailureKind::Refused, CLOSED),
         ("required revision has been compacted", FailureKind::Compacted, "revision compacted"),
         ("etcdserver: no leader", FailureKind::NoLeader, "the cluster has no leader"),
         ("request timed out", FailureKind::Timeout, "the cluster did not answer in time"),

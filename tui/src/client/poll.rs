@@ -2,7 +2,7 @@
 //!
 //! Requests that need a leader are sent only while one is known.
 
-use crate::client::failure::{from_status, within};
+use crate::client::failure::{from_status, suggest_https, within};
 use crate::client::pool::{MESSAGE_BYTES_MOST, Pool, Rank, no_endpoint};
 use crate::messages::msg::{Alarm, Failure, FailureKind, Member, MemberStatus, Msg, PollResult};
 use futures::future::{join, join_all};
@@ -71,7 +71,7 @@ pub async fn run(pool: Arc<Pool>, messages: mpsc::Sender<Msg>, now: Arc<Notify>,
 /// Polls one endpoint: status, member list if it is due, and a linearizable read.
 async fn poll(pool: &Pool, messages: &mpsc::Sender<Msg>, url: &str, members: bool) {
     let report = |report: PollResult| messages.send(Msg::Poll(report));
-    let (rtt_us, outcome) = status(pool, url).await;
+    let (rtt_us, mut outcome) = status(pool, url).await;
     let rank = match &outcome {
         Ok(status) if status.leader == status.member_id => Rank::Leader,
         Ok(status) if status.leader == 0 => Rank::Leaderless,
@@ -79,8 +79,10 @@ async fn poll(pool: &Pool, messages: &mpsc::Sender<Msg>, url: &str, members: boo
         Err(_) => Rank::Silent,
     };
     pool.set_rank(url, rank);
-    if let Ok(status) = &outcome {
-        pool.set_cluster_id(status.cluster_id);
+    match &mut outcome {
+        Ok(status) => pool.set_cluster_id(status.cluster_id),
+        Err(failure) if pool.cluster_id() == 0 => suggest_https(failure, url),
+        Err(_) => {}
     }
     let from = outcome.as_ref().ok().map(|status| status.member_id);
     let votes = outcome.as_ref().is_ok_and(|status| status.leader != 0 && !status.learner);
