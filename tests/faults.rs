@@ -402,7 +402,10 @@ fn the_peer_service_is_not_served_over_http1() {
 #[test]
 fn a_long_log_rebuilds_a_damaged_store_and_is_cut_after_a_compaction() {
     let mut cluster = Cluster::start(Engine::Ours, 1, &[]);
-    let (client, value) = (cluster.client(0), "v".repeat(1 << 20));
+    // A test build takes seconds to hash so many bytes.
+    let url = cluster.nodes[0].client_url();
+    let connect = || Client::with_timeout(&url, support::TIMEOUT);
+    let (client, value) = (connect(), "v".repeat(1 << 20));
     client.put("first", &value).unwrap();
     let revision = (0..135).map(|_| client.put("k", &value).unwrap()).max().unwrap();
     let before = client.hash_kv(0).unwrap();
@@ -413,7 +416,7 @@ fn a_long_log_rebuilds_a_damaged_store_and_is_cut_after_a_compaction() {
     std::fs::write(files.next().unwrap(), "").unwrap();
     cluster.restart(0);
     assert!(cluster.nodes[0].log().contains("rebuilding the applied state"));
-    let client = cluster.client(0);
+    let client = connect();
     assert!(client.get("first", false) == Ok(Some(value)));
     assert_eq!(client.hash_kv(0).unwrap(), before);
 

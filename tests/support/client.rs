@@ -49,12 +49,17 @@ pub struct Member {
 
 impl Client {
     pub fn new(url: &str) -> Client {
+        Client::with_timeout(url, CALL_TIMEOUT)
+    }
+
+    /// A client with another time limit for each call.
+    pub fn with_timeout(url: &str, timeout: Duration) -> Client {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let endpoint = Endpoint::from_shared(url.to_string())
             .expect("a URL")
             .connect_timeout(Duration::from_secs(5))
-            .timeout(CALL_TIMEOUT);
+            .timeout(timeout);
         let channel = {
             let _inside = runtime.enter();
             endpoint.connect_lazy()
