@@ -5,6 +5,7 @@
 
 pub(crate) mod codec;
 pub mod data_dir;
+pub(crate) mod disk;
 pub(crate) mod files;
 pub mod filesystem;
 pub mod record_codec;

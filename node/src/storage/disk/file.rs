@@ -1,0 +1,164 @@
+//! An open file, on the real disk or on a simulated one.
+//!
+//! # Invariant
+//! Outside tests it is a `std::fs::File` and nothing else.
+
+use std::fs;
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise, posix_fallocate};
+
+#[cfg(test)]
+use super::simulated::{Access, SimulatedFile};
+
+#[derive(Debug)]
+pub(crate) struct File(Backend);
+
+#[derive(Debug)]
+enum Backend {
+    Real(fs::File),
+    #[cfg(test)]
+    Simulated(SimulatedFile),
+}
+
+/// Evaluates one expression for a real file and another for a simulated one, or the same for both.
+macro_rules! on_backend {
+    ($self:ident, |$file:pat_param| $both:expr) => {
+        on_backend!($self, |$file| $both, $both)
+    };
+    ($self:ident, |$file:pat_param| $real:expr, $simulated:expr) => {
+        match &$self.0 {
+            Backend::Real($file) => $real,
+            #[cfg(test)]
+            Backend::Simulated($file) => $simulated,
+        }
+    };
+}
+
+/// Returns from the function with a simulated file if `$path` is on a simulated disk.
+macro_rules! open_if_simulated {
+    ($path:expr, $access:expr) => {
+        #[cfg(test)]
+        if let Some(opened) = SimulatedFile::open($path, $access) {
+            return Ok(Self(Backend::Simulated(opened?)));
+        }
+    };
+}
+
+impl File {
+    /// Opens a file for reading.
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        open_if_simulated!(path, Access::Read);
+        Ok(Self(Backend::Real(fs::File::open(path)?)))
+    }
+
+    /// Opens an existing file for reading and writing.
+    pub(crate) fn open_rw(path: &Path) -> io::Result<Self> {
+        open_if_simulated!(path, Access::ReadWrite);
+        Ok(Self(Backend::Real(fs::File::options().read(true).write(true).open(path)?)))
+    }
+
+    /// Creates a file for reading and writing, mode 0600. Fails if it exists.
+    pub(crate) fn create_new(path: &Path) -> io::Result<Self> {
+        open_if_simulated!(path, Access::CreateNew);
+        let mut options = fs::File::options();
+        options.read(true).write(true).create_new(true).mode(0o600);
+        Ok(Self(Backend::Real(options.open(path)?)))
+    }
+
+    /// The length in bytes.
+    pub(crate) fn size(&self) -> io::Result<u64> {
+        on_backend!(self, |file| Ok(file.metadata()?.len()), file.size())
+    }
+
+    /// Cuts the file, or extends it with zeros.
+    pub(crate) fn set_len(&self, bytes: u64) -> io::Result<()> {
+        on_backend!(self, |file| file.set_len(bytes))
+    }
+
+    /// Reserves space for the first `bytes`, and extends a shorter file with zeros. Not every file
+    /// system can do it.
+    pub(crate) fn allocate(&self, bytes: u64) -> io::Result<()> {
+        let length = bytes.try_into().map_err(|_| io::ErrorKind::FileTooLarge)?;
+        on_backend!(self, |file| Ok(posix_fallocate(file, 0, length)?), file.allocate(bytes))
+    }
+
+    /// Asks the kernel to write the file now and to drop it from the page cache. It makes nothing
+    /// durable.
+    pub(crate) fn start_writeback(&self) {
+        match &self.0 {
+            Backend::Real(file) => {
+                let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+            }
+            #[cfg(test)]
+            Backend::Simulated(_) => {}
+        }
+    }
+
+    /// Makes contents and metadata durable, but not the name.
+    pub(crate) fn sync_all(&self) -> io::Result<()> {
+        on_backend!(self, |file| file.sync_all(), file.sync())
+    }
+
+    /// Makes contents and length durable, but not the name.
+    pub(crate) fn sync_data(&self) -> io::Result<()> {
+        on_backend!(self, |file| file.sync_data(), file.sync())
+    }
+
+    /// Fills `buffer` from `offset`, and leaves the position of `Read` and `Write` alone.
+    pub(crate) fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        on_backend!(self, |file| file.read_exact_at(buffer, offset))
+    }
+
+    /// Writes `bytes` at `offset`, and leaves the position of `Read` and `Write` alone. After an
+    /// error, a first part of them may be written.
+    pub(crate) fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        on_backend!(self, |file| file.write_all_at(bytes, offset))
+    }
+}
+
+impl Read for &File {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        on_backend!(self, |file| Read::read(&mut &*file, buffer), file.read(buffer))
+    }
+}
+
+impl Write for &File {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        on_backend!(self, |file| Write::write(&mut &*file, bytes), file.write(bytes))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Seek for &File {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        on_backend!(self, |file| Seek::seek(&mut &*file, to), file.seek(to))
+    }
+}
+
+impl Read for File {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        (&*self).read(buffer)
+    }
+}
+
+impl Write for File {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        (&*self).write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Seek for File {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        (&*self).seek(to)
+    }
+}
