@@ -7,6 +7,7 @@
 //!   the state they acknowledge is on disk ([`Persist::after`]).
 //! * Entries are passed on for applying only when they are committed *and* on this member's disk
 //!   (raft 0.7 does not count our own entries before [`RaftCore::persisted`]).
+//! * A configuration change takes effect only when its commit is on disk ([`ChangeBarrier`]).
 //! * `applied` never exceeds the persisted index.
 //! * Messages that would make the raft crate panic are filtered out before they reach it
 //!   ([`guard`]).
@@ -14,16 +15,19 @@
 //! No clock, disk or network is used here, and commands are opaque bytes.
 
 use raft::eraftpb::{
-    ConfChange, ConfState, Entry, HardState, Message, MessageType, Snapshot, SnapshotMetadata,
+    ConfChange, ConfChangeType, ConfState, Entry, HardState, Message, MessageType, Snapshot,
+    SnapshotMetadata,
 };
 use raft::{RawNode, SnapshotStatus, StateRole};
 
+use super::change_barrier::ChangeBarrier;
 use super::configuration::Configuration;
 use super::entry::entry_context;
 use super::guard::{self, LostEntries};
 use super::log_view::LogView;
 use super::proposals::Proposal;
 use super::read_index::{ReadRounds, Waiter};
+use crate::util::planted::{Bug, is_planted};
 
 /// The work that raft requests after a batch of events.
 #[derive(Default)]
@@ -85,6 +89,7 @@ pub struct RaftCore {
     applied: u64,
     was_leader: bool,
     configuration: Configuration,
+    barrier: ChangeBarrier,
     /// Number of the record with the current term and vote, until it is on disk.
     term_record: Option<u64>,
     /// The term whose leader's process has ended.
@@ -107,6 +112,7 @@ impl RaftCore {
         let node = RawNode::new(config, log, logger)?;
         let last_hard_state = node.raft.hard_state();
         let configuration = Configuration::new(node.raft.prs().conf().to_conf_state());
+        let barrier = ChangeBarrier::new(last_hard_state.commit, node.raft.raft_log.last_index());
         Ok(Self {
             node,
             reads: ReadRounds::default(),
@@ -115,6 +121,7 @@ impl RaftCore {
             applied: config.applied,
             was_leader: false,
             configuration,
+            barrier,
             term_record: None,
             leader_ended: None,
             lost: None,
@@ -123,16 +130,18 @@ impl RaftCore {
 
     /// One tick of the heartbeat clock.
     pub fn tick(&mut self) {
-        if guard::is_installing(&self.node) {
+        if guard::must_not_campaign(&self.node) {
             self.node.raft.election_elapsed = 0;
         }
         self.node.tick();
         self.reads.tick();
     }
 
-    /// Starts an election at once.
+    /// Starts an election at once, if this member can.
     pub fn campaign(&mut self) {
-        let _ = self.node.campaign();
+        if !guard::must_not_campaign(&self.node) {
+            let _ = self.node.campaign();
+        }
     }
 
     /// Shortens the wait for the first election, as if `ticks` had passed without a leader.
@@ -183,14 +192,31 @@ impl RaftCore {
     }
 
     /// Appends a configuration change. Returns false if that is not possible now: an earlier change
-    /// is not applied yet, or this member cannot propose.
+    /// is not applied yet, this member cannot propose, or it hands over its leadership first.
     pub fn propose_change(&mut self, origin: u64, id: u64, change: ConfChange) -> bool {
         // Raft would silently replace the change with an empty entry.
         if self.node.raft.has_pending_conf() {
             return false;
         }
+        if let Some(heir) = self.only_voter_after(&change) {
+            self.transfer(heir);
+            return false;
+        }
         let context = entry_context(origin, id).to_vec();
         self.node.propose_conf_change(context, change).is_ok()
+    }
+
+    /// The other of two voters, if `change` removes this one. That voter has to commit the removal
+    /// itself: if it missed the commit, it would wait for the vote of a member that has stopped.
+    fn only_voter_after(&self, change: &ConfChange) -> Option<u64> {
+        let own = self.node.raft.id;
+        let leaves = change.get_change_type() == ConfChangeType::RemoveNode
+            && change.node_id == own
+            && !is_planted(Bug::RemovedLeaderReads);
+        match *self.configuration.current().get_voters() {
+            [one, other] | [other, one] if leaves && one == own => Some(other),
+            _ => None,
+        }
     }
 
     /// Applies a committed configuration change that the state machine accepted.
@@ -228,13 +254,25 @@ impl RaftCore {
     /// Before its first commit in its term, a leader does not know the commit index. During a
     /// leadership transfer reads are held back as well, a rule learned from TiKV.
     fn serves_reads(&self) -> bool {
-        self.node.raft.commit_to_current_term() && self.node.raft.lead_transferee.is_none()
+        let raft = &self.node.raft;
+        self.leads_reads() && raft.commit_to_current_term() && raft.lead_transferee.is_none()
+    }
+
+    /// A removed leader refuses reads. If one voter is left, the raft crate takes it for this
+    /// member and confirms them without asking anybody.
+    fn leads_reads(&self) -> bool {
+        self.is_leader()
+            && (!guard::leads_after_removal(&self.node) || is_planted(Bug::RemovedLeaderReads))
     }
 
     /// The record with this number and all earlier ones are on disk.
     pub fn persisted(&mut self, number: u64) {
         self.outstanding = self.outstanding.saturating_sub(1);
         self.term_record.take_if(|record| *record <= number);
+        if self.barrier.persisted(number) {
+            // Followers learn the commit index before the change closes a connection.
+            self.node.ping();
+        }
         if guard::leads_after_removal(&self.node) {
             return;
         }
@@ -280,11 +318,7 @@ impl RaftCore {
     pub fn replace_leader(&mut self) {
         let raft = &self.node.raft;
         let vacant = raft.state == StateRole::Follower && raft.leader_id == raft::INVALID_ID;
-        if self.leader_ended.take() == Some(raft.term)
-            && vacant
-            && raft.promotable()
-            && !guard::is_installing(&self.node)
-        {
+        if self.leader_ended.take() == Some(raft.term) && vacant && raft.promotable() {
             self.campaign();
         }
     }
@@ -359,7 +393,8 @@ impl RaftCore {
         let mut actions = Actions::default();
         self.run_reads(&mut actions);
         if !self.node.has_ready() {
-            let idle = actions.refused_reads.is_empty();
+            actions.committed = self.barrier.pass(Vec::new());
+            let idle = actions.refused_reads.is_empty() && actions.committed.is_empty();
             return (!idle).then_some(actions);
         }
         let mut ready = self.node.ready();
@@ -380,6 +415,7 @@ impl RaftCore {
             self.node.mut_store().install(&meta);
             actions.install = Some(meta.clone());
             self.configuration.installs(meta.index, meta.get_conf_state().clone());
+            self.barrier.skip_held();
             persist.snapshot = Some(meta);
         }
         if let Some(hard_state) = ready.hs() {
@@ -391,14 +427,17 @@ impl RaftCore {
             self.node.mut_store().set_hard_state(hard_state);
         }
         self.node.mut_store().append(&persist.entries);
+        let commit = self.last_hard_state.commit;
+        persist.must_sync |= self.barrier.must_save(persist.number, &persist.entries, commit);
         actions.send = ready.take_messages();
+        self.barrier.hide_commit(&mut actions.send);
         if self.term_record.is_some() {
             // A single voter leads before its vote is on disk. If that vote were lost in a crash,
             // the same term could begin again with different entries. So learners must not receive
             // entries before the vote is durable.
             persist.after.append(&mut actions.send);
         }
-        actions.committed = ready.take_committed_entries();
+        actions.committed = self.barrier.pass(ready.take_committed_entries());
         self.node.advance_append_async(ready);
         self.write_or_complete(persist, &mut actions);
         Some(actions)
@@ -431,8 +470,7 @@ impl RaftCore {
     }
 
     fn run_reads(&mut self, actions: &mut Actions) {
-        let leads = self.is_leader();
-        if !leads {
+        if !self.leads_reads() {
             if self.was_leader || !self.reads.is_idle() {
                 actions.refused_reads = self.reads.refuse_all();
             }

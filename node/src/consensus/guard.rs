@@ -8,12 +8,24 @@ use raft::eraftpb::{Message, MessageType};
 use raft::{RawNode, StateRole};
 
 use super::log_view::LogView;
+use crate::util::planted::{Bug, is_planted};
 
 /// Whether a snapshot has replaced the log and is not applied yet. There must be no election then:
 /// before one, the raft crate reads all entries that are not applied, and these are gone.
 pub fn is_installing(node: &RawNode<LogView>) -> bool {
     let log = &node.raft.raft_log;
     log.applied + 1 < log.first_index()
+}
+
+/// Whether an election has to wait: for a snapshot, or for the disk of the only voter. That voter
+/// wins at once, and the raft crate demands that a new leader's whole log is on disk.
+pub fn must_not_campaign(node: &RawNode<LogView>) -> bool {
+    let raft = &node.raft;
+    let wins_unsynced = raft.state != StateRole::Leader
+        && raft.raft_log.persisted < raft.raft_log.last_index()
+        && raft.prs().is_singleton()
+        && !is_planted(Bug::CampaignBeforeSync);
+    wins_unsynced || is_installing(node)
 }
 
 /// Whether this leader has applied its own removal. It stays leader for a moment, so that the
@@ -78,7 +90,7 @@ pub fn sanitize(node: &RawNode<LogView>, mut message: Message) -> Option<Message
             message.commit_term = 0;
         }
         MessageType::MsgAppend if overwrites_committed(node, &message) => return None,
-        MessageType::MsgTimeoutNow if is_installing(node) => return None,
+        MessageType::MsgTimeoutNow if must_not_campaign(node) => return None,
         _ => {}
     }
     Some(message)

@@ -17,6 +17,7 @@
 //! Commands are opaque bytes here. Only [`core`] and [`router`] call raft.
 
 mod batching;
+mod change_barrier;
 pub mod configuration;
 pub mod core;
 pub mod entry;

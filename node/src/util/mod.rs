@@ -4,6 +4,7 @@ pub mod bytes_codec;
 pub mod faults;
 pub mod go_format;
 pub mod mailbox;
+pub mod planted;
 pub mod poll_times;
 pub mod prometheus;
 pub mod signal;

@@ -1,7 +1,6 @@
 //! Handwritten scenarios, each a bug that once existed.
 
 use bytes::Bytes;
-use raft::eraftpb::ConfChangeType;
 
 use super::*;
 
@@ -255,4 +254,70 @@ fn a_request_confirms_a_read_only_if_its_sender_and_the_leader_are_a_majority_of
     core.apply_change(&change(ConfChangeType::AddNode, 4)).expect("a good change");
     assert_eq!(core.read_index_confirmed_by(3, 2), None, "two of four");
     assert_eq!(follower(true).read_index_confirmed_by(2, 2), None);
+}
+
+#[test]
+fn a_change_has_no_effect_before_its_commit_is_on_disk() {
+    let mut core = leader(&[1, 2]);
+    acknowledge(&mut core, 2);
+    settle(&mut core);
+    assert!(core.propose_change(1, 1, change(ConfChangeType::RemoveNode, 2)));
+    settle(&mut core);
+    let index = core.status().last_index;
+    acknowledge(&mut core, 2);
+    core.tick();
+    let actions = core.poll().expect("a new commit index");
+    assert!(actions.committed.is_empty());
+    assert!(!actions.send.is_empty() && actions.send.iter().all(|sent| sent.commit < index));
+    let record = actions.persist.expect("a record of the commit index");
+    assert_eq!(record.hard_state.map(|state| state.commit), Some(index));
+    assert!(core.poll().is_none());
+    core.persisted(record.number);
+    let actions = core.poll().expect("the change");
+    assert_eq!(actions.committed.last().map(|entry| entry.index), Some(index));
+    assert!(actions.send.iter().any(|sent| sent.commit == index));
+    // The commit of a command still costs no write.
+    core.propose(command());
+    settle(&mut core);
+    acknowledge(&mut core, 2);
+    assert!(core.poll().is_some_and(|it| it.persist.is_none() && it.committed.len() == 1));
+}
+
+#[test]
+fn the_voter_that_remains_alone_commits_the_removal_of_the_leader() {
+    let mut core = leader(&[1, 2]);
+    acknowledge(&mut core, 2);
+    settle(&mut core);
+    assert!(!core.propose_change(1, 1, change(ConfChangeType::RemoveNode, 1)));
+    assert_eq!(core.transferring(), Some(2));
+}
+
+#[test]
+fn a_removed_leader_refuses_reads() {
+    let mut core = leader(&[1, 2]);
+    acknowledge(&mut core, 2);
+    settle(&mut core);
+    core.apply_change(&change(ConfChangeType::RemoveNode, 1)).expect("a good change");
+    assert_eq!(core.read_index_confirmed_by(2, 2), None);
+    core.read(Waiter::Local(7));
+    let actions = core.poll().expect("an answer");
+    assert_eq!((actions.reads, actions.refused_reads), (vec![], vec![Waiter::Local(7)]));
+}
+
+#[test]
+fn the_only_voter_campaigns_when_its_log_is_on_disk() {
+    let mut core = bootstrapped(&[1, 2], &[]);
+    let mut append = message(MessageType::MsgAppend, 2, 2);
+    (append.index, append.log_term) = (1, 1);
+    append.set_entries(vec![Entry { index: 2, term: 2, ..Entry::default() }].into());
+    core.step(append);
+    let stalled = core.poll().and_then(|actions| actions.persist).expect("an entry to write");
+    core.apply_change(&change(ConfChangeType::RemoveNode, 2)).expect("a good change");
+    core.step(message(MessageType::MsgTimeoutNow, 2, 2));
+    core.campaign();
+    (0..50).for_each(|_| core.tick());
+    assert!(!core.is_leader());
+    core.persisted(stalled.number);
+    (0..20).for_each(|_| core.tick());
+    assert!(core.is_leader());
 }
