@@ -11,8 +11,22 @@ pub struct Hello {
     /// 16 random bytes, different for each data directory
     #[prost(bytes = "bytes", tag = "4")]
     pub directory_id: ::prost::bytes::Bytes,
+    /// always 2, which every member speaks
     #[prost(uint32, tag = "5")]
     pub protocol: u32,
+    /// the highest version that the sender speaks; 2 if absent
+    #[prost(uint32, optional, tag = "6")]
+    pub protocol_max: ::core::option::Option<u32>,
+    /// of the receiver, if the sender's member list has it
+    #[prost(bytes = "bytes", optional, tag = "7")]
+    pub to_directory_id: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// From protocol 3 on, what the sender writes when its Hello is accepted, before any Frame.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Introduction {
+    /// of the sender; the receiver's member list may be older
+    #[prost(string, repeated, tag = "1")]
+    pub peer_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Entry {
@@ -138,6 +152,9 @@ pub struct Answer {
     /// why the receiver closes the connection; otherwise empty
     #[prost(string, tag = "2")]
     pub refusal: ::prost::alloc::string::String,
+    /// as in Hello; only in the answer to it
+    #[prost(uint32, optional, tag = "3")]
+    pub protocol_max: ::core::option::Option<u32>,
 }
 /// A part of a snapshot file. The SHA-256 of the whole file is verified before raft receives the
 /// MsgSnapshot.

@@ -7,20 +7,23 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use proto::peer::{Answer, Frame, Hello, Ping, frame};
+use proto::peer::{Answer, Frame, Hello, Introduction, Ping, frame};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
 use super::super::inputs::Input;
 use super::super::message;
+use super::admission::{self, INTRODUCTION_PROTOCOL, PROTOCOL_MAX, Refusal};
 use super::dial::REMOVED_TEXT;
 use super::framing::{self, Decoder};
-use super::{PREFACE, PROTOCOL, Transport};
+use super::{PREFACE, Transport};
 use crate::metrics::Metrics;
 use crate::net::Connection;
 
-/// Longest accepted [`Hello`]; they have about 50 bytes.
+/// Longest accepted [`Hello`]; they have about 75 bytes.
 const HELLO_BYTES_MAX: usize = 256;
+/// Longest accepted [`Introduction`].
+const INTRODUCTION_BYTES_MAX: usize = 1 << 20;
 /// Longest accepted frame: a single entry can be as large as a request.
 const FRAME_BYTES_MAX: usize = 1 << 30;
 /// A read of at least this size shows that more is coming.
@@ -31,35 +34,10 @@ const SILENCE: Duration = Duration::from_secs(20);
 
 /// Verifies a peer's [`Hello`] and returns its member id. The error is the text for the peer.
 pub fn check_hello(transport: &Transport, hello: &Hello) -> Result<u64, String> {
-    let identity = &transport.identity;
-    if hello.cluster_id != identity.cluster_id {
-        return Err(format!(
-            "cluster ID mismatch: this is {:x}, the peer belongs to {:x}",
-            identity.cluster_id, hello.cluster_id
-        ));
-    }
-    if hello.protocol != PROTOCOL {
-        return Err(format!("peer protocol {} is not {PROTOCOL}", hello.protocol));
-    }
-    if hello.to != identity.member_id || hello.from == identity.member_id {
-        return Err(format!("this is member {:x}, not {:x}", identity.member_id, hello.to));
-    }
-    let members = transport.members();
-    if members.is_removed(hello.from) {
-        return Err(REMOVED_TEXT.to_owned());
-    }
-    let Some(member) = members.get(hello.from) else {
-        // The member may have been added by an entry that is not applied here yet.
-        return Err(format!("member {:x} is not known here", hello.from));
-    };
-    if !member.directory_id.is_empty() && member.directory_id[..] != hello.directory_id[..] {
-        return Err(format!(
-            "member {:x} was started before with another data directory; remove it from the \
-             cluster and add it again",
-            hello.from
-        ));
-    }
-    Ok(hello.from)
+    let is_introduced = transport.introduced.read().contains_key(&hello.from);
+    admission::admit(&transport.identity, &transport.members(), hello, is_introduced)
+        .map(|()| hello.from)
+        .map_err(|refusal| refusal.to_string())
 }
 
 /// Serves a connection until it ends, if it carries frames. One that speaks HTTP is returned.
@@ -87,8 +65,13 @@ pub async fn serve(transport: &Arc<Transport>, mut connection: Connection) -> Op
     };
     let refusal = match check_hello(transport, &hello) {
         Ok(from) => {
-            decoder.set_limit(FRAME_BYTES_MAX);
-            receive(transport, from, &mut connection, decoder).await
+            let welcome = welcome(transport, &hello, &mut connection, &mut decoder);
+            if timeout(limit, welcome).await.ok()?.ok()? {
+                decoder.set_limit(FRAME_BYTES_MAX);
+                receive(transport, from, &mut connection, decoder).await
+            } else {
+                Some(Refusal::Unknown(from).to_string())
+            }
         }
         Err(refusal) => Some(refusal),
     };
@@ -96,6 +79,23 @@ pub async fn serve(transport: &Arc<Transport>, mut connection: Connection) -> Op
         let _ = timeout(limit, refuse(connection, refusal)).await;
     }
     None
+}
+
+/// Answers an accepted [`Hello`], and reads the peer's [`Introduction`] if it sends one. Returns
+/// false if there is no room for a link to that peer.
+async fn welcome(
+    transport: &Arc<Transport>,
+    hello: &Hello,
+    connection: &mut Connection,
+    decoder: &mut Decoder,
+) -> io::Result<bool> {
+    answer(connection, Answer { protocol_max: Some(PROTOCOL_MAX), ..Answer::default() }).await?;
+    if admission::agreed_protocol(hello.protocol_max) < INTRODUCTION_PROTOCOL {
+        return Ok(true);
+    }
+    decoder.set_limit(INTRODUCTION_BYTES_MAX);
+    let Introduction { peer_urls } = framing::receive(connection, decoder).await?;
+    Ok(transport.introduce(hello.from, peer_urls))
 }
 
 async fn answer(connection: &mut Connection, answer: Answer) -> io::Result<()> {
@@ -142,23 +142,13 @@ async fn receive_frames(
     mut decoder: Decoder,
 ) -> io::Result<Option<String>> {
     let mut inputs = Vec::new();
-    // The hello is answered like a ping.
-    let mut ping = Some(Ping::default());
+    // Frames may have arrived together with the introduction.
+    let mut received = 0;
     loop {
-        if let Some(Ping { sent_us }) = ping.take() {
-            let answer = answer(connection, Answer { sent_us, ..Answer::default() });
-            timeout(SILENCE, answer).await??;
-        }
-        let received = timeout(SILENCE, connection.read_buf(decoder.room())).await??;
-        if received == 0 {
-            return Ok(None);
-        }
         if transport.members.read().is_removed(from) {
             return Ok(Some(REMOVED_TEXT.to_owned()));
         }
-        if let Some(counts) = transport.counts_of(from) {
-            counts.received_bytes.fetch_add(received as u64, Ordering::Relaxed);
-        }
+        let mut ping = None;
         while let Some(frame) = decoder.decode::<Frame>()? {
             match frame.kind {
                 Some(frame::Kind::Ping(sent)) => ping = Some(sent),
@@ -168,6 +158,17 @@ async fn receive_frames(
         }
         if !inputs.is_empty() {
             transport.deliver(&mut inputs, received < LOAD_BYTES);
+        }
+        if let Some(Ping { sent_us }) = ping {
+            let answer = answer(connection, Answer { sent_us, ..Answer::default() });
+            timeout(SILENCE, answer).await??;
+        }
+        received = timeout(SILENCE, connection.read_buf(decoder.room())).await??;
+        if received == 0 {
+            return Ok(None);
+        }
+        if let Some(counts) = transport.counts_of(from) {
+            counts.received_bytes.fetch_add(received as u64, Ordering::Relaxed);
         }
     }
 }

@@ -4,16 +4,18 @@
 //! link for that long has lost its leader anyway.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::select_ok;
-use proto::peer::Answer;
 use proto::peer::peer_client::PeerClient;
+use proto::peer::{Answer, Introduction};
 use tokio::io::{AsyncRead, AsyncWriteExt as _};
 use tokio::time::{sleep_until, timeout};
 use tonic::transport::{Channel, Endpoint};
 
 use super::super::inputs::{Input, StopReason};
+use super::admission::{self, INTRODUCTION_PROTOCOL};
 use super::attempts::Attempts;
 use super::framing::{self, Decoder};
 use super::{Connection, LinkState, PREFACE, Transport};
@@ -32,6 +34,9 @@ const ATTEMPTS: u32 = 10;
 const AT_ONCE: u32 = 4;
 /// The longest interval between pings, which also measure the round-trip time.
 const PING_INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// A member that a peer reports as removed stops after this time. It may be about to apply the
+/// removal, and to answer the client that asked for it.
+const REMOVED_DELAY: Duration = Duration::from_millis(500);
 /// The error that a removed member gets from its peers; it stops then. The text is etcd's.
 pub const REMOVED_TEXT: &str = "the member has been permanently removed from the cluster";
 
@@ -80,6 +85,8 @@ struct Accepted {
     stream: net::Connection,
     answers: Decoder,
     channel: Channel,
+    urls: Vec<String>,
+    protocol: u32,
 }
 
 /// Why there is no connection.
@@ -110,7 +117,8 @@ async fn open(transport: &Transport, member: u64, urls: &[String]) -> Result<Acc
     let ((mut stream, url), _) = select_ok(urls.iter().map(|url| Box::pin(dial(url)))).await?;
     let mut answers = Decoder::new(ANSWER_BYTES_MAX);
     let mut greeting = PREFACE.to_vec();
-    framing::encode(&transport.identity.hello(member), &mut greeting);
+    let members = transport.members();
+    framing::encode(&transport.identity.link_hello(member, &members), &mut greeting);
     let answer = async {
         // If the peer has refused this member's certificate, writing may fail, and reading returns
         // the reason.
@@ -130,17 +138,44 @@ async fn open(transport: &Transport, member: u64, urls: &[String]) -> Result<Acc
     if !answer.refusal.is_empty() {
         return Err(Failure { why: refused(transport, answer.refusal), is_alive: true });
     }
+    let protocol = admission::agreed_protocol(answer.protocol_max);
+    if protocol >= INTRODUCTION_PROTOCOL {
+        let own = members.get(transport.identity.member_id);
+        let peer_urls = own.map(|own| own.peer_urls.clone()).unwrap_or_default();
+        let mut bytes = Vec::new();
+        framing::encode(&Introduction { peer_urls }, &mut bytes);
+        let write = async { stream.write_all(&bytes).await.and(stream.flush().await) };
+        let written = timeout(limit, write).await.unwrap_or_else(|late| Err(late.into()));
+        written.map_err(|error| error.to_string())?;
+    }
     let configure = |endpoint| configure(endpoint, limit, limit);
     let channel = transport.dialer.connect_lazily(url, 2 * limit, |_, error| error, configure)?;
-    Ok(Accepted { stream, answers, channel })
+    Ok(Accepted { stream, answers, channel, urls: urls.to_vec(), protocol })
+}
+
+/// The URLs for the next attempt. Those that `member` has named may be newer or older than the
+/// `listed` ones, so they take turns.
+fn next_urls(
+    transport: &Transport,
+    member: u64,
+    listed: &[String],
+    turn: &AtomicBool,
+) -> Vec<String> {
+    let is_turn = turn.fetch_not(Ordering::Relaxed);
+    match transport.introduced.read().get(&member) {
+        Some(named) if !named.is_empty() && (listed.is_empty() || is_turn) => named.clone(),
+        _ => listed.to_vec(),
+    }
 }
 
 /// Keeps a connection to `member` open, on which the frames of its queue are sent.
 pub async fn run(transport: Arc<Transport>, member: u64, urls: Vec<String>, state: Arc<LinkState>) {
     let mut attempts = Attempts::new(transport.timeout / ATTEMPTS);
+    let turn = AtomicBool::new(false);
     loop {
         let attempt = || async {
             let started = Instant::now();
+            let urls = next_urls(&transport, member, &urls, &turn);
             let outcome = open(&transport, member, &urls).await;
             if let Err(Failure { is_alive: false, .. }) = outcome
                 && started.elapsed() < transport.timeout / AT_ONCE
@@ -187,11 +222,12 @@ async fn send_frames(
     accepted: Accepted,
     state: &LinkState,
 ) -> String {
-    let Accepted { stream, answers, channel } = accepted;
+    let Accepted { stream, answers, channel, urls, protocol } = accepted;
     let (reader, writer) = tokio::io::split(stream);
     state.outbox.open(writer);
     let _open = Open(state);
-    state.connection.send_replace(Some(Connection { since: Instant::now(), channel }));
+    let since = Instant::now();
+    state.connection.send_replace(Some(Connection { since, urls, protocol, channel }));
     state.peer_exit.lock().connected();
     if state.logged_failure.lock().take().is_some() {
         tracing::info!(peer_id = %format!("{member:x}"), "peer became active");
@@ -242,7 +278,11 @@ async fn ping(
 /// Handles a peer's refusal and returns its reason.
 fn refused(transport: &Transport, why: String) -> String {
     if why.contains(REMOVED_TEXT) {
-        let _ = transport.stop.send(StopReason(why.clone()));
+        let (stop, reason) = (transport.stop.clone(), StopReason(why.clone()));
+        transport.runtime.spawn(async move {
+            tokio::time::sleep(REMOVED_DELAY).await;
+            let _ = stop.send(reason);
+        });
     }
     why
 }

@@ -2,7 +2,11 @@
 //!
 //! A connection begins with [`PREFACE`] and a [`peer::Hello`] that names the cluster, both members
 //! and the sender's data directory. The peer verifies it before it reads anything else
-//! ([`accept`]), and then receives frames ([`framing`]). It writes only answers to pings.
+//! ([`admission`]), and then receives frames ([`framing`]). It writes only answers to pings.
+//!
+//! Hello and answer state the highest version of the protocol that each side speaks, and both use
+//! the lower one. From version 3 on the sender then names its peer URLs, so that a member with an
+//! old member list can answer its leader.
 //!
 //! Sending never blocks ([`outbox`]). Raft tolerates lost messages and is notified of them
 //! ([`Input::Unreachable`]). Everything else that members ask each other is gRPC on connections of
@@ -13,6 +17,7 @@
 //! heartbeats either.
 
 pub mod accept;
+pub mod admission;
 mod attempts;
 pub mod dial;
 mod framing;
@@ -30,12 +35,13 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use proto::peer::frame;
 use proto::peer::peer_client::PeerClient;
-use proto::peer::{self, frame};
 use raft::eraftpb::{Message, MessageType};
 use tokio::sync::{Notify, mpsc, watch};
 use tonic::transport::Channel;
 
+use self::admission::PROTOCOL;
 use self::outbox::Outbox;
 use self::peer_exit::PeerExit;
 use super::guard::LostEntries;
@@ -45,33 +51,22 @@ use super::raft_loop::SharedRaft;
 use super::wal::Identity;
 use crate::metrics::PeerCounts;
 use crate::net::Dialer;
-use crate::state::membership::{Member, Members};
+use crate::state::membership::Members;
 use crate::util::mailbox::Sender;
 
 /// The members try to replace a leader whose process has ended one after the other, this part of
 /// the time limit for an answer apart. An election takes less on most networks.
 const TURNS: u32 = 20;
 
-/// Version of the protocol between members.
-pub const PROTOCOL: u32 = 2;
+/// The most peers that a member accepts although its member list lacks them.
+const UNLISTED_MAX: usize = 64;
 
 /// The first bytes of a connection that carries frames. HTTP and TLS begin differently.
 const PREFACE: &[u8] = b"ETUI-RAFT";
 
-impl Identity {
-    fn hello(&self, to: u64) -> peer::Hello {
-        peer::Hello {
-            cluster_id: self.cluster_id,
-            from: self.member_id,
-            to,
-            directory_id: self.directory_id.to_vec().into(),
-            protocol: PROTOCOL,
-        }
-    }
-}
-
 /// The sending side of the link to one peer.
 struct PeerLink {
+    /// Those of the member list; none if that lacks the peer.
     urls: Vec<String>,
     state: Arc<LinkState>,
     task: tokio::task::JoinHandle<()>,
@@ -86,6 +81,10 @@ impl Drop for PeerLink {
 /// A connection on which the peer has accepted this member.
 struct Connection {
     since: Instant,
+    /// The peer's URLs, of which one has worked.
+    urls: Vec<String>,
+    /// The agreed version of the protocol.
+    protocol: u32,
     /// For requests to the peer; connects when it is used.
     channel: Channel,
 }
@@ -175,6 +174,8 @@ pub struct Transport {
     started: Instant,
     links: RwLock<HashMap<u64, PeerLink>>,
     members: RwLock<Arc<Members>>,
+    /// The peer URLs that accepted peers have named as their own.
+    introduced: RwLock<HashMap<u64, Vec<String>>>,
     appends: Appends,
     stop: mpsc::UnboundedSender<StopReason>,
     /// Set when raft has started.
@@ -202,6 +203,7 @@ impl Transport {
             started: Instant::now(),
             links: RwLock::default(),
             members: RwLock::default(),
+            introduced: RwLock::default(),
             appends: Appends::default(),
             stop,
             raft: OnceLock::new(),
@@ -228,24 +230,44 @@ impl Transport {
         self.members.read().clone()
     }
 
-    /// Opens and closes links so that there is one to every other member.
+    /// Opens and closes links so that there is one to every other member, and to every accepted
+    /// peer that the list lacks.
     pub fn set_members(self: &Arc<Self>, members: &Members) {
         let mut links = self.links.write();
-        links.retain(|id, link| {
-            members.get(*id).is_some_and(|member| member.peer_urls == link.urls)
+        let mut introduced = self.introduced.write();
+        introduced.retain(|id, _| !members.is_removed(*id));
+        links.retain(|id, link| match members.get(*id) {
+            Some(member) => member.peer_urls == link.urls,
+            None => introduced.contains_key(id),
         });
         for member in members.iter() {
             if member.id != self.identity.member_id && !links.contains_key(&member.id) {
-                links.insert(member.id, self.link(member));
+                links.insert(member.id, self.link(member.id, member.peer_urls.clone()));
             }
         }
         *self.members.write() = Arc::new(members.clone());
     }
 
-    fn link(self: &Arc<Self>, member: &Member) -> PeerLink {
+    /// Records the peer URLs that an accepted peer has named, and opens a link if there is none.
+    /// Returns false if there are too many unlisted peers.
+    fn introduce(self: &Arc<Self>, member: u64, urls: Vec<String>) -> bool {
+        let mut links = self.links.write();
+        let members = self.members();
+        if members.is_removed(member) {
+            return true;
+        }
+        let unlisted = links.keys().filter(|id| members.get(**id).is_none()).count();
+        if !links.contains_key(&member) && unlisted >= UNLISTED_MAX {
+            return false;
+        }
+        self.introduced.write().insert(member, urls);
+        links.entry(member).or_insert_with(|| self.link(member, Vec::new()));
+        true
+    }
+
+    fn link(self: &Arc<Self>, member: u64, urls: Vec<String>) -> PeerLink {
         let state = Arc::new(LinkState::new());
-        let urls = member.peer_urls.clone();
-        let running = dial::run(self.clone(), member.id, urls.clone(), state.clone());
+        let running = dial::run(self.clone(), member, urls.clone(), state.clone());
         PeerLink { urls, state, task: self.runtime.spawn(running) }
     }
 
@@ -367,8 +389,18 @@ impl Transport {
         u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// Peer URLs of a member.
+    /// Peer URLs of a member: those of its connection, or else those of the member list.
     pub fn urls(&self, member: u64) -> Vec<String> {
-        self.links.read().get(&member).map(|link| link.urls.clone()).unwrap_or_default()
+        let links = self.links.read();
+        let Some(link) = links.get(&member) else { return Vec::new() };
+        let connection = link.state.connection.borrow();
+        connection.as_ref().map_or(&link.urls, |connection| &connection.urls).clone()
+    }
+
+    /// The version of the protocol that is agreed with `member`; 2 while there is no connection.
+    pub fn protocol_of(&self, member: u64) -> u32 {
+        let agreed =
+            |link: &PeerLink| link.state.connection.borrow().as_ref().map(|it| it.protocol);
+        self.links.read().get(&member).and_then(agreed).unwrap_or(PROTOCOL)
     }
 }

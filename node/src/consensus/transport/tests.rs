@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use super::framing::{self, Decoder};
 use super::*;
 use crate::net::{self, Socket, TlsOptions, tls::Tls};
+use crate::state::membership::Member;
 use crate::util::mailbox::{Receiver, mailbox};
 
 const CLUSTER: u64 = 7;
@@ -83,9 +84,10 @@ fn members(rigs: &[&Rig]) -> Members {
     Members::new(CLUSTER, rigs.iter().map(member))
 }
 
+/// The greeting of a member that speaks only protocol 2.
 fn hello(cluster_id: u64) -> Vec<u8> {
-    let hello =
-        Hello { cluster_id, from: 2, to: 1, directory_id: vec![1; 16].into(), protocol: PROTOCOL };
+    let directory_id = vec![1; 16].into();
+    let hello = Hello { cluster_id, from: 2, to: 1, directory_id, protocol: 2, ..Hello::default() };
     let mut bytes = PREFACE.to_vec();
     framing::encode(&hello, &mut bytes);
     bytes
@@ -123,13 +125,50 @@ async fn frames_arrive_until_the_peer_ends_and_its_end_is_noticed() {
     assert_eq!(received, [0, 1, 2]);
     // The process of member 2 ends: its connections close, and new ones are refused.
     two.accepting.abort();
-    two.transport.set_members(&Members::new(CLUSTER, []));
+    let mut without_links = Members::new(CLUSTER, []);
+    without_links.restore_removed(1);
+    two.transport.set_members(&without_links);
     let mut inputs = Vec::new();
     while !inputs.iter().any(|input| matches!(input, Input::ProcessEnded(2))) {
         inputs.extend(in_time(one.next()).await);
     }
     assert!(inputs.iter().any(|input| matches!(input, Input::Unreachable(2))));
     assert!(!one.transport.send_frame(2, frame::Kind::ReadAsk(ReadIndexAsk::default())));
+}
+
+#[tokio::test]
+async fn a_member_with_an_old_list_reaches_a_peer_that_was_added_or_has_moved() {
+    for has_moved in [false, true] {
+        let old = Rig::start(1, Duration::from_secs(5)).await;
+        let new = Rig::start(2, Duration::from_secs(5)).await;
+        // Its former address accepts connections, and never answers.
+        let former = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut list = members(&[&old]);
+        if has_moved {
+            let peer_urls = vec![format!("http://{}", former.local_addr().unwrap())];
+            list.restore(Member { id: 2, peer_urls, ..Member::default() });
+        }
+        old.transport.set_members(&list);
+        assert_eq!(old.transport.protocol_of(2), 2);
+        new.transport.set_members(&members(&[&old, &new]));
+        in_time(async {
+            while old.transport.connected_for(2).is_none() {
+                tokio::task::yield_now().await;
+            }
+        })
+        .await;
+        // It applies another change of the list, which says nothing new of this peer.
+        old.transport.set_members(&list);
+        assert_eq!(old.transport.urls(2), std::slice::from_ref(&new.url));
+        assert_eq!(old.transport.protocol_of(2), 3);
+        assert_eq!(accept::check_hello(&old.transport, &new.transport.identity.hello(1)), Ok(2));
+        assert!(old.transport.send_frame(2, frame::Kind::ReadAsk(ReadIndexAsk::default())));
+        old.transport.flush();
+        assert!(matches!(in_time(new.next()).await[..], [Input::Frame { from: 1, .. }]));
+        list.restore_removed(2);
+        old.transport.set_members(&list);
+        assert!(accept::check_hello(&old.transport, &new.transport.identity.hello(1)).is_err());
+    }
 }
 
 #[tokio::test]
