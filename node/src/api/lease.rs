@@ -22,7 +22,7 @@ use super::credentials::Credentials;
 use super::packed::ITEMS_MAX;
 use super::response_stream::ResponseStream;
 use super::{Service, check_permission, unexpected};
-use crate::config::features::Feature;
+use crate::context::lease_keeper::RenewalStep;
 use crate::metrics::Metrics;
 use crate::rpc_errors::{self, to_status};
 use crate::state::apply::{Reply, permissions};
@@ -33,68 +33,48 @@ use crate::util::turns;
 const GRANT_COST: u64 = 64;
 /// Delay between attempts while there is no leader.
 const RETRY: Duration = Duration::from_millis(50);
-/// How long the leader waits for committed entries to be applied before it answers.
-const APPLY_WAIT: Duration = Duration::from_secs(1);
 
 impl Service {
-    /// Renews a lease if this member leads; `Ok(None)` if there is no such lease.
+    /// Renews a lease if this member leads; `Ok(None)` if there is no such lease. After an error
+    /// of consensus, the caller asks whichever member leads then.
     pub async fn renew_here(&self, id: i64) -> Result<Option<i64>, LeaseError> {
-        self.reset_checkpoint(id).await?;
-        let renew = || {
-            let renewed = self.member.lessor.lock().renew(id, self.member.now());
-            match renewed {
-                Ok(ttl) => {
-                    Metrics::count(&self.member.metrics.leases_renewed);
-                    Ok(Some(ttl))
+        let (member, handle) = (&self.member, &self.handle);
+        let commit = handle.progress().commit.load(Ordering::Relaxed);
+        let mut renewal = member.leases().begin(id, commit, member.now());
+        loop {
+            let applied = handle.applied();
+            let step = member.leases().renew(&renewal, applied, member.now());
+            match step {
+                RenewalStep::Renewed(ttl) => {
+                    Metrics::count(&member.metrics.leases_renewed);
+                    return Ok(Some(ttl));
                 }
-                Err(LeaseError::NotFound) => Ok(None),
-                Err(error) => Err(error),
+                RenewalStep::NotFound => return Ok(None),
+                RenewalStep::NotLeader => return Err(LeaseError::NotLeader),
+                RenewalStep::Confirm => {
+                    handle.linearize().await.map_err(|_| LeaseError::NotLeader)?;
+                    member.leases().confirmed(&mut renewal);
+                }
+                RenewalStep::AwaitApplied(index) => {
+                    handle.wait_applied(index).await.map_err(|_| LeaseError::NotLeader)?;
+                }
+                RenewalStep::ClearCheckpoint { term, generation } => {
+                    let leases = vec![lease_checkpoint::Lease { id, remaining_ttl: 0 }];
+                    let kind = Kind::LeaseCheckpoint(LeaseCheckpoint { leases });
+                    let cleared = handle.propose_in_term(permissions::encode_by_member(kind), term);
+                    cleared.await.map_err(|_| LeaseError::NotLeader)?;
+                    member.leases().checkpoint_cleared(&renewal, generation);
+                }
             }
-        };
-        if self.member.config.maintenance.features.enabled(Feature::FastLeaseKeepAlive)
-            && let Some(ttl) = renew()?
-        {
-            return Ok(Some(ttl));
-        }
-        self.wait_applied().await;
-        renew()
-    }
-
-    /// Waits until committed entries are applied here: another member may have acknowledged them
-    /// already.
-    async fn wait_applied(&self) {
-        let commit = self.handle.progress().commit.load(Ordering::Relaxed);
-        let _ = tokio::time::timeout(APPLY_WAIT, self.handle.wait_applied(commit)).await;
-    }
-
-    /// Resets the checkpoint of a lease through raft before a renewal. Otherwise a new leader would
-    /// restore the shorter remaining TTL.
-    async fn reset_checkpoint(&self, id: i64) -> Result<(), LeaseError> {
-        let Some(generation) = self.member.lessor.lock().checkpoint_generation(id) else {
-            return Ok(());
-        };
-        let term = self.handle.leadership().term;
-        let leases = vec![lease_checkpoint::Lease { id, remaining_ttl: 0 }];
-        let command =
-            permissions::encode_by_member(Kind::LeaseCheckpoint(LeaseCheckpoint { leases }));
-        match self.handle.propose_in_term(command, term).await {
-            Ok(_) => {
-                self.member.lessor.lock().checkpoint_cleared(id, generation);
-                Ok(())
-            }
-            // Leadership has changed: the new leader has to be asked.
-            Err(_) => Err(LeaseError::NotLeader),
         }
     }
 
-    /// Remaining and granted TTL in seconds, if this member leads.
+    /// Remaining and granted TTL in seconds, if this member leads. It is a linearizable read.
     pub async fn time_left_here(&self, id: i64) -> Result<Option<(i64, i64)>, LeaseError> {
-        self.wait_applied().await;
+        self.handle.linearize().await.map_err(|_| LeaseError::NotLeader)?;
         let Some(granted) = self.member.state.read().leases.ttl(id) else { return Ok(None) };
-        let lessor = self.member.lessor.lock();
-        if !lessor.leading() {
-            return Err(LeaseError::NotLeader);
-        }
+        let mut keeper = self.member.leases();
+        let (lessor, _) = keeper.active().ok_or(LeaseError::NotLeader)?;
         Ok(lessor.remaining(id, self.member.now()).map(|left| (left, granted)))
     }
 
@@ -300,10 +280,7 @@ impl Lease for Service {
             state.leases.len() > ITEMS_MAX
         };
         let read = |service: &Self| {
-            let timed = {
-                let lessor = service.member.lessor.lock();
-                lessor.leading().then(|| lessor.expiries())
-            };
+            let timed = service.member.leases().active().map(|(lessor, _)| lessor.expiries());
             let ids = match timed {
                 Some(mut leases) => {
                     leases.sort_unstable();

@@ -10,7 +10,7 @@
 //! | `LeaseCheckpoint` | the remaining TTL of long leases survives a change of leader |
 //! | `LeaseCheckpointPersist` | no effect; checkpoints are always persisted, as in etcd 3.6 |
 //! | `StopGRPCServiceOnDefrag` | the gRPC health service reports NOT_SERVING while defragmenting |
-//! | `FastLeaseKeepAlive` | a renewal does not wait for the applied index |
+//! | `FastLeaseKeepAlive` | renewals share a recent confirmation of the leader |
 //! | `PriorityRequest` | requests that free space are accepted even if too many requests wait |
 //! | `SetMemberLocalAddr`, `TxnModeWriteWithSharedBuffer` | no effect |
 

@@ -121,6 +121,7 @@ impl Applier {
     }
 
     fn entries(&self, entries: Vec<Entry>) {
+        self.member.before_entries(&entries);
         let begin = Instant::now();
         let count = entries.len();
         let mut rest = entries.into_iter().peekable();
@@ -136,6 +137,7 @@ impl Applier {
                 self.change(&entry);
             }
         }
+        self.member.after_entries();
         report_if_slow(&self.member, begin.elapsed(), count);
     }
 

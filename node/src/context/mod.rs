@@ -5,19 +5,22 @@
 //! `maintenance` read it.
 
 pub mod apply_thread;
+pub mod lease_keeper;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
+use raft::eraftpb::Entry;
 use tokio::sync::{mpsc, watch};
 
+use self::lease_keeper::LeaseKeeper;
 use crate::authn::Login;
 use crate::config::Config;
 use crate::config::features::Feature;
-use crate::consensus::inputs::StopReason;
+use crate::consensus::inputs::{Leadership, StopReason};
 use crate::consensus::transport::Transport;
 use crate::consensus::transport::dial::REMOVED_TEXT;
 use crate::consensus::wal::Identity;
@@ -27,7 +30,6 @@ use crate::metrics::v2_stats::V2Stats;
 use crate::rpc_errors::{go_text, to_status};
 use crate::state::apply::{LeaseEvent, State};
 use crate::state::auth::{AuthEvent, Caller, PermissionCheck, Tokens};
-use crate::state::lease::Lessor;
 use crate::state::mvcc::Change;
 use crate::state::v2;
 use crate::storage::store::{Store, StoreError};
@@ -51,7 +53,9 @@ pub struct ServerContext {
     pub state: RwLock<State>,
     pub store: Store,
     pub watchers: Arc<Watchers>,
-    pub lessor: Mutex<Lessor>,
+    /// Used through [`ServerContext::leases`].
+    pub lease_keeper: Mutex<LeaseKeeper>,
+    pub leadership: watch::Receiver<Leadership>,
     pub login: Login,
     pub tokens: Mutex<Tokens>,
     /// The last log index at the start of this server. Replaying entries up to it must not
@@ -112,6 +116,27 @@ impl ServerContext {
         if self.config.only_for_viewing { Duration::ZERO } else { self.started.elapsed() }
     }
 
+    /// The lease keeper, informed of the current leadership. Lock the state first, if at all.
+    pub fn leases(&self) -> MutexGuard<'_, LeaseKeeper> {
+        let mut keeper = self.lease_keeper.lock();
+        let leadership = *self.leadership.borrow();
+        keeper.follow(leadership, self.now());
+        keeper
+    }
+
+    /// Called by the apply thread before `entries`: a revocation waits until a replaced leader
+    /// answers no more renewals.
+    pub fn before_entries(&self, entries: &[Entry]) {
+        let delay = self.leases().apply_delay(entries, self.now());
+        std::thread::sleep(delay);
+    }
+
+    /// Called by the apply thread after entries: starts lease expiry on a new leader.
+    pub fn after_entries(&self) {
+        let state = self.state.read();
+        self.leases().promote_if_due(&state, self.now());
+    }
+
     /// Passes applied changes on to tokens, watchers and the lessor. Auth changes come first: a
     /// user whose permission was revoked must not receive events of later changes.
     pub fn publish(&self, changes: &[Vec<Change>], leases: &[LeaseEvent], auth: &[AuthEvent]) {
@@ -123,19 +148,16 @@ impl ServerContext {
             return;
         }
         let now = self.now();
-        let mut lessor = self.lessor.lock();
+        let mut keeper = self.leases();
         for event in leases {
             match *event {
-                LeaseEvent::Granted(id, ttl) => {
+                LeaseEvent::Granted(_, ttl) => {
                     Metrics::count(&self.metrics.leases_granted);
                     self.metrics.lease_ttl.observe_value(ttl as f64);
-                    lessor.granted(id, ttl, now);
                 }
-                LeaseEvent::Revoked(id) => {
-                    Metrics::count(&self.metrics.leases_revoked);
-                    lessor.revoked(id);
-                }
+                LeaseEvent::Revoked(_) => Metrics::count(&self.metrics.leases_revoked),
             }
+            keeper.track(*event, now);
         }
     }
 

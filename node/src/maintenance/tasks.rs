@@ -85,34 +85,22 @@ pub async fn lease_clock(member: Arc<ServerContext>, handle: Handle) {
     let mut leadership = handle.watch_leadership();
     let mut tick = tokio::time::interval(LEASE_TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut led_term = 0;
     loop {
         tokio::select! {
             changed = leadership.changed() => if changed.is_err() { return },
             _ = tick.tick() => {}
         }
-        let now = *leadership.borrow_and_update();
-        if !now.is_leader {
-            if led_term != 0 {
-                member.lessor.lock().demote();
-                led_term = 0;
-            }
-            continue;
-        }
-        if led_term != now.term {
-            promote(&member);
-            led_term = now.term;
-        }
-        let (expired, checkpoints) = {
-            let mut lessor = member.lessor.lock();
-            (lessor.tick(member.now()), lessor.checkpoints(member.now()))
+        let (expired, checkpoints, term) = {
+            let mut keeper = member.leases();
+            let Some((lessor, term)) = keeper.active() else { continue };
+            (lessor.tick(member.now()), lessor.checkpoints(member.now()), term)
         };
         if !checkpoints.is_empty() {
             let lease = |(id, remaining_ttl)| lease_checkpoint::Lease { id, remaining_ttl };
             let leases = checkpoints.into_iter().map(lease).collect();
             let command =
                 permissions::encode_by_member(Kind::LeaseCheckpoint(LeaseCheckpoint { leases }));
-            let (handle, term) = (handle.clone(), now.term);
+            let handle = handle.clone();
             task::spawn(async move { handle.propose_in_term(command, term).await });
         }
         if expired.is_empty() {
@@ -121,25 +109,11 @@ pub async fn lease_clock(member: Arc<ServerContext>, handle: Handle) {
         member.metrics.leases_expired.fetch_add(expired.len() as u64, Ordering::Relaxed);
         let command =
             permissions::encode_by_member(Kind::LeaseRevoke(LeaseRevoke { ids: expired }));
-        let (handle, term) = (handle.clone(), now.term);
+        let handle = handle.clone();
         // Not awaited: a slow proposal must not stop the expiry of other leases. The lessor retries
         // failed revocations. The proposal is bound to this term, because a new leader extends all
         // leases.
         task::spawn(async move { handle.propose_in_term(command, term).await });
-    }
-}
-
-/// Starts lease expiry on a new leader: every lease is extended by one election timeout.
-fn promote(member: &ServerContext) {
-    let (leases, checkpoints): (Vec<_>, Vec<_>) = {
-        let state = member.state.read();
-        (state.leases.export().collect(), state.leases.checkpoints().collect())
-    };
-    let (now, extend) = (member.now(), member.config.timing.election);
-    let mut lessor = member.lessor.lock();
-    lessor.promote(now, extend, leases);
-    for (id, left) in checkpoints {
-        lessor.resume(id, left, now + extend);
     }
 }
 

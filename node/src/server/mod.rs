@@ -43,6 +43,7 @@ use crate::consensus::transport::Transport;
 use crate::consensus::wal::Wal;
 use crate::consensus::wal_thread::LogThread;
 use crate::context::apply_thread::Applier;
+use crate::context::lease_keeper::LeaseKeeper;
 use crate::context::{Directories, ServerContext};
 use crate::maintenance;
 use crate::maintenance::tasks;
@@ -359,9 +360,11 @@ fn raft_core(
     Ok(core)
 }
 
-fn lessor(config: &Config) -> Lessor {
-    let checkpoints = config.maintenance.features.enabled(Feature::LeaseCheckpoint);
-    Lessor::new(REVOCATIONS_PER_TICK).with_checkpoints(checkpoints)
+fn lease_keeper(config: &Config) -> LeaseKeeper {
+    let enabled = |feature| config.maintenance.features.enabled(feature);
+    let lessor =
+        Lessor::new(REVOCATIONS_PER_TICK).with_checkpoints(enabled(Feature::LeaseCheckpoint));
+    LeaseKeeper::new(lessor, config.timing.election, enabled(Feature::FastLeaseKeepAlive))
 }
 
 /// Creates the shared [`ServerContext`] and the queues, and starts the threads.
@@ -376,7 +379,8 @@ fn start_threads(open: Open) -> Result<Server, Error> {
     let (applied_now, applied_seen) = watch::channel(state.applied.index);
     let progress = Arc::<Progress>::default();
     let member = Arc::new(ServerContext {
-        lessor: Mutex::new(lessor(&config)),
+        lease_keeper: Mutex::new(lease_keeper(&config)),
+        leadership: leadership_seen.clone(),
         tokens: Mutex::new(Tokens::new(config.auth.token_ttl)),
         config,
         identity,
