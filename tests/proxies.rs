@@ -9,7 +9,10 @@ use std::fs::File;
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Instant;
 
+use support::client::Client;
 use support::cluster::Cluster;
 use support::etcdctl::Etcdctl;
 use support::eventually;
@@ -214,6 +217,49 @@ fn all_services_work_through_our_proxy_and_continue_when_a_member_dies() {
         watch.try_line().map(drop).ok_or("not yet".to_owned())
     });
     proxy.stop();
+}
+
+#[test]
+fn compressed_requests_pass_the_proxy() {
+    let cluster = Cluster::start(Engine::Ours, 1, &[]);
+    let proxy = Proxy::start(Engine::Ours, "grpc-proxy", &cluster.endpoints(), &[]);
+    let client = Client::new(&format!("http://{}", proxy.address()));
+    eventually("a connected proxy", || Ok(client.get("k", false)?));
+    support::gzip::check_requests(&client, 4 << 20);
+}
+
+#[test]
+fn no_write_through_the_proxy_fails_when_a_member_stops() {
+    let mut cluster = Cluster::start(Engine::Ours, 3, &[]);
+    let proxy = Proxy::start(Engine::Ours, "grpc-proxy", &cluster.endpoints(), &[]);
+    eventually("connections to all members", || {
+        (proxy.log().matches("connected to endpoint").count() >= 3).then_some(()).ok_or(proxy.log())
+    });
+    let url = format!("http://{}", proxy.address());
+    let (written, done) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let await_writes = || {
+        let before = written.load(Ordering::Relaxed);
+        let more = || written.load(Ordering::Relaxed) > before + 50;
+        eventually("more writes", || more().then_some(()).ok_or(proxy.log()));
+    };
+    let write = || {
+        let (client, mut errors) = (Client::new(&url), Vec::new());
+        let deadline = Instant::now() + support::TIMEOUT;
+        while !done.load(Ordering::Relaxed) && Instant::now() < deadline {
+            errors.extend(client.put("k", "v").err());
+            written.fetch_add(1, Ordering::Relaxed);
+        }
+        errors
+    };
+    std::thread::scope(|scope| {
+        let writers: Vec<_> = (0..8).map(|_| scope.spawn(write)).collect();
+        await_writes();
+        let leader = cluster.leader();
+        assert!(cluster.nodes[leader].stop().success());
+        await_writes();
+        done.store(true, Ordering::Relaxed);
+        writers.into_iter().for_each(|writer| assert_eq!(writer.join().unwrap(), []));
+    });
 }
 
 #[test]

@@ -182,6 +182,11 @@ pub fn no_leader() -> Status {
     to_status(ConsensusError::NoLeader)
 }
 
+/// The error for a call that the stop of this member ends.
+pub fn stopped() -> Status {
+    to_status(ConsensusError::Stopped)
+}
+
 /// The error for a request message of `size` bytes, above the receive limit.
 pub fn message_too_large(size: u64, limit: u64) -> Status {
     let text = format!("grpc: received message larger than max ({size} vs. {limit})");

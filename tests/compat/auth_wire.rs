@@ -47,6 +47,11 @@ mod as_in_3_6 {
     }
 
     #[test]
+    fn a_client_with_many_open_calls_logs_in_again() {
+        crate::run_on_wire(crate::Engine::Ours, super::a_client_with_many_open_calls_logs_in_again);
+    }
+
+    #[test]
     fn methods_without_keys() {
         crate::run_on_wire(crate::Engine::Ours, super::methods_without_keys);
     }
@@ -148,7 +153,6 @@ fn single(engine: Engine) -> (Cluster, Client) {
 fn few_calls_without_credentials(engine: Engine) {
     let (cluster, client) = single(engine);
     set_up(&client);
-    let token = log_in(&client, "alice", "pw").unwrap();
     let crowd = cluster.client(0);
     let open = |token: &str| {
         let request = with(token, HealthCheckRequest::default());
@@ -157,11 +161,37 @@ fn few_calls_without_credentials(engine: Engine) {
     let mut opened: Vec<_> = (0..100).map(|_| open("").unwrap()).collect();
     let why = "too many calls are open on this connection without authentication";
     refused(open("").map(drop), Code::ResourceExhausted, why);
-    refused(open("nonsense.1").map(drop), Code::ResourceExhausted, why);
+    refused(open("nonsense.1").map(drop), Code::Unauthenticated, INVALID_TOKEN);
+    let token = log_in(&crowd, "alice", "pw").expect("a login has room of its own");
     opened.push(open(&token).unwrap());
     range(&client, &token, "a").expect("other connections have room");
     drop(opened);
     eventually("room after the calls have ended", || open("").map(drop).map_err(String::from));
+}
+
+const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
+
+/// The calls began before authentication was on, or with a token that has ended since.
+fn a_client_with_many_open_calls_logs_in_again(engine: Engine) {
+    let (_cluster, client) = single(engine);
+    let open = |token: &str| {
+        let request = with(token, HealthCheckRequest::default());
+        client.wait(HealthClient::new(client.channel()).watch(request)).unwrap()
+    };
+    let mut opened: Vec<_> = (0..110).map(|_| open("")).collect();
+    set_up(&client);
+    let token = log_in(&client, "alice", "pw").unwrap();
+    opened.extend((0..110).map(|_| open(&token)));
+    let change = pb::AuthUserChangePasswordRequest {
+        name: "alice".into(),
+        password: "new".into(),
+        ..Default::default()
+    };
+    let change = with(&log_in(&client, "root", "pw").unwrap(), change);
+    client.wait(AuthClient::new(client.channel()).user_change_password(change)).unwrap();
+    refused(range(&client, &token, "a").map(drop), Code::Unauthenticated, INVALID_TOKEN);
+    let token = log_in(&client, "alice", "new").unwrap();
+    range(&client, &token, "a").unwrap();
 }
 
 fn tokens(engine: Engine) {

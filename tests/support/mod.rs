@@ -16,6 +16,7 @@ pub mod blackhole;
 pub mod client;
 pub mod cluster;
 pub mod etcdctl;
+pub mod gzip;
 pub mod http;
 pub mod load;
 pub mod machine;

@@ -4,9 +4,10 @@
 //! choose the settings and check the requests.
 
 use std::convert::Infallible;
+use std::pin::pin;
 
 use futures::FutureExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either, select};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
@@ -28,16 +29,27 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
 
-/// Serves a connection until it ends. The future must be run by the executor in `settings`.
+/// Serves a connection until it ends; after `stopping` it accepts no further calls. The future must
+/// be run by the executor in `settings`.
 pub fn serve(
     settings: HttpSettings,
     stream: Box<dyn ByteStream>,
     handler: Box<HttpHandler>,
+    stopping: Option<BoxFuture<'static, ()>>,
 ) -> BoxFuture<'static, ()> {
     let service =
         hyper::service::service_fn(move |request| handler(request).map(Ok::<_, Infallible>));
     Box::pin(async move {
+        let mut connection =
+            pin!(settings.serve_connection_with_upgrades(TokioIo::new(stream), service));
         // An error only means that the connection has ended.
-        let _ = settings.serve_connection_with_upgrades(TokioIo::new(stream), service).await;
+        if let Some(stopping) = stopping {
+            // The connection comes first: a request that has arrived is served.
+            if let Either::Left(_) = select(connection.as_mut(), stopping).await {
+                return;
+            }
+            connection.as_mut().graceful_shutdown();
+        }
+        let _ = connection.await;
     })
 }

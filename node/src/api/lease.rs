@@ -207,7 +207,13 @@ impl Lease for Service {
         let mut requests = request.into_inner();
         let service = self.clone();
         Ok(Response::new(ResponseStream::new(|replies| async move {
-            while let Ok(Some(request)) = requests.message().await {
+            while let Some(request) = requests.message().await.transpose() {
+                let request = match request {
+                    Ok(request) => request,
+                    Err(error) => {
+                        return replies.send(Err(super::route::map_decode_error(error))).await;
+                    }
+                };
                 // As in etcd, the header is from before the renewal.
                 let header = Some(service.header());
                 let reply = service

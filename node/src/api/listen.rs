@@ -4,7 +4,7 @@
 //! allows them. The receive window is large, because h2 closes a connection whose unread small
 //! frames exceed half of it.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -12,13 +12,13 @@ use http::{Request, Response, StatusCode, Version, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper_util::rt::TokioTimer;
-use tonic::Status;
+use tonic::Code;
 use tonic::body::Body;
 
 use super::authority::{AuthorityRepair, LIST_MAX};
+use super::call_limit::CallLimit;
 use super::connection_task::ConnectionExecutor;
 use super::counted_io::CountedIo;
-use super::credentials::Credentials;
 use super::http_server::{self, HttpSettings};
 use super::request_extensions::ClientCertificate;
 use super::{Service, access, gateway, http as plain, plain_reply, v2};
@@ -28,6 +28,7 @@ use crate::net::accept::{self, AcceptOptions};
 use crate::net::cork::cork;
 use crate::net::pings::PingLimited;
 use crate::net::{Connection, Listener};
+use crate::util::tally::TallyMark;
 
 const CONNECTION_WINDOW: u32 = 64 << 20;
 const STREAM_WINDOW: u32 = 8 << 20;
@@ -35,13 +36,9 @@ const STREAM_WINDOW: u32 = 8 << 20;
 /// stalled finds many of them; h2's default of 20 would close the connection with all its watches.
 /// Each costs a few hundred bytes until then.
 pub const PENDING_RESETS_MAX: usize = 10_000;
-/// Calls that a client may have open on one connection without authentication.
-const UNAUTHENTICATED_CALLS_MAX: usize = 100;
 /// Streams of one connection, unless a flag sets another limit; etcd has none. h2 closes all streams
 /// of a connection in one poll, and keeps every response that the client does not read.
 const STREAMS_MAX: u32 = 30_000;
-/// Calls that may be open on all connections together. An idle one takes about 4 kB.
-const OPEN_CALLS_MAX: usize = 250_000;
 /// Timeout for the headers of an HTTP/1.1 request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -66,6 +63,9 @@ struct Port {
     remote: Option<Remote>,
     /// The open calls of the connection.
     calls: ConnectionExecutor,
+    limit: CallLimit,
+    /// Set by the first request, if that is not HTTP/2.
+    http1: OnceLock<TallyMark>,
 }
 
 impl Port {
@@ -86,14 +86,35 @@ impl Port {
                 .headers()
                 .get(header::CONTENT_TYPE)
                 .is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
-        if self.calls.open().0 > UNAUTHENTICATED_CALLS_MAX
-            && let Some(refusal) = Box::pin(self.call_limit_error(&request)).await
-        {
-            return match is_grpc {
-                true => refusal.into_http(),
-                false => whole(plain_reply::text(StatusCode::TOO_MANY_REQUESTS, refusal.message())),
-            };
+        if request.version() != Version::HTTP_2 {
+            self.http1.get_or_init(|| self.service.stop.http1_connections.add());
+            return self.dispatch(is_grpc, request).await;
         }
+        let mark = match self.limit.admit(&self.service, self.calls.open(), &request).await {
+            Ok(mark) => mark,
+            Err(refusal) if is_grpc => return refusal.into_http(),
+            Err(refusal) => {
+                let status = match refusal.code() {
+                    Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+                    _ => StatusCode::TOO_MANY_REQUESTS,
+                };
+                return whole(plain_reply::text(status, refusal.message()));
+            }
+        };
+        let response = self.dispatch(is_grpc, request).await;
+        if mark.is_none() {
+            return response;
+        }
+        response.map(|body| {
+            Body::new(body.map_err(move |error| {
+                // The call counts until its response is sent.
+                let _held = &mark;
+                error
+            }))
+        })
+    }
+
+    async fn dispatch(&self, is_grpc: bool, request: Request<Incoming>) -> Response<Body> {
         match (is_grpc, self.traffic) {
             (true, Traffic::All | Traffic::Grpc) => {
                 self.service.answer_grpc(request.map(Body::new)).await
@@ -109,24 +130,6 @@ impl Port {
             (false, Traffic::Metrics) => Box::pin(self.serve_plain(request)).await,
             (false, Traffic::All | Traffic::Http) => Box::pin(self.answer_plain(request)).await,
         }
-    }
-
-    /// The error for a call beyond [`UNAUTHENTICATED_CALLS_MAX`] on one connection, if the client
-    /// has not authenticated although authentication is on, or if the member has too many open
-    /// calls. Connections with fewer calls are served even then.
-    async fn call_limit_error(&self, request: &Request<Incoming>) -> Option<Status> {
-        if self.calls.open().1 > OPEN_CALLS_MAX {
-            return Some(Status::resource_exhausted("too many calls are open on this member"));
-        }
-        let service = &self.service;
-        let credentials = Credentials::of(request.headers(), request.extensions());
-        if !service.auth_enabled()
-            || service.identify(&credentials).await.is_ok_and(|caller| !caller.name.is_empty())
-        {
-            return None;
-        }
-        let why = "too many calls are open on this connection without authentication";
-        Some(Status::resource_exhausted(why))
     }
 
     async fn answer_plain(&self, request: Request<Incoming>) -> Response<Body> {
@@ -181,11 +184,12 @@ fn print_authority(request: &Request<Incoming>) {
     }
 }
 
-/// Accepts clients until the runtime shuts down.
+/// Accepts clients until the member stops.
 pub async fn serve(listener: Listener, options: AcceptOptions, traffic: Traffic, service: Service) {
     let asks = service.member.config.security.client.client_cert_auth;
     let traces = service.member.spans.is_some();
-    accept::run(listener, options, move |connection| {
+    let stopping = service.stopping();
+    let accepting = accept::run(listener, options, move |connection| {
         let port = Arc::new(Port {
             service: service.clone(),
             traffic,
@@ -197,13 +201,20 @@ pub async fn serve(listener: Listener, options: AcceptOptions, traffic: Traffic,
                 .map(|common_name| ClientCertificate { common_name }),
             remote: connection.remote.filter(|_| traces).map(Remote),
             calls: ConnectionExecutor::new(service.open_calls.clone()),
+            limit: CallLimit::default(),
+            http1: OnceLock::new(),
         });
         serve_connection(port, connection)
-    })
-    .await;
+    });
+    tokio::select! {
+        biased;
+        () = stopping => {}
+        () = accepting => {}
+    }
 }
 
 async fn serve_connection(port: Arc<Port>, connection: Connection) {
+    let (_counted, stopping) = (port.service.stop.connections.add(), port.service.stopping());
     let member = port.service.member.clone();
     let rules = member.config.http.clone();
     let (connection, cork) = cork(connection);
@@ -214,7 +225,8 @@ async fn serve_connection(port: Arc<Port>, connection: Connection) {
         async move { port.answer(request).await }.boxed()
     });
     let stream = Box::new(AuthorityRepair::new(stream));
-    let connection = http_server::serve(builder(&rules, calls.clone()), stream, handler);
+    let connection =
+        http_server::serve(builder(&rules, calls.clone()), stream, handler, Some(stopping));
     calls.run(cork.around(connection)).await;
 }
 

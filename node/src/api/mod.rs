@@ -9,6 +9,7 @@ mod access;
 pub mod auth;
 pub mod authority;
 mod body_limit;
+mod call_limit;
 pub mod checks;
 pub mod cluster;
 pub mod concurrency;
@@ -20,6 +21,8 @@ mod debug;
 mod downgrade;
 pub mod gate;
 mod gateway;
+mod graceful_stop;
+pub mod gzip;
 mod handlers;
 pub mod hash;
 pub mod health;
@@ -81,6 +84,7 @@ pub struct Service {
     /// Lease ids count up, as in etcd, so that new leases share a page of the store. They begin at a
     /// random number, which keeps members and restarts apart.
     next_lease_id: Arc<AtomicI64>,
+    stop: Arc<graceful_stop::GracefulStop>,
 }
 
 impl Service {
@@ -89,7 +93,7 @@ impl Service {
         let gateway_calls = Arc::new(gateway::permits(member.config.http.streams_max));
         let open_calls = Arc::default();
         let next_lease_id = Arc::new(AtomicI64::new(rand::random()));
-        Self { member, handle, gateway_calls, open_calls, next_lease_id }
+        Self { member, handle, gateway_calls, open_calls, next_lease_id, stop: Arc::default() }
     }
 
     /// A response header at `revision`.

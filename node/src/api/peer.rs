@@ -60,7 +60,7 @@ async fn serve_connection(service: Service, connection: Connection) {
         // A peer whose host has failed does not close its connections.
         .keep_alive_interval(PING_INTERVAL);
     let handler = Box::new(move |request| answer(peers.clone(), request).boxed());
-    calls.run(http_server::serve(settings, Box::new(connection), handler)).await;
+    calls.run(http_server::serve(settings, Box::new(connection), handler, None)).await;
 }
 
 async fn answer(

@@ -9,13 +9,11 @@
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
-use http::HeaderMap;
 use http_body::Frame;
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
 use prost::Message;
 use tonic::body::Body;
 use tonic::codec::Codec as _;
-use tonic::metadata::MetadataValue;
 use tonic::{Status, Streaming};
 
 use super::packed::PREFIX;
@@ -23,17 +21,6 @@ use crate::util::bytes_codec::BytesCodec;
 
 /// Far below every size limit of a request.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
-
-/// Refuses a request that announces compressed messages; etcd has no decompressor either.
-pub fn check_encoding(headers: &HeaderMap) -> Result<(), Status> {
-    let encoding = headers.get("grpc-encoding").filter(|encoding| *encoding != "identity");
-    let Some(encoding) = encoding else { return Ok(()) };
-    let name = String::from_utf8_lossy(encoding.as_bytes());
-    let mut refusal =
-        Status::unimplemented(format!("Content is compressed with `{name}` which isn't supported"));
-    refusal.metadata_mut().insert("grpc-accept-encoding", MetadataValue::from_static("identity"));
-    Err(refusal)
-}
 
 /// The encoded message of a request that has only one, of at most `limit` bytes.
 pub async fn message(mut body: Body, limit: usize) -> Result<Bytes, Status> {
@@ -134,15 +121,5 @@ mod tests {
             assert!(message(body(&[&PUT[..at]]), 100).await.is_err(), "{at}");
         }
         assert!(message(body(&[]), 100).await.is_err());
-    }
-
-    #[test]
-    fn compression_is_refused() {
-        let check = |name: &str| {
-            let header = ("grpc-encoding".parse().unwrap(), name.parse().unwrap());
-            check_encoding(&HeaderMap::from_iter([header])).map_err(|status| status.code())
-        };
-        assert_eq!(check("identity"), Ok(()));
-        assert_eq!(check("gzip"), Err(tonic::Code::Unimplemented));
     }
 }

@@ -16,7 +16,7 @@ use super::credentials::Credentials;
 use super::handlers::{self, Handler};
 use super::message_count::CountedRequest;
 use super::rpc_call::{Call, client_version};
-use super::{Service, gate, request_body};
+use super::{Service, gate, gzip, request_body};
 use crate::rpc_errors;
 use crate::rpc_methods::{RpcMethod, unknown_method};
 
@@ -39,15 +39,27 @@ impl Service {
             (None, _) => return unknown_method(request.uri().path()).into_http(),
         };
         let call = Call::begin(&self.member, method, &request, version);
-        if self.auth_enabled() {
-            let credentials = Credentials::of(request.headers(), request.extensions());
-            let service = self.clone();
-            request = request.map(|body| Body::new(LimitedBody::new(body, service, credentials)));
+        request = self.limit_strangers(request);
+        match gzip::is_announced(request.headers()) {
+            Ok(false) => {}
+            Ok(true) => {
+                request = self.limit_strangers(gzip::decompress(request, receive_limit(self)));
+            }
+            Err(status) => return call.answer(status.into_http()),
         }
         if let Some(count) = call.counts_requests() {
             request = request.map(|body| Body::new(CountedRequest::new(body, count)));
         }
-        call.answer(self.route(method, request).await.unwrap_or_else(Status::into_http))
+        let response = self.route(method, request).await.unwrap_or_else(Status::into_http);
+        call.answer(response.map(|body| self.until_stop(method, body)))
+    }
+
+    fn limit_strangers(&self, request: Request<Body>) -> Request<Body> {
+        if !self.auth_enabled() {
+            return request;
+        }
+        let credentials = Credentials::of(request.headers(), request.extensions());
+        request.map(|body| Body::new(LimitedBody::new(body, self.clone(), credentials)))
     }
 
     /// Checks the permission and calls the method's handler.
@@ -59,7 +71,6 @@ impl Service {
         if let Some(check) = gate::access_check(method, &request) {
             Box::pin(self.authorize(check)).await?;
         }
-        request_body::check_encoding(request.headers())?;
         let handler = handlers::find(method).ok_or_else(|| unknown_method(request.uri().path()))?;
         let mut request = tonic::Request::from_http(request);
         match handler {
@@ -77,7 +88,7 @@ impl Service {
 /// In-process channel to the services, for requests that this member makes itself.
 #[derive(Clone)]
 pub struct Loopback {
-    service: Service,
+    pub(super) service: Service,
     counted: bool,
 }
 

@@ -12,9 +12,10 @@
 //! | apply | [`Applier`] |
 //! | store | writes the applied state to disk (started by the store) |
 //!
-//! Shutdown: the leader transfers its leadership, then the threads `raft`, `wal` and `apply` stop
-//! in this order, and the applied state is synced so that the next start need not replay the log.
-//! Shutdown never waits for the `clients` thread, which a slow request can occupy.
+//! Shutdown: open calls of clients end while the leader transfers its leadership, both within a
+//! time limit. Then the threads `raft`, `wal` and `apply` stop in this order, and the applied state
+//! is synced so that the next start need not replay the log. Shutdown never joins the `clients`
+//! thread, which a slow request can occupy.
 
 mod ports;
 
@@ -70,6 +71,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Server {
     member: Arc<ServerContext>,
     handle: Handle,
+    service: api::Service,
     inbox: Sender<Input>,
     log: Sender<LogJob>,
     applier: Sender<ApplyJob>,
@@ -152,7 +154,7 @@ impl Server {
         task::spawn_blocking(move || maintenance::startup_defrag::make(&member))
             .await
             .map_err(|error| Error::Runtime(error.into()))??;
-        let service = api::Service::new(server.member.clone(), server.handle.clone());
+        let service = server.service.clone();
         maintenance::corruption_check::before_serving(&service)
             .await
             .map_err(Error::Inconsistent)?;
@@ -190,7 +192,7 @@ impl Server {
         }
     }
 
-    /// Transfers leadership and stops, in about a second. The caller may set a time limit and drop
+    /// Stops gracefully, in about two seconds at most. The caller may set a time limit and drop
     /// the future: joining threads blocks on another thread, never on the caller's.
     pub async fn stop(self) {
         let runtime = tokio::runtime::Handle::current();
@@ -201,7 +203,7 @@ impl Server {
     }
 
     async fn shut_down(self) {
-        self.transfer_leadership().await;
+        tokio::join!(self.service.stop_serving(), self.transfer_leadership());
         let _ = self.inbox.send(Input::Stop);
         let Self { log, applier, threads, member, runtimes, _directory, .. } = self;
         let mut threads = threads.into_iter();
@@ -373,11 +375,10 @@ fn start_threads(open: Open) -> Result<Server, Error> {
     let Bootstrapped { identity, wal, store, state, log, snapshot_bytes, alone, .. } = bootstrapped;
     let replayed = log.last();
     let core = raft_core(&config, identity.member_id, &state, log, alone)?;
-    let queues = Queues::new();
+    let (queues, progress) = (Queues::new(), Arc::<Progress>::default());
     let (answers, answered) = mpsc::unbounded_channel();
     let (leadership, leadership_seen) = watch::channel(Default::default());
     let (applied_now, applied_seen) = watch::channel(state.applied.index);
-    let progress = Arc::<Progress>::default();
     let member = Arc::new(ServerContext {
         lease_keeper: Mutex::new(lease_keeper(&config)),
         leadership: leadership_seen.clone(),
@@ -426,6 +427,7 @@ fn start_threads(open: Open) -> Result<Server, Error> {
         applying: Mutex::default(),
     });
     Ok(Server {
+        service: api::Service::new(member.clone(), handle.clone()),
         member,
         handle,
         inbox: open.inbox,

@@ -8,6 +8,7 @@ pub mod planted;
 pub mod poll_times;
 pub mod prometheus;
 pub mod signal;
+pub mod tally;
 pub mod task;
 pub mod turns;
 pub mod wall_clock;

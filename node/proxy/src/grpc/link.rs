@@ -158,7 +158,10 @@ fn was_refused(error: &hyper::Error) -> bool {
     let mut cause = std::error::Error::source(error);
     while let Some(error) = cause {
         if let Some(error) = error.downcast_ref::<h2::Error>() {
-            return error.reason() == Some(h2::Reason::REFUSED_STREAM);
+            // A member that stops sends GOAWAY; it fails only the calls that were not accepted.
+            let is_stopping = error.is_go_away() && error.is_remote();
+            return error.reason() == Some(h2::Reason::REFUSED_STREAM)
+                || (is_stopping && error.reason() == Some(h2::Reason::NO_ERROR));
         }
         cause = error.source();
     }

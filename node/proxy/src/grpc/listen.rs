@@ -20,7 +20,7 @@ use super::plain::Plain;
 use node::api::authority::AuthorityRepair;
 use node::api::connection_task::ConnectionExecutor;
 use node::api::listen::builder;
-use node::api::{http_server, route};
+use node::api::{gzip, http_server, route};
 use node::config;
 use node::metrics::rpc_counts::code_name;
 use node::net::accept::{self, AcceptOptions};
@@ -59,8 +59,17 @@ async fn serve_connection(port: Arc<Port>, connection: Connection, grpc: bool) {
         async move { port.answer(request, grpc).await }.boxed()
     });
     let calls = ConnectionExecutor::default();
-    let connection = http_server::serve(builder(&rules, calls.clone()), Box::new(stream), handler);
+    let connection =
+        http_server::serve(builder(&rules, calls.clone()), Box::new(stream), handler, None);
     calls.run(cork.around(connection)).await;
+}
+
+fn uncompressed(request: Request<Incoming>) -> Result<Request<Body>, Status> {
+    let request = request.map(Body::new);
+    Ok(match gzip::is_announced(request.headers())? {
+        true => gzip::decompress(request, RECEIVE_MAX),
+        false => request,
+    })
 }
 
 impl Port {
@@ -80,10 +89,13 @@ impl Port {
     async fn forward(&self, request: Request<Incoming>) -> Response<Body> {
         let path = request.uri().path().to_owned();
         let begin = Instant::now();
-        let response = match RpcMethod::find(&path) {
-            None => unknown_method(&path).into_http(),
-            Some(method) if method.is_unary() => self.forward_unary(&path, request).await,
-            Some(_) => self.forward_stream(&path, request).await,
+        let response = match (RpcMethod::find(&path), uncompressed(request)) {
+            (None, _) => unknown_method(&path).into_http(),
+            (_, Err(status)) => status.into_http(),
+            (Some(method), Ok(request)) if method.is_unary() => {
+                self.forward_unary(&path, request).await
+            }
+            (Some(_), Ok(request)) => self.forward_stream(&path, request).await,
         };
         if self.log_calls {
             let status = Status::from_header_map(response.headers());
@@ -93,7 +105,7 @@ impl Port {
         response
     }
 
-    async fn forward_unary(&self, path: &str, request: Request<Incoming>) -> Response<Body> {
+    async fn forward_unary(&self, path: &str, request: Request<Body>) -> Response<Body> {
         let mut server = Grpc::new(BytesCodec).max_decoding_message_size(RECEIVE_MAX);
         let (relay, register) = (self.plain.relay.clone(), self.register.clone());
         let path = path.to_owned();
@@ -112,7 +124,7 @@ impl Port {
         route::map_too_large(server.unary(service, request).await)
     }
 
-    async fn forward_stream(&self, path: &str, request: Request<Incoming>) -> Response<Body> {
+    async fn forward_stream(&self, path: &str, request: Request<Body>) -> Response<Body> {
         let mut server = Grpc::new(BytesCodec).max_decoding_message_size(RECEIVE_MAX);
         let (relay, path) = (self.plain.relay.clone(), path.to_owned());
         let service = tower::service_fn(move |request: tonic::Request<Streaming<Bytes>>| {

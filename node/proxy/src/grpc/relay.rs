@@ -19,9 +19,9 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use http::uri::PathAndQuery;
-use parking_lot::Mutex;
 use prost::Message;
 use proto::etcdserverpb::CompactionResponse;
+use tokio::sync::watch;
 use tonic::client::Grpc;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status, Streaming};
@@ -33,6 +33,7 @@ use super::upstream::Upstream;
 use node::api::route::map_decode_error;
 use node::rpc_methods::{Flow, RpcMethod};
 use node::util::bytes_codec::{BytesCodec, unreadable};
+use node::util::when_woken::when_woken;
 
 /// Metadata for the member: credentials, leader requirement, client version and timeout.
 const FORWARDED_METADATA: [&str; 5] =
@@ -177,22 +178,25 @@ impl Relay {
         metadata: MetadataMap,
         incoming: Messages,
     ) -> Result<Response<Messages>, Status> {
-        let refusal: Arc<Mutex<Option<Status>>> = Arc::default();
+        let refusal = watch::Sender::new(None);
         let outgoing = self.outgoing(path, incoming, refusal.clone());
         let mut request = Request::new(outgoing);
         *request.metadata_mut() = forwarded_metadata(&metadata);
         let mut client = self.ready_client().await?;
         let opened = client.streaming(request, path_of(path)?, BytesCodec).await;
         let refused =
-            |status: Status| refusal.lock().take().unwrap_or_else(|| client_error(status));
+            |status: Status| refusal.borrow().clone().unwrap_or_else(|| client_error(status));
         let (metadata, messages, extensions) = opened.map_err(refused)?.into_parts();
         let (namespace, path) = (self.namespace.clone(), path.to_owned());
         let for_client = messages.map(move |message| match message {
             Ok(message) => namespace.response(&path, message),
             Err(status) => Err(client_error(status)),
         });
-        // An error in the client's own messages is reported after the member has ended its stream.
-        let last = futures::stream::once(async move { refusal.lock().take() });
+        // An error in the client's own messages ends the stream: a member would keep a watch open.
+        let mut refusals = refusal.subscribe();
+        let refused = async move { drop(refusals.wait_for(Option::is_some).await) };
+        let for_client = for_client.take_until(when_woken(refused));
+        let last = futures::stream::once(async move { refusal.borrow().clone() });
         let messages = for_client.chain(last.filter_map(|last| ready(last.map(Err))));
         Ok(Response::from_parts(metadata, Box::pin(messages), extensions))
     }
@@ -217,16 +221,15 @@ impl Relay {
         &self,
         path: &str,
         incoming: Messages,
-        refusal: Arc<Mutex<Option<Status>>>,
+        refusal: watch::Sender<Option<Status>>,
     ) -> Pin<Box<dyn Stream<Item = Bytes> + Send>> {
         let (relay, path) = (self.clone(), path.to_owned());
         let passed = incoming.map(move |message| {
-            // The client has cancelled the call, so no error needs to be reported.
-            let message = message.ok()?;
-            match relay.for_member(&path, message) {
+            let message = message.map_err(map_decode_error);
+            match message.and_then(|message| relay.for_member(&path, message)) {
                 Ok(message) => Some(message),
                 Err(status) => {
-                    *refusal.lock() = Some(status);
+                    refusal.send_replace(Some(status));
                     None
                 }
             }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -41,6 +42,11 @@ impl LoopbackClient {
             metadata.get(deadline::HEADER).and_then(|value| deadline::parse(value.to_str().ok()?));
         let caller = Self { loopback: Loopback::within(service.clone()), metadata, extensions };
         (caller, timeout, message)
+    }
+
+    /// Completes when the member begins to stop.
+    pub fn stopping(&self) -> BoxFuture<'static, ()> {
+        self.loopback.service.stopping()
     }
 
     fn request<T>(&self, message: T) -> Request<T> {

@@ -16,6 +16,7 @@ use tonic::Status;
 use super::for_client;
 use super::loopback_client::{self, ClientTimeout, LoopbackClient, WatchProgress};
 use crate::api::deadline;
+use crate::rpc_errors;
 use crate::util::turns;
 
 /// TTL in seconds of leases that the server grants for a request, as for etcd's sessions.
@@ -79,6 +80,11 @@ where
             () = answer.closed() => Err(Status::cancelled("context canceled")),
             () = deadline::over(timeout) => Err(deadline::exceeded()),
             outcome = then(queued.clone()) => outcome,
+            () = queued.caller.stopping() => {
+                queued.remove().await;
+                // With its code, so that the client asks another member.
+                return drop(answer.send(Err(rpc_errors::stopped())));
+            }
         };
         if outcome.is_err() {
             queued.remove().await;
@@ -87,7 +93,7 @@ where
             queued.remove().await;
         }
     });
-    answered.await.unwrap_or_else(|_| Err(Status::unavailable("etcdserver: server stopped")))
+    answered.await.unwrap_or_else(|_| Err(rpc_errors::stopped()))
 }
 
 impl QueuedKey {

@@ -254,7 +254,8 @@ fn watch(
         service.member.v2.hub.watch(&state.v2, request)?
     };
     let index = watch.index;
-    let mut reply = Response::new(Body::new(StreamBody::new(events(watch, is_stream))));
+    let events = futures::StreamExt::take_until(events(watch, is_stream), service.stopping());
+    let mut reply = Response::new(Body::new(StreamBody::new(events)));
     set_header(&mut reply, "content-type", "application/json");
     indexes(service, index, &mut reply);
     Ok(reply)
