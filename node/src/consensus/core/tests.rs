@@ -305,6 +305,13 @@ fn a_removed_leader_refuses_reads() {
 }
 
 #[test]
+#[should_panic(expected = "left == right")]
+fn raft_panics_if_the_only_voter_campaigns_before_its_log_is_on_disk() {
+    crate::util::planted::plant(Some(Bug::CampaignBeforeSync));
+    the_only_voter_campaigns_when_its_log_is_on_disk();
+}
+
+#[test]
 fn the_only_voter_campaigns_when_its_log_is_on_disk() {
     let mut core = bootstrapped(&[1, 2], &[]);
     let mut append = message(MessageType::MsgAppend, 2, 2);

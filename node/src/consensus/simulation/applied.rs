@@ -14,8 +14,8 @@ use raft::eraftpb::{ConfChange, ConfState, Entry, SnapshotMetadata};
 use super::random::{hash, mix};
 use crate::state::MetaRow;
 use crate::state::apply::meta_rows;
-use crate::state::apply::{self, ApplyError, Position, Reply, State};
-use crate::state::mvcc::{History, HistoryError, KeyValue, Record, RecordKind, Revision};
+use crate::state::apply::{self, ApplyError, LeaseEvent, Position, Reply, State};
+use crate::state::mvcc::{Change, History, HistoryError, KeyValue, Record, RecordKind, Revision};
 use crate::storage::record_codec;
 use crate::storage::snapshots;
 
@@ -66,6 +66,10 @@ pub struct Outcome {
     pub reply: u64,
     /// A configuration change to be passed on to raft.
     pub change: Option<(ConfChange, MemberChange)>,
+    /// What the watch hub and the lessor are told.
+    pub changes: Vec<Vec<Change>>,
+    pub compacted: Option<i64>,
+    pub leases: Vec<LeaseEvent>,
 }
 
 /// The state and its store; see the module's documentation.
@@ -128,7 +132,14 @@ impl Applied {
             let keep = self.state.kv.keep_at(revision);
             self.store.0.retain(|at, _| at.main > revision || keep.contains(at));
         }
-        self.outcome(done.reply, None)
+        let apply::Applied { reply, changes, compacted, leases, .. } = done;
+        Outcome { changes, compacted, leases, ..self.outcome(reply, None) }
+    }
+
+    /// The stored changes of the revisions `from` to `to`, for watchers that catch up.
+    pub fn changes(&self, from: i64, to: i64) -> Vec<Change> {
+        let records = self.store.0.range(Revision::new(from, 0)..Revision::new(to + 1, 0));
+        records.map(|(_, record)| Change { record: record.clone(), previous: None }).collect()
     }
 
     fn change(&mut self, entry: &Entry) -> Outcome {
@@ -149,7 +160,8 @@ impl Applied {
         let text = format!("{reply:?}");
         let kv = &self.state.kv;
         let stand = mix(kv.revision().unsigned_abs()) ^ kv.compacted().unsigned_abs();
-        Outcome { reply: hash(text.as_bytes()) ^ stand, change }
+        let reply = hash(text.as_bytes()) ^ stand;
+        Outcome { reply, change, changes: Vec::new(), compacted: None, leases: Vec::new() }
     }
 
     /// A hash of the whole state.

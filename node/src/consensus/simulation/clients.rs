@@ -7,7 +7,9 @@ use proto::etcdserverpb::{
     TxnRequest, compare, request_op,
 };
 
+use super::checker::Checked;
 use super::cluster::{Event, SimulatedCluster, TICK};
+use super::leases::Renewing;
 use super::node::Read;
 use super::settings::PROPOSAL_TICKS;
 use crate::consensus::inputs::Input;
@@ -24,13 +26,13 @@ fn put(key: Vec<u8>, value: u64, lease: i64) -> PutRequest {
 
 impl SimulatedCluster {
     /// Sends a random request to a random running member.
-    pub fn clients(&mut self) {
+    pub fn clients(&mut self) -> Checked {
         if self.healed {
-            return;
+            return Ok(());
         }
         let next = self.random.between(1, 12);
         self.after(next, Event::Clients);
-        let Some(node) = self.any_running() else { return };
+        let Some(node) = self.any_running() else { return Ok(()) };
         match self.random.between(0, 100) {
             0..55 => self.write(node),
             55..90 => self.read(node),
@@ -38,6 +40,8 @@ impl SimulatedCluster {
             94..97 => self.compact(node),
             _ => self.change_members(node),
         }
+        self.hold_lease(node);
+        self.watch(node)
     }
 
     fn any_running(&mut self) -> Option<u64> {
@@ -93,7 +97,7 @@ impl SimulatedCluster {
         }
     }
 
-    fn propose(&mut self, node: u64, kind: Kind, term: Option<u64>) {
+    pub fn propose(&mut self, node: u64, kind: Kind, term: Option<u64>) {
         let data = Command { kind: Some(kind), ..Command::default() }.encode_to_vec().into();
         self.submit(node, data, false, term);
     }
@@ -113,11 +117,16 @@ impl SimulatedCluster {
 
     /// Sends a linearizable read.
     pub fn read(&mut self, node: u64) {
+        self.linearize(node, None);
+    }
+
+    /// Waits for a read index, to read a key or to continue a renewal.
+    pub fn linearize(&mut self, node: u64, renewing: Option<Renewing>) {
         let key = self.plain_key();
         let floor = self.checker.floor();
         let deadline = self.now + CLIENT_WAIT;
         let gate = &mut self.running(node).gate;
-        gate.add(Read { key, floor, deadline });
+        gate.add(Read { key, floor, deadline, renewing });
         if !gate.is_busy() {
             self.ask(node);
         }
@@ -144,15 +153,17 @@ impl SimulatedCluster {
     /// The operator adds, promotes or removes a member.
     fn change_members(&mut self, node: u64) {
         let members = self.running(node).links.clone();
-        let id = match self.random.between(0, 3) {
+        let (voters_min, pause) =
+            if self.settings.shrinks { (1, 20 * TICK) } else { (2, 2 * CLIENT_WAIT) };
+        let shrinks = self.settings.shrinks && members.voters().count() > 1;
+        let id = match if shrinks { 2 } else { self.random.between(0, 3) } {
             0 if self.nodes.len() < MEMBERS_MAX => 1 + self.nodes.len() as u64,
             1 => return self.promote(node),
-            // A cluster of two voters cannot safely remove one: the remaining one may never learn
-            // of the removal.
-            2 if members.voters().count() > 2 && self.now >= self.next_removal => {
-                self.next_removal = self.now + 2 * CLIENT_WAIT;
+            2 if members.voters().count() > voters_min && self.now >= self.next_removal => {
+                self.next_removal = self.now + pause;
                 let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
-                let member_id = self.random.pick(&ids);
+                let leader = self.leader().filter(|_| self.random.chance(400));
+                let member_id = leader.unwrap_or_else(|| self.random.pick(&ids));
                 let kind = member_change::Kind::Remove as i32;
                 return self.change(node, MemberChange { kind, member_id, ..Default::default() });
             }

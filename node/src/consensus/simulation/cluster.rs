@@ -13,12 +13,17 @@ use super::PlantedBug;
 use super::applied::{Applied, Saved};
 use super::checker::{Checked, Checker};
 use super::disk::Disk;
+use super::lease_checker::{LeaseChecker, RenewalRequest};
+use super::leases::Holder;
+use super::network::identity;
 use super::node::{Node, Running};
 use super::random::{Random, mix};
 use super::settings::Settings;
+use super::watches::Watches;
 use crate::consensus::inputs::Input;
 use crate::state::apply::{Position, State};
 use crate::state::membership::{Member, Members};
+use crate::util::planted;
 
 /// Virtual time between two ticks of a member.
 pub const TICK: u64 = 10;
@@ -48,7 +53,9 @@ pub enum Event {
     Kill { node: u64, incarnation: u64 },
     ProcessEnded { node: u64, incarnation: u64, member: u64 },
     ReplaceLeader { node: u64, incarnation: u64 },
+    Transfer { node: u64, incarnation: u64, target: u64 },
     Leave(u64),
+    Renew { node: u64, request: RenewalRequest },
     Clients,
     Nemesis,
 }
@@ -69,8 +76,10 @@ impl Event {
             Self::Kill { node, incarnation } => (*node, *incarnation, 5),
             Self::ProcessEnded { node, incarnation, .. } => (*node, *incarnation, 15),
             Self::ReplaceLeader { node, incarnation } => (*node, *incarnation, 16),
+            Self::Transfer { node, incarnation, .. } => (*node, *incarnation, 18),
             Self::Start(node) => (*node, 0, 11),
             Self::Leave(node) => (*node, 0, 12),
+            Self::Renew { node, .. } => (*node, 0, 17),
             Self::Clients => (0, 0, 13),
             Self::Nemesis => (0, 0, 14),
         }
@@ -98,6 +107,11 @@ pub struct SimulatedCluster {
     pub blocked: BTreeSet<(u64, u64)>,
     pub network_faults: NetworkFaults,
     pub checker: Checker,
+    pub lease_checker: LeaseChecker,
+    pub holders: [Holder; 3],
+    pub watches: Watches,
+    /// A member that stays down until the faults are healed.
+    pub absent: Option<u64>,
     /// Raft messages that were sent earlier, for replays.
     pub past: Vec<(u64, u64, Packet)>,
     pub healed: bool,
@@ -108,12 +122,17 @@ pub struct SimulatedCluster {
 }
 
 fn initial_member(id: u64) -> Member {
-    Member { id, peer_urls: vec![format!("http://{id}:1")], ..Member::default() }
+    let directory_id = identity(id).directory_id.to_vec();
+    Member { id, peer_urls: vec![format!("http://{id}:1")], directory_id, ..Member::default() }
 }
 
 impl SimulatedCluster {
     /// A cluster that has just been bootstrapped.
     pub fn new(settings: Settings) -> Self {
+        planted::plant(match settings.bug {
+            Some(PlantedBug::InProduction(bug)) => Some(bug),
+            _ => None,
+        });
         let ids: Vec<u64> = (1..=settings.initial_members).collect();
         let members = Members::new(1, ids.iter().map(|id| initial_member(*id)));
         let mut state = State { members: members.clone(), ..State::default() };
@@ -133,6 +152,10 @@ impl SimulatedCluster {
             nodes: BTreeMap::new(),
             blocked: BTreeSet::new(),
             checker: Checker::default(),
+            lease_checker: LeaseChecker::default(),
+            holders: Default::default(),
+            watches: Watches::default(),
+            absent: None,
             past: Vec::new(),
             healed: false,
             writes: 0,
@@ -196,6 +219,9 @@ impl SimulatedCluster {
                 self.running(node).tick_due = true;
                 self.wake(node, 0);
                 self.reconnect_sometimes(node);
+                if self.running(node).ticks.is_multiple_of(5) {
+                    self.expire_leases(node);
+                }
             }
             Event::Wake { node, .. } => return self.run_raft(node),
             Event::Deliver { from, to, packet } => self.deliver(from, to, packet),
@@ -215,12 +241,14 @@ impl SimulatedCluster {
                 self.input(node, Input::ProcessEnded(member));
             }
             Event::ReplaceLeader { node, .. } => self.input(node, Input::ReplaceLeader),
+            Event::Transfer { node, target, .. } => self.input(node, Input::Transfer(target)),
             Event::Start(node) => return self.start(node),
             Event::Leave(node) => {
                 self.kill(node);
                 self.member(node).removed = true;
             }
-            Event::Clients => self.clients(),
+            Event::Renew { node, request } => return self.renew(node, request),
+            Event::Clients => return self.clients(),
             Event::Nemesis => self.inject_fault(),
         }
         Ok(())
@@ -238,8 +266,9 @@ impl SimulatedCluster {
 
     fn start(&mut self, node: u64) -> Checked {
         let settings = self.settings.clone();
+        let is_absent = self.absent == Some(node) && !self.healed;
         let member = self.member(node);
-        if member.removed || member.runs() {
+        if member.removed || member.runs() || is_absent {
             return Ok(());
         }
         member.disk.loses_votes = settings.has_bug(PlantedBug::VoteNotWritten);

@@ -51,10 +51,12 @@ impl SimulatedCluster {
         let member = self.nodes.get_mut(&node).and_then(|member| member.run.as_mut());
         let Some(run) = member else { return Ok(()) };
         let at = run.applied.state.applied.index;
-        let mut rest = Vec::new();
+        let (mut rest, mut confirmed) = (Vec::new(), Vec::new());
         for (index, read) in std::mem::take(&mut run.ready) {
             if index > at {
                 rest.push((index, read));
+            } else if let Some(renewing) = read.renewing {
+                confirmed.push(renewing);
             } else if read.deadline > now {
                 let value = run.applied.state.kv.get(&read.key);
                 let value = value.map(|value| value.fields().value);
@@ -62,6 +64,6 @@ impl SimulatedCluster {
             }
         }
         run.ready = rest;
-        Ok(())
+        self.continue_renewals(node, confirmed)
     }
 }

@@ -1,18 +1,19 @@
 //! Deterministic simulation of a whole cluster in one thread with virtual time.
 //!
-//! The members run the production code of the pure parts ([`super::router`] and everything below
-//! it, message validation, the state machine, recovery of log and snapshot at startup). Disks,
-//! network, apply threads and clients are simulated. A seed determines everything: message loss,
-//! duplication, delay and replay, one-way partitions, pauses, crashes that lose unsynced writes,
-//! slow disks and slow applying, membership changes, snapshots for lagging followers, leadership
-//! transfers. [`checker`] verifies raft's and the store's guarantees at every step. At the end all
-//! faults are healed, and the cluster must settle and serve requests again.
+//! The members run the production code of the pure parts: [`super::router`] and everything below
+//! it, message validation, admission of peers, the state machine, watch hub, lessor, and recovery
+//! of log and snapshot at startup. Disks, network, apply threads and clients are simulated. A seed
+//! determines everything: message loss, duplication, delay and replay, one-way partitions, pauses,
+//! crashes that lose unsynced writes, slow disks and slow applying, membership changes, snapshots
+//! for lagging followers, leadership transfers. [`checker`], [`lease_checker`] and [`watches`]
+//! verify the guarantees at every step. At the end all faults are healed, and the cluster must
+//! settle and serve requests again.
 //!
 //! A failing seed prints one line that reproduces it. `SIM_SEEDS` is the number of seeds to run,
 //! `SIM_SEED` runs a single one, `SIM_LENGTH` is how long faults are injected, in ticks.
 //!
-//! `mutants` tests the simulation itself: bugs that are planted in the simulated threads, each one
-//! a known kind of mistake, must be detected within a few seeds.
+//! `mutants` tests the simulation itself: bugs that are planted in the simulated threads or in
+//! the production code, each one a known kind of mistake, must be detected within a few seeds.
 
 mod applied;
 mod checker;
@@ -21,12 +22,15 @@ mod cluster;
 mod consensus;
 mod disk;
 mod gate;
+mod lease_checker;
+mod leases;
 mod nemesis;
 mod network;
 mod node;
 mod random;
 mod settings;
 mod threads;
+mod watches;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -34,7 +38,9 @@ use checker::Checked;
 use cluster::{SimulatedCluster, TICK};
 use settings::Settings;
 
-/// Bugs that can be planted in the simulated members' threads.
+use crate::util::planted::Bug;
+
+/// Bugs that can be planted in the simulated members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlantedBug {
     /// Messages are sent, and raft is notified, before the record is on disk.
@@ -55,6 +61,10 @@ pub enum PlantedBug {
     SkipAfterSnapshot,
     /// The store's applied index is written separately from its contents.
     AppliedIndexAheadOfState,
+    /// The watch hub is not told that a snapshot has replaced the state.
+    HubNotRestored,
+    /// A bug in the production code.
+    InProduction(Bug),
 }
 
 fn number(name: &str, default: u64) -> u64 {
@@ -89,6 +99,7 @@ fn try_seeds(first: u64) {
         return;
     }
     let (mut writes, mut reads, mut terms) = (0, 0, 0);
+    let (mut renewals, mut events) = (0, 0);
     let seeds = number("SIM_SEEDS", 60);
     for seed in first..first + seeds {
         let (outcome, cluster) = run_seed(seed, None);
@@ -102,8 +113,12 @@ fn try_seeds(first: u64) {
         writes += cluster.checker.acknowledgements();
         reads += cluster.checker.reads;
         terms += cluster.checker.terms();
+        renewals += cluster.lease_checker.renewals;
+        events += cluster.watches.events;
     }
     println!("{seeds} seeds: {writes} writes and {reads} reads answered, {terms} leaders");
+    println!("{renewals} leases renewed, {events} events watched");
+    assert!(renewals > 0 && events > 0, "leases or watches were not tested");
     assert!(writes > 0 && reads > 0, "no request was answered, so nothing was tested");
 }
 
@@ -124,8 +139,14 @@ fn a_seed_always_gives_the_same_history() {
 /// Asserts that a planted bug is detected within `seeds` seeds, with a message that contains
 /// `sign`.
 fn found(bug: PlantedBug, seeds: u64, sign: &str) {
+    found_from(0, bug, seeds, sign);
+}
+
+/// The same for a rare bug. To save time the search begins at `first`, a seed known to find it; if
+/// a change of the simulation alters that history, the search goes on from there.
+fn found_from(first: u64, bug: PlantedBug, seeds: u64, sign: &str) {
     let mut other = Vec::new();
-    let first = number("SIM_FIRST", 0);
+    let first = number("SIM_FIRST", first);
     for seed in first..first + seeds {
         match run_seed(seed, Some(bug)).0 {
             Err(why) if why.contains(sign) => {
@@ -146,7 +167,7 @@ mod mutants {
     use super::checker::Checked;
     use super::cluster::{Event, Packet, SimulatedCluster, TICK};
     use super::settings::Settings;
-    use super::{PlantedBug, found};
+    use super::{Bug, PlantedBug, found, found_from};
     use crate::consensus::inputs::Input;
 
     #[test]
@@ -252,5 +273,40 @@ mod mutants {
     #[test]
     fn applied_index_ahead_of_state() {
         found(PlantedBug::AppliedIndexAheadOfState, 40, "differently");
+    }
+
+    #[test]
+    fn hub_not_restored() {
+        found(PlantedBug::HubNotRestored, 40, "a watcher");
+    }
+
+    #[test]
+    fn change_not_saved() {
+        found_from(38, PlantedBug::InProduction(Bug::ChangeNotSaved), 400, "there is no leader");
+    }
+
+    #[test]
+    fn removed_leader_reads() {
+        found_from(67, PlantedBug::InProduction(Bug::RemovedLeaderReads), 400, "stale read");
+    }
+
+    #[test]
+    fn renewal_unconfirmed() {
+        found_from(
+            50,
+            PlantedBug::InProduction(Bug::RenewalUnconfirmed),
+            400,
+            "after its revocation",
+        );
+    }
+
+    #[test]
+    fn lessor_promoted_early() {
+        found_from(19, PlantedBug::InProduction(Bug::LessorPromotedEarly), 400, "lease ");
+    }
+
+    #[test]
+    fn unknown_leader_refused() {
+        found_from(54, PlantedBug::InProduction(Bug::UnknownLeaderRefused), 400, "leader: 0");
     }
 }

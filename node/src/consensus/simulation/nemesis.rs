@@ -28,6 +28,10 @@ impl SimulatedCluster {
         let node = self.random.pick(&running);
         let length = self.random.between(1, 40 * TICK);
         match self.random.between(0, 100) {
+            0..3 if running.len() > 2 && self.absent.is_none() => {
+                self.absent = Some(node);
+                self.crash(node);
+            }
             0..14 => self.crash(node),
             14..19 => running.into_iter().for_each(|node| self.crash(node)),
             19..32 => self.member(node).paused_until = self.now + length,
@@ -53,6 +57,37 @@ impl SimulatedCluster {
         let longest = if self.settings.rapid_faults { 3 * TICK } else { 60 * TICK };
         let delay = self.random.between(1, longest);
         self.after(delay, Event::Start(node));
+    }
+
+    /// Sometimes a member crashes right after it has applied the removal of another one.
+    pub fn crash_after_removal(&mut self, node: u64) {
+        if !self.healed && self.random.chance(300) {
+            let incarnation = self.member(node).incarnation;
+            self.after(1, Event::Kill { node, incarnation });
+            self.after(2 * TICK, Event::Start(node));
+        }
+    }
+
+    /// Sometimes a member is paused right after it has applied its removal. Returns for how long.
+    pub fn pause_removed(&mut self, node: u64) -> u64 {
+        let pause = if !self.healed && self.random.chance(700) { 40 * TICK } else { 0 };
+        self.member(node).paused_until = self.now + pause;
+        pause
+    }
+
+    /// Sometimes leadership moves to a member that applies slowly, while a revocation of expired
+    /// leases is on its way.
+    pub fn disturb_expiry(&mut self, leader: u64) {
+        let voters = self.running(leader).applied.state.applied.voters.clone();
+        if self.healed || voters.is_empty() || !self.random.chance(300) {
+            return;
+        }
+        let (node, target) = (leader, self.random.pick(&voters));
+        if let Some(member) = self.nodes.get_mut(&target) {
+            member.slow_apply_until = self.now + 10 * TICK;
+        }
+        let incarnation = self.member(node).incarnation;
+        self.after(3, Event::Transfer { node, incarnation, target });
     }
 
     /// Some of the other members see the connections of `member` end.
@@ -97,7 +132,9 @@ impl SimulatedCluster {
         let Some(leader) = self.leader() else { return };
         let voters = self.running(leader).applied.state.applied.voters.clone();
         if !voters.is_empty() {
-            let target = self.random.pick(&voters);
+            // The newest voter is the one that a member with an old list does not know.
+            let newest = voters.iter().copied().max().filter(|_| self.random.chance(300));
+            let target = newest.unwrap_or_else(|| self.random.pick(&voters));
             self.input(leader, Input::Transfer(target));
         }
     }
@@ -147,6 +184,8 @@ impl SimulatedCluster {
         if !served {
             return Err("a member did not answer five times".to_owned());
         }
+        let members = self.serving();
+        self.drain_watchers(&members)?;
         self.compare_all()
     }
 
@@ -219,9 +258,6 @@ impl SimulatedCluster {
             let Some(run) = node.run.as_mut() else {
                 return Some(format!("member {member} does not run"));
             };
-            if run.links.get(leader).is_none() {
-                continue; // see `serving`
-            }
             let (status, open) = (run.router.status(), run.router.pending_proposals());
             let applied = run.applied.state.applied.index;
             if status.leader != leader || applied != last || open > 0 || run.gate.is_busy() {
@@ -238,13 +274,10 @@ impl SimulatedCluster {
         outsider.map(|id| format!("member {id}, removed, still runs"))
     }
 
-    /// Members that can serve requests. A member that was paused while all members it knows were
-    /// replaced accepts no messages; an operator has to remove it and add it again.
+    /// The members in the leader's list. A removed one may still run, if it knows none of them.
     fn serving(&mut self) -> Vec<u64> {
-        let leader = self.leader().unwrap_or_default();
-        let mut running = self.running_members();
-        running.retain(|node| self.running(*node).links.get(leader).is_some());
-        running
+        let Some(leader) = self.leader() else { return Vec::new() };
+        self.running(leader).links.iter().map(|member| member.id).collect()
     }
 
     /// Compares the logs and states of all members.

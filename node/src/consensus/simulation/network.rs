@@ -1,4 +1,4 @@
-//! The simulated network, with the production rules about which members accept each other.
+//! The simulated network, with the production [`admission`] of peers.
 //!
 //! Raft messages may be lost, delayed, duplicated, and replayed much later. Other frames and
 //! snapshots may be lost or delayed, but arrive at most once, as on the real streams.
@@ -6,9 +6,19 @@
 use proto::peer::{self, frame};
 use raft::eraftpb::{Message, MessageType, Snapshot};
 
-use super::cluster::{Event, NetworkFaults, Packet, SimulatedCluster};
+use super::cluster::{Event, NetworkFaults, Packet, SimulatedCluster, TICK};
 use crate::consensus::inputs::Input;
 use crate::consensus::message;
+use crate::consensus::transport::admission::{self, Refusal};
+use crate::consensus::wal::Identity;
+
+/// A member that a peer reports as removed stops after this time.
+const REMOVED_DELAY: u64 = 5 * TICK;
+
+/// The identity of a simulated member.
+pub fn identity(member_id: u64) -> Identity {
+    Identity { cluster_id: 1, member_id, directory_id: [member_id as u8; 16] }
+}
 
 impl SimulatedCluster {
     pub fn send(&mut self, from: u64, messages: Vec<Message>) {
@@ -53,7 +63,9 @@ impl SimulatedCluster {
 
     /// Sends a packet. Returns false if the sender notices that it cannot arrive.
     pub fn transmit(&mut self, from: u64, to: u64, packet: Packet) -> bool {
-        if self.running(from).links.get(to).is_none() {
+        let run = self.running(from);
+        let is_introduced = run.introduced.contains(&to) && !run.links.is_removed(to);
+        if run.links.get(to).is_none() && !is_introduced {
             return false;
         }
         if self.blocked.contains(&(from, to)) {
@@ -138,13 +150,24 @@ impl SimulatedCluster {
     /// Whether the receiver accepts messages of the sender. A removed sender is informed of its
     /// removal.
     pub fn accepts_sender(&mut self, from: u64, to: u64) -> bool {
-        let Some(run) = self.nodes.get(&to).and_then(|member| member.run.as_ref()) else {
-            return false;
+        let process = |id: u64| self.nodes.get(&id).and_then(|member| member.run.as_ref());
+        let Some(receiver) = process(to) else { return false };
+        let is_introduced = receiver.introduced.contains(&from);
+        let hello = match process(from) {
+            Some(sender) => identity(from).link_hello(to, &sender.links),
+            None => identity(from).hello(to),
         };
-        let (known, removed) = (run.links.get(from).is_some(), run.links.is_removed(from));
-        if removed && self.nodes.get(&from).is_some_and(|sender| !sender.removed) {
-            self.after(1, Event::Leave(from));
+        match admission::admit(&identity(to), &receiver.links, &hello, is_introduced) {
+            Ok(()) => {
+                self.running(to).introduced.insert(from);
+                true
+            }
+            Err(refusal) => {
+                if refusal == Refusal::Removed && !self.member(from).removed {
+                    self.after(REMOVED_DELAY, Event::Leave(from));
+                }
+                false
+            }
         }
-        known
     }
 }

@@ -6,7 +6,7 @@
 //! apply thread lags behind, stops at a configuration change until raft has answered, and replies
 //! to this member's clients. Reads share one ReadIndex request at a time.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use proto::command::MemberChange;
@@ -14,13 +14,16 @@ use raft::eraftpb::{ConfState, Entry, SnapshotMetadata};
 
 use super::applied::{Applied, Saved};
 use super::disk::Disk;
+use super::leases::{self, Renewing};
 use super::settings::Settings;
+use super::watches::MemberHub;
 use crate::bootstrap;
 use crate::consensus::core::RaftCore;
 use crate::consensus::inputs::Input;
 use crate::consensus::proposals::Proposal;
 use crate::consensus::read_gate::ReadGate;
 use crate::consensus::router::Router;
+use crate::context::lease_keeper::LeaseKeeper;
 use crate::state::membership::Members;
 
 /// A job for the apply thread.
@@ -47,6 +50,8 @@ pub struct Read {
     /// The lowest index that the read must see.
     pub floor: u64,
     pub deadline: u64,
+    /// Set if it reads no key, but confirms the leader for this renewal.
+    pub renewing: Option<Renewing>,
 }
 
 /// A member and its disk; see the module's documentation.
@@ -80,6 +85,12 @@ pub struct Running {
     pub at_change: Option<PendingChange>,
     pub building: bool,
     pub links: Members,
+    /// The peers that it has accepted, and can answer even if `links` lacks them.
+    pub introduced: BTreeSet<u64>,
+    pub watch: MemberHub,
+    pub leases: LeaseKeeper,
+    /// Renewals that wait for entries to be applied.
+    pub renewals: Vec<Renewing>,
     pub gate: ReadGate<Read>,
     /// Reads that have their read index and wait until it is applied.
     pub ready: Vec<(u64, Read)>,
@@ -157,6 +168,10 @@ impl Node {
             wakes: false,
             ticks: 0,
             tick_due: false,
+            introduced: BTreeSet::new(),
+            watch: MemberHub::new(&applied.state),
+            leases: leases::new_keeper(),
+            renewals: Vec::new(),
             applied,
             work: VecDeque::new(),
             applier_busy: false,

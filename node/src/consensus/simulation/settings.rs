@@ -17,6 +17,8 @@ pub struct Settings {
     pub bug: Option<PlantedBug>,
     /// Faults follow each other closely: quick restarts, slow disks, close elections.
     pub rapid_faults: bool,
+    /// The operator removes members until one is left.
+    pub shrinks: bool,
     small_messages: bool,
     pre_vote: bool,
 }
@@ -24,7 +26,7 @@ pub struct Settings {
 impl Settings {
     pub fn of(seed: u64, bug: Option<PlantedBug>) -> Self {
         let mut random = Random::new(seed ^ 0x5e77);
-        let initial_members = random.pick(&[1, 2, 3, 3, 3, 3, 5]);
+        let initial_members = random.pick(&[1, 2, 2, 3, 3, 3, 3, 4, 5]);
         let (snapshot_count, catch_up) =
             random.pick(&[(0, 0), (4, 2), (4, 2), (30, 10), (500, 50)]);
         Self {
@@ -36,6 +38,7 @@ impl Settings {
             rapid_faults: random.chance(400),
             small_messages: random.chance(300),
             pre_vote: random.chance(700),
+            shrinks: random.chance(300),
         }
     }
 

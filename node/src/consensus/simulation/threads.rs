@@ -85,6 +85,9 @@ impl SimulatedCluster {
         for _ in 0..batch {
             match self.running(node).work.pop_front() {
                 Some(Work::Entry(entry)) => {
+                    if self.waits_before(node, &entry) {
+                        break;
+                    }
                     // Raft must know the applied index before it gets a configuration change.
                     if is_change(&entry)
                         && let Some(index) = applied.take()
@@ -106,9 +109,23 @@ impl SimulatedCluster {
             self.input(node, Input::Applied(index));
             self.save_sometimes(node);
         }
+        self.promote_lessor(node);
         self.finish_reads(node)?;
         self.begin_work(node);
         Ok(())
+    }
+
+    /// Puts `entry` back if the apply thread has to sleep before it.
+    fn waits_before(&mut self, node: u64, entry: &Entry) -> bool {
+        let delay = self.apply_delay(node, entry);
+        if delay > 0 {
+            let incarnation = self.member(node).incarnation;
+            let run = self.running(node);
+            run.work.push_front(Work::Entry(entry.clone()));
+            run.applier_busy = true;
+            self.after(delay, Event::Apply { node, incarnation });
+        }
+        delay > 0
     }
 
     pub fn apply_entry(&mut self, node: u64, entry: &Entry) -> Checked {
@@ -120,6 +137,8 @@ impl SimulatedCluster {
         let run = self.running(node);
         let outcome = run.applied.apply(entry, is_change(entry));
         self.checker.applied(node, entry.index, outcome.reply)?;
+        self.notify_watchers(node, &outcome.changes, outcome.compacted);
+        self.track_leases(node, &outcome.leases)?;
         if is_change(entry) {
             let (conf_change, change) = outcome.change.unzip();
             let (done, conf_state) = crossbeam_channel::bounded(1);
@@ -173,8 +192,10 @@ impl SimulatedCluster {
         if let Some(change) = change {
             match change.kind() {
                 member_change::Kind::Remove if change.member_id == node => {
-                    self.after(REMOVED_GRACE, Event::Leave(node));
+                    let pause = self.pause_removed(node);
+                    self.after(pause + REMOVED_GRACE, Event::Leave(node));
                 }
+                member_change::Kind::Remove => self.crash_after_removal(node),
                 member_change::Kind::Add if !self.nodes.contains_key(&change.member_id) => {
                     let joiner = Node::new(change.member_id, Disk::default(), links);
                     self.nodes.insert(change.member_id, joiner);
@@ -209,6 +230,7 @@ impl SimulatedCluster {
 
     pub fn install(&mut self, node: u64, meta: &SnapshotMetadata) -> Result<u64, String> {
         let skip = self.settings.has_bug(PlantedBug::SkipAfterSnapshot);
+        let hub_is_forgotten = self.settings.has_bug(PlantedBug::HubNotRestored);
         let place = (meta.index, meta.term);
         let member = self.member(node);
         let saved = member.disk.snapshots.get(&place).cloned();
@@ -219,6 +241,9 @@ impl SimulatedCluster {
         let run = self.running(node);
         run.applied = Applied::load(&saved);
         run.links = run.applied.state.members.clone();
+        if !hub_is_forgotten {
+            run.watch.restored(&run.applied.state);
+        }
         run.skip_next = skip;
         let digest = run.applied.digest();
         self.checker.digest(node, meta.index, digest)?;
