@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt as _;
 use proto::command::{
     LeaseCheckpoint, LeaseRevoke, MemberAttributes, command::Kind, lease_checkpoint,
 };
@@ -90,19 +91,19 @@ pub async fn lease_clock(member: Arc<ServerContext>, handle: Handle) {
             changed = leadership.changed() => if changed.is_err() { return },
             _ = tick.tick() => {}
         }
-        let (expired, checkpoints, term) = {
-            let mut keeper = member.leases();
-            let Some((lessor, term)) = keeper.active() else { continue };
-            (lessor.tick(member.now()), lessor.checkpoints(member.now()), term)
-        };
+        let mut keeper = member.leases();
+        let Some((lessor, term)) = keeper.active() else { continue };
+        let (expired, checkpoints) = (lessor.tick(member.now()), lessor.checkpoints(member.now()));
         if !checkpoints.is_empty() {
             let lease = |(id, remaining_ttl)| lease_checkpoint::Lease { id, remaining_ttl };
             let leases = checkpoints.into_iter().map(lease).collect();
             let command =
                 permissions::encode_by_member(Kind::LeaseCheckpoint(LeaseCheckpoint { leases }));
-            let handle = handle.clone();
-            task::spawn(async move { handle.propose_in_term(command, term).await });
+            // One poll queues the proposal. The keeper is still locked, so a renewal clears the
+            // checkpoint after it in the log.
+            let _ = handle.propose_in_term(command, term).now_or_never();
         }
+        drop(keeper);
         if expired.is_empty() {
             continue;
         }
