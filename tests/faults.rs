@@ -314,6 +314,40 @@ fn a_removed_member_stays_out(engine: Engine) {
     assert_intact(&cluster, &load.stop());
 }
 
+#[test]
+fn the_last_voter_serves_after_a_kill_whichever_member_was_removed() {
+    for removes_leader in [false, true] {
+        let mut cluster = Cluster::start(Engine::Ours, 2, &["--strict-reconfig-check=false"]);
+        let removed = if removes_leader { cluster.leader() } else { cluster.follower() };
+        let client = cluster.client(removed);
+        client.remove_member(client.leader().unwrap().0).unwrap();
+        cluster.nodes.iter_mut().for_each(|node| node.kill());
+        cluster.restart(1 - removed);
+        assert_eq!(cluster.client(1 - removed).members().unwrap().len(), 1);
+    }
+}
+
+#[test]
+fn a_member_follows_a_leader_that_was_added_while_it_was_down() {
+    let flags =
+        ["--strict-reconfig-check=false", "--snapshot-count=20", "--snapshot-catchup-entries=10"];
+    let mut cluster = Cluster::start(Engine::Ours, 3, &flags);
+    let absent = cluster.follower();
+    cluster.nodes[absent].kill();
+    let client = cluster.client(cluster.leader());
+    let added = grow_by_one(&mut cluster, &client);
+    let (target_id, _) = cluster.client(added).leader().unwrap();
+    eventually("the added member to lead", || {
+        let leader = cluster.client(cluster.leader());
+        let mut maintenance = pb::maintenance_client::MaintenanceClient::new(leader.channel());
+        Ok(leader.wait(maintenance.move_leader(pb::MoveLeaderRequest { target_id }))?)
+    });
+    (0..100).for_each(|number| _ = client.put("key", &number.to_string()).unwrap());
+    cluster.restart(absent);
+    assert_eq!(cluster.client(absent).get("key", false).unwrap().as_deref(), Some("99"));
+    assert_eq!(cluster.leader(), added);
+}
+
 /// The directory of the applied state is a cache and may be deleted while a node is down.
 #[test]
 fn a_wiped_state_directory_is_rebuilt() {
