@@ -43,6 +43,7 @@ impl WireError for KvError {
             | Self::InvalidSortOption => Code::InvalidArgument,
             Self::LeaseNotFound => Code::NotFound,
             Self::Compacted | Self::FutureRevision => Code::OutOfRange,
+            Self::Installing => Code::Unavailable,
             Self::History(_) => Code::DataLoss,
         }
     }

@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 
 use crate::context::ServerContext;
-use crate::state::mvcc::{KvError, Record, Revision};
+use crate::state::mvcc::{KvError, Record};
 use crate::storage::record_codec;
 use crate::storage::store::StoreError;
 
@@ -83,7 +83,7 @@ pub fn hash_kv(
     // Starts with a constant, as etcd's does: JSON would omit the hash 0 of an empty store.
     let mut hash = crc32c::crc32c(b"key");
     let mut buffer = Vec::new();
-    member.store.scan(Revision::default(), revision, &mut |record: Record| {
+    pause.scan(revision, &mut |record: Record| {
         let at = record.revision;
         if at.main > compacted || keep.contains(&at) {
             buffer.clear();

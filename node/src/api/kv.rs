@@ -49,6 +49,7 @@ impl Service {
         if !serializable {
             self.linearize().await?;
         }
+        self.member.wait_installed().await;
         Ok(())
     }
 
@@ -69,6 +70,7 @@ impl Service {
         if !check::is_serializable(&request) {
             self.linearize().await?;
         }
+        self.member.wait_installed().await;
         let caller = self.identify(credentials).await?;
         let is_long = {
             let state = self.member.state.read();

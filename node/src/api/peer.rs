@@ -10,10 +10,11 @@ use hyper_util::rt::TokioTimer;
 use proto::peer::peer_client::PeerClient;
 use proto::peer::peer_server::{Peer, PeerServer};
 use proto::peer::{
-    HashKvAnswer, HashKvAsk, LeaseRenewRequest, LeaseRenewResponse, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse, Member, MembersRequest, MembersResponse, PromoteRequest,
-    PromoteResponse, SnapshotChunk, SnapshotReceived,
+    FetchSnapshotRequest, HashKvAnswer, HashKvAsk, LeaseRenewRequest, LeaseRenewResponse,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Member, MembersRequest, MembersResponse,
+    PromoteRequest, PromoteResponse, SnapshotChunk, SnapshotReceived,
 };
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
@@ -22,7 +23,7 @@ use super::connection_task::ConnectionExecutor;
 use super::http_server::{self, HttpSettings};
 use super::listen::{PENDING_RESETS_MAX, whole};
 use super::{Service, plain_reply};
-use crate::consensus::transport::{accept, receive};
+use crate::consensus::transport::{accept, receive, snapshot};
 use crate::net::accept::{self as accept_loop, AcceptOptions};
 use crate::net::{Connection, Listener};
 use crate::state::lease::LeaseError;
@@ -99,6 +100,17 @@ impl Peer for Service {
     ) -> Result<Response<SnapshotReceived>, Status> {
         receive::snapshot(&self.member.transport, request.into_inner()).await?;
         Ok(Response::new(SnapshotReceived {}))
+    }
+
+    type FetchSnapshotStream = ReceiverStream<Result<SnapshotChunk, Status>>;
+
+    async fn fetch_snapshot(
+        &self,
+        request: Request<FetchSnapshotRequest>,
+    ) -> Result<Response<Self::FetchSnapshotStream>, Status> {
+        snapshot::serve(self.member.transport.clone(), request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn members(

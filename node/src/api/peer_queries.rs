@@ -13,6 +13,8 @@ use super::hash::{Coverage, HashError, Hashed, MemberHash, hash_kv};
 use crate::consensus::handle::ConsensusError;
 use crate::rpc_errors::to_status;
 use crate::state::membership::version::Version;
+use crate::state::mvcc::KvError;
+use crate::storage::store::StoreError;
 use crate::util::task;
 
 /// How long a follower waits until it has applied the requested revision.
@@ -33,6 +35,7 @@ impl Service {
         match hashed.map_err(|_| to_status(ConsensusError::Stopped))? {
             Ok(hashed) => Ok(hashed),
             Err(HashError::Revision(error)) => Err(to_status(error)),
+            Err(HashError::Store(StoreError::Replaced)) => Err(to_status(KvError::Installing)),
             Err(HashError::Store(error)) => Err(Status::data_loss(error.to_string())),
         }
     }

@@ -20,8 +20,8 @@ use super::{Service, check_permission};
 use crate::consensus::handle::ConsensusError;
 use crate::rpc_errors::to_status;
 use crate::state::auth::Caller;
-use crate::state::mvcc::{self, RangeReader};
-use crate::storage::store::Compaction;
+use crate::state::mvcc::{self, KvError, RangeReader};
+use crate::storage::store::{Compaction, Epoch};
 use crate::util::task;
 use crate::util::turns;
 
@@ -106,25 +106,31 @@ struct Reading {
     reader: RangeReader,
     /// The revision at which the call started.
     revision: i64,
+    epoch: Epoch,
 }
 
 impl Reading {
     fn begin(service: Service, request: RangeRequest, caller: Caller) -> Result<Self, Status> {
         let chunk_bytes = service.member.config.limits.max_request_bytes;
+        let epoch = service.member.store.epoch();
         let (reader, revision) = {
             let state = service.member.state.read();
             check_permission(&state, &caller, |permissions| permissions.range(&request))?;
             let reader = RangeReader::new(&state.kv, &request, chunk_bytes).map_err(to_status)?;
             (reader, state.kv.revision())
         };
-        Ok(Self { service, request, caller, reader, revision })
+        Ok(Self { service, request, caller, reader, revision, epoch })
     }
 
     /// Reads the next chunk; the flag says whether it is the last.
     fn next(&mut self) -> Result<(RangeStreamResponse, bool), Status> {
         let member = &self.service.member;
         loop {
-            if let Some(chunk) = self.reader.fill(&member.store).map_err(to_status)? {
+            let filled = self.reader.fill(&member.store);
+            // After a snapshot was installed, a version that is missing is no damage.
+            let is_replaced = member.store.check_epoch(self.epoch).is_err();
+            let filled = filled.map_err(|it| if is_replaced { KvError::Installing } else { it });
+            if let Some(chunk) = filled.map_err(to_status)? {
                 let mut response = chunk.response;
                 response.header = chunk.is_last.then(|| self.service.header_at(self.revision));
                 let response = RangeStreamResponse { range_response: Some(response) };
@@ -146,12 +152,12 @@ impl Reading {
         if !member.state.read().kv.has_unpinned() {
             return;
         }
-        let compaction = {
-            let mut state = member.state.write();
-            state.kv.drop_unpinned();
-            Compaction::of(&state.kv)
-        };
-        if let Err(error) = member.store.resume_compaction(compaction) {
+        let mut state = member.state.write();
+        state.kv.drop_unpinned();
+        // Under the lock, so that it cannot reach the store after a snapshot has replaced that.
+        if state.kv.is_loaded()
+            && let Err(error) = member.store.resume_compaction(Compaction::of(&state.kv))
+        {
             tracing::warn!(%error, "old revisions stay on disk until the next compaction");
         }
     }

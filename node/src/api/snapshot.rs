@@ -20,6 +20,7 @@ use tonic::Status;
 use crate::backup;
 use crate::context::ServerContext;
 use crate::storage::files;
+use crate::storage::store::StoreError;
 use crate::util::task;
 use crate::util::turns;
 
@@ -37,7 +38,7 @@ pub fn stream(member: Arc<ServerContext>, version: String) -> Stream {
     turns::spawn("snapshot", async move {
         if let Err(error) = send(member, &version, &chunks).await {
             tracing::warn!(%error, "a snapshot for a client failed");
-            let _ = chunks.send(Err(Status::unknown(error.to_string()))).await;
+            let _ = chunks.send(Err(status(&*error))).await;
         }
     });
     ReceiverStream::new(stream)
@@ -48,6 +49,7 @@ async fn send(
     version: &str,
     chunks: &mpsc::Sender<Result<SnapshotResponse, Status>>,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    member.wait_installed().await;
     let (begin, making) = (Instant::now(), member.clone());
     let (file, total) = task::spawn_blocking(move || write(&making)).await??;
     let mut file = tokio::fs::File::from_std(file);
@@ -69,6 +71,13 @@ async fn send(
     Ok(())
 }
 
+fn status(error: &(dyn std::error::Error + 'static)) -> Status {
+    match error.downcast_ref() {
+        Some(backup::Error::Store(StoreError::Replaced)) => Status::unavailable(error.to_string()),
+        _ => Status::unknown(error.to_string()),
+    }
+}
+
 fn chunk(remaining_bytes: u64, blob: Bytes, version: &str) -> SnapshotResponse {
     let version = version.to_owned();
     SnapshotResponse { header: None, remaining_bytes, blob, version }
@@ -76,8 +85,8 @@ fn chunk(remaining_bytes: u64, blob: Bytes, version: &str) -> SnapshotResponse {
 
 fn write(member: &ServerContext) -> Result<(File, u64), backup::Error> {
     let pause = member.store.pause_compaction();
-    let job = backup::export::begin(&member.state.read(), &member.store, pause);
-    job.write(unnamed_file(&member.directories.snapshots)?)
+    let job = backup::export::begin(&member.state.read(), pause);
+    job.write(unnamed_file(member.directories.snapshots.dir())?)
 }
 
 /// Creates a file in `directory` and deletes its name.

@@ -13,7 +13,7 @@ use super::buckets::{self, Rows};
 use super::{Error, bbolt};
 use crate::state::apply::State;
 use crate::state::mvcc::{Record, Revision};
-use crate::storage::store::{CompactionPause, Store};
+use crate::storage::store::CompactionPause;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -24,21 +24,19 @@ pub struct BackupJob {
     compacted: i64,
     /// The revisions up to `compacted` that compaction keeps.
     keep: HashSet<Revision>,
-    store: Store,
-    _pause: CompactionPause,
+    pause: CompactionPause,
 }
 
 /// Fixes the revision of a backup. Create `pause` before locking `state`: otherwise compaction
 /// could delete records that the backup needs.
-pub fn begin(state: &State, store: &Store, pause: CompactionPause) -> BackupJob {
+pub fn begin(state: &State, pause: CompactionPause) -> BackupJob {
     let compacted = state.kv.compacted();
     BackupJob {
         tables: buckets::tables(state),
         revision: state.kv.revision(),
         compacted,
         keep: if compacted > 0 { state.kv.keep_at(compacted) } else { HashSet::new() },
-        store: store.clone(),
-        _pause: pause,
+        pause,
     }
 }
 
@@ -49,7 +47,7 @@ impl BackupJob {
         let mut writer = bbolt::Writer::new(file)?;
         let mut keys = writer.begin(buckets::KEY.as_bytes());
         let mut failed = None;
-        self.store.scan(Revision::default(), self.revision, &mut |record: Record| {
+        self.pause.scan(self.revision, &mut |record: Record| {
             let at = record.revision;
             if at.main <= self.compacted && !self.keep.contains(&at) {
                 return ControlFlow::Continue(());

@@ -16,7 +16,7 @@ use raft::eraftpb::HardState;
 use super::file::{Backup, Extent, Hash};
 use super::progress::Progress;
 use super::{Error, TemporaryDirectory, buckets};
-use crate::consensus::wal::{Identity, SnapshotMarker, Wal, WalOptions};
+use crate::consensus::wal::{Identity, Wal, WalOptions};
 use crate::state::apply::{Position, State};
 use crate::state::membership::members::{cluster_id, member_id};
 use crate::state::membership::{Member, Members};
@@ -217,8 +217,7 @@ fn write_log(state: &State, member_id: u64, to: &Path) -> Result<(), Error> {
         directory_id: new_directory_id(),
     };
     let mut wal = Wal::create(to, &identity, WalOptions::default())?;
-    let conf_state = meta.get_conf_state().clone();
-    wal.mark_snapshot(&SnapshotMarker { index: meta.index, term: meta.term, conf_state })?;
+    wal.mark_snapshot(&(&meta).into())?;
     let mut hard_state = HardState::default();
     hard_state.term = meta.term;
     hard_state.commit = meta.index;

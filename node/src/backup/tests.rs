@@ -54,7 +54,7 @@ fn grant(id: i64, ttl: i64) -> Kind {
 
 /// Writes a backup as `snapshot save` does, with the trailing SHA-256.
 fn save(state: &State, store: &Store, to: &Path) {
-    let job = export::begin(state, store, store.pause_compaction());
+    let job = export::begin(state, store.pause_compaction());
     let _ = std::fs::remove_file(to);
     job.write(files::create_file(to).unwrap()).unwrap();
     seal(to);
@@ -83,7 +83,11 @@ fn options(file: &Path, data_dir: &Path) -> RestoreOptions {
 /// Loads the state that a restored member starts with.
 fn load(data_dir: &Path, scratch: &Path) -> (State, Store) {
     let store = store(scratch);
-    let state = snapshots::load_into(&data_dir.join("member/snap"), &store, 2, 2).unwrap();
+    let state = snapshots::Snapshots::new(&data_dir.join("member/snap"))
+        .open((2, 2))
+        .unwrap()
+        .load_into(&store)
+        .unwrap();
     (state, store)
 }
 

@@ -79,10 +79,19 @@ pub(super) async fn join(
     let state = State::default();
     // The vote of an interrupted first start stays binding.
     let log = match earlier {
-        Some(recovered) => log_view(recovered, &state, &SnapshotMetadata::default())?,
+        Some(recovered) => log_view(&recovered, Vec::new(), &state, &SnapshotMetadata::default()),
         None => LogView::default(),
     };
-    Ok(Bootstrapped { identity, wal, store, state, log, members, snapshot_bytes: 0, alone: false })
+    Ok(Bootstrapped {
+        identity,
+        wal,
+        store,
+        state,
+        log,
+        members,
+        base: Default::default(),
+        alone: false,
+    })
 }
 
 /// Fetches the member list from each URL.

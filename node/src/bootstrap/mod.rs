@@ -2,24 +2,28 @@
 //!
 //! | case | condition | initial state |
 //! |---|---|---|
-//! | `restart` | a WAL exists | from snapshot and WAL; the `--initial-*` flags are ignored |
+//! | `restart` | a WAL exists | from the applied state, or a snapshot, and the WAL; the `--initial-*` flags are ignored |
 //! | `new_cluster` | `--initial-cluster-state new` | a first snapshot that is equal on all members |
 //! | `join` | `--initial-cluster-state existing` | empty, until the leader sends a snapshot |
 //!
 //! [`discovery`] finds the initial members if `--initial-cluster` does not list them, and
 //! [`initial_cluster`] validates that list. `force_new_cluster` turns a restarted member into a
-//! cluster of one.
+//! cluster of one. `recover` decides which files a restart uses, and `repair` gets a snapshot from
+//! other members if none is whole.
 
 pub mod discovery;
 mod force_new_cluster;
 pub mod initial_cluster;
 mod join;
 mod new_cluster;
+pub(crate) mod recover;
+mod repair;
 pub(crate) mod restart;
 
 use std::path::PathBuf;
 
 use crate::config::Config;
+use crate::consensus::log_keeper::BaseSnapshot;
 use crate::consensus::log_view::LogView;
 use crate::consensus::wal::{Identity, Recovered, Wal, WalError, WalOptions};
 use crate::context::Directories;
@@ -28,12 +32,11 @@ use crate::net::{Dialer, ListenError, SecurityError};
 use crate::state::apply::State;
 use crate::state::membership::Members;
 use crate::storage::data_dir::DataDirError;
-use crate::storage::snapshot_file::{self, SnapshotError, SnapshotName};
-use crate::storage::snapshots;
+use crate::storage::snapshot_file::{self, SnapshotError};
 use crate::storage::store::{Store, StoreError, StoreOptions};
+use crate::storage::{disk, snapshots};
 use discovery::DiscoveryError;
 use initial_cluster::{InitialCluster, InitialClusterError};
-pub(crate) use restart::{fits, newest_snapshot};
 
 /// Why a server cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -73,16 +76,22 @@ pub enum Error {
     )]
     Removed,
     #[error(
-        "the log's snapshot at index {0} is gone: restore the data directory, or remove the member and add it again"
+        "the log begins at index {first}, and neither the applied state nor a snapshot has all that came before: restore the damaged files or a backup, or remove the member and add it again"
     )]
-    SnapshotLost(u64),
+    DataLost { first: u64 },
+    #[error(
+        "this member's applied state and snapshot are damaged, and no other member has sent a snapshot ({0}): start it again while the others run, or remove it and add it again"
+    )]
+    NotRepaired(String),
+    #[error(
+        "the write-ahead log has lost its end: it ends at index {log}, but the applied state is at {state}; restore the log, or remove the member and add it again, or keep this state with --force-new-cluster if no other member is left"
+    )]
+    LogBehindState { log: u64, state: u64 },
     #[error(
         "the write-ahead log of this member is not in {}, but its snapshots or its applied state are there: start it with the --wal-dir it had; if the log is lost, remove the member from the cluster and add it again with an empty data directory",
         .0.display()
     )]
     LogLost(PathBuf),
-    #[error("the log ends at {last} but the state before {first} is missing")]
-    Gap { first: u64, last: u64 },
     #[error(transparent)]
     Login(#[from] crate::authn::LoginError),
     #[error("the initial corruption check failed: {0}")]
@@ -110,8 +119,7 @@ pub struct Bootstrapped {
     pub log: LogView,
     /// The known members; for a joining member, as reported by the running members.
     pub members: Members,
-    /// Size of the newest snapshot file.
-    pub snapshot_bytes: u64,
+    pub base: BaseSnapshot,
     /// The only voter of its cluster: it campaigns at once, without an election timeout.
     pub alone: bool,
 }
@@ -124,14 +132,15 @@ pub async fn boot(
     store_options: StoreOptions,
     dialer: &Dialer,
 ) -> Result<Bootstrapped, Error> {
-    snapshot_file::sweep(&directories.snapshots)?;
+    snapshot_file::sweep(directories.snapshots.dir())?;
     if Wal::exists(&directories.wal)? {
-        let (wal, recovered) = Wal::open_recent(&directories.wal, wal_options(config))?;
+        let (wal, recovered) = Wal::open(&directories.wal, wal_options(config))?;
         if let Some(repaired) = &recovered.repaired {
             tracing::warn!("{repaired}");
         }
-        if !recovered.markers.is_empty() {
-            return restart::restart(config, directories, wal, recovered, store_options);
+        if !recovered.markers.is_empty() || has_applied_entries(directories, &store_options)? {
+            return restart_or_repair(config, directories, (wal, recovered), store_options, dialer)
+                .await;
         }
         // Stopped during its first start, before it had any state. It has acknowledged no write,
         // but a joining member may have voted, so its WAL is kept.
@@ -147,16 +156,49 @@ pub async fn boot(
 /// Whether the directory of a member without a WAL holds applied state, or a snapshot later than
 /// the first one. The WAL was then lost, and a new start would lose acknowledged writes and votes.
 fn has_data_without_wal(directories: &Directories) -> Result<bool, Error> {
-    let founding = |name: &SnapshotName| name.index <= 1;
-    if !snapshot_file::list(&directories.snapshots)?.iter().all(founding) {
-        return Ok(true);
+    let failed =
+        |source| StoreError::Io { action: "read", path: directories.state.clone(), source };
+    Ok(has_later_snapshot(directories)?
+        || !disk::list(&directories.state).map_err(failed)?.is_empty())
+}
+
+fn has_later_snapshot(directories: &Directories) -> Result<bool, Error> {
+    Ok(directories.snapshots.places()?.iter().any(|(index, _)| *index > 1))
+}
+
+/// Whether a member whose log has no marker holds data all the same, which a first start would
+/// delete.
+pub(crate) fn has_applied_entries(
+    directories: &Directories,
+    options: &StoreOptions,
+) -> Result<bool, Error> {
+    Ok(has_later_snapshot(directories)?
+        || Store::open(&directories.state, options.clone())?.1.is_some_and(|it| it.mark.index > 1))
+}
+
+/// Restarts from this member's files, with a snapshot of another member if they are not enough.
+async fn restart_or_repair(
+    config: &Config,
+    directories: &Directories,
+    (wal, recovered): (Wal, Recovered),
+    options: StoreOptions,
+    dialer: &Dialer,
+) -> Result<Bootstrapped, Error> {
+    if config.bootstrap.discovery.is_some() {
+        tracing::warn!(
+            wal_dir = %directories.wal.display(),
+            "discovery token is ignored since cluster already initialized; valid logs are found"
+        );
     }
-    let mut entries = std::fs::read_dir(&directories.state).map_err(|source| StoreError::Io {
-        action: "read",
-        path: directories.state.clone(),
-        source,
-    })?;
-    Ok(entries.next().is_some())
+    let force = config.bootstrap.force_new_cluster;
+    match restart::restart(directories, wal, recovered, options.clone(), force) {
+        Err(Error::DataLost { .. }) if !force => {}
+        restarted => return restarted,
+    }
+    let (mut wal, mut recovered) = Wal::open(&directories.wal, wal_options(config))?;
+    let meta = repair::fetch_snapshot(config, &directories.snapshots, &recovered, dialer).await?;
+    wal.adopt(&(&meta).into(), &mut recovered)?;
+    restart::restart(directories, wal, recovered, options, force)
 }
 
 /// The first start of a member: resolves the list of members, then founds or joins the cluster.
@@ -169,6 +211,7 @@ async fn first_start(
     dialer: &Dialer,
 ) -> Result<Bootstrapped, Error> {
     let options = wal_options(config);
+    directories.snapshots.remove_unnamed_files()?;
     let config = &discovery::resolved(config).await?;
     if config.bootstrap.existing {
         InitialCluster::of(config).check_joining()?;

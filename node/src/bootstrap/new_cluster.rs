@@ -3,14 +3,15 @@
 //! Every initial member writes the same first snapshot (index 1, term 1, all members as voters), so
 //! all of them start raft in the same state.
 
-use raft::eraftpb::{HardState, SnapshotMetadata};
+use raft::eraftpb::HardState;
 
 use super::initial_cluster::InitialClusterError;
 use super::join::ask_members;
 use super::{Bootstrapped, Error, open_new};
 use crate::config::Config;
+use crate::consensus::log_keeper::BaseSnapshot;
 use crate::consensus::log_view::LogView;
-use crate::consensus::wal::{Identity, SnapshotMarker, Wal, WalOptions};
+use crate::consensus::wal::{Identity, Wal, WalOptions};
 use crate::context::Directories;
 use crate::net::Dialer;
 use crate::state::apply::{Position, State};
@@ -67,24 +68,35 @@ pub(super) async fn new_cluster(
             return Err(Error::AlreadyBootstrapped(id));
         }
     }
-    let alone = others.is_empty();
+    let open = || open_new(wal, directories, members.cluster_id, id, directory_id, options);
+    found(members.clone(), directories, open, store_options)
+}
+
+/// Writes the first snapshot of a cluster of `members`, and starts the log from `open` after it.
+pub(crate) fn found(
+    members: Members,
+    directories: &Directories,
+    open: impl FnOnce() -> Result<(Wal, Identity), Error>,
+    store_options: StoreOptions,
+) -> Result<Bootstrapped, Error> {
     let mut state = State { members: members.clone(), ..State::default() };
     let voters: Vec<u64> = members.voters().map(|member| member.id).collect();
+    let alone = voters.len() == 1;
     state.applied = Position { index: 1, term: 1, voters, learners: Vec::new() };
     let header = snapshots::header(&state);
     let meta = snapshots::raft_meta(&header);
-    let info = SnapshotWriter::create(&directories.snapshots, &header)?.finish()?;
-    let (mut wal, identity) =
-        open_new(wal, directories, members.cluster_id, id, directory_id, options)?;
-    wal.mark_snapshot(&marker(&meta))?;
+    let bytes = SnapshotWriter::create(directories.snapshots.dir(), &header)?.finish()?.size;
+    let (mut wal, identity) = open()?;
+    wal.mark_snapshot(&(&meta).into())?;
     let hard_state = first_hard_state();
     wal.append(&[], Some(&hard_state))?;
     wal.sync()?;
     let (store, _) = Store::open(&directories.state, store_options)?;
-    let state = snapshots::load_into(&directories.snapshots, &store, 1, 1)?;
+    let state = directories.snapshots.open((1, 1))?.load_into(&store)?;
     let conf_state = meta.get_conf_state().clone();
-    let log = LogView::new((1, 1), Vec::new(), hard_state, conf_state, meta);
-    Ok(Bootstrapped { identity, wal, store, state, log, members, snapshot_bytes: info.size, alone })
+    let log = LogView::new((1, 1), Vec::new(), hard_state, conf_state, meta.clone());
+    let base = BaseSnapshot { meta, bytes, is_to_replace: false };
+    Ok(Bootstrapped { identity, wal, store, state, log, members, base, alone })
 }
 
 fn first_hard_state() -> HardState {
@@ -92,8 +104,4 @@ fn first_hard_state() -> HardState {
     hard_state.term = 1;
     hard_state.commit = 1;
     hard_state
-}
-
-fn marker(meta: &SnapshotMetadata) -> SnapshotMarker {
-    SnapshotMarker { index: meta.index, term: meta.term, conf_state: meta.get_conf_state().clone() }
 }

@@ -191,9 +191,10 @@ pub struct DistributedTracing {
 /// Size limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Applied entries after which the log is compacted.
+    /// Whether the next two limit the entries that followers get. Otherwise the log on disk does.
+    pub counts_entries: bool,
+    /// Applied entries after which all but `catch_up_entries` are withdrawn from followers.
     pub snapshot_count: u64,
-    /// Entries that are kept for slow followers.
     pub catch_up_entries: u64,
     /// Storage quota in bytes; `None`: no limit.
     pub quota_bytes: Option<u64>,

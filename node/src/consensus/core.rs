@@ -18,11 +18,12 @@ use raft::eraftpb::{
     ConfChange, ConfChangeType, ConfState, Entry, HardState, Message, MessageType, Snapshot,
     SnapshotMetadata,
 };
-use raft::{RawNode, SnapshotStatus, StateRole};
+use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 
 use super::change_barrier::ChangeBarrier;
 use super::configuration::Configuration;
 use super::entry::entry_context;
+use super::flow::{HeldAck, Windows};
 use super::guard::{self, LostEntries};
 use super::log_view::LogView;
 use super::proposals::Proposal;
@@ -90,6 +91,8 @@ pub struct RaftCore {
     was_leader: bool,
     configuration: Configuration,
     barrier: ChangeBarrier,
+    windows: Windows,
+    held_ack: HeldAck,
     /// Number of the record with the current term and vote, until it is on disk.
     term_record: Option<u64>,
     /// The term whose leader's process has ended.
@@ -122,6 +125,8 @@ impl RaftCore {
             was_leader: false,
             configuration,
             barrier,
+            windows: Windows::new(config.max_inflight_msgs),
+            held_ack: HeldAck::default(),
             term_record: None,
             leader_ended: None,
             lost: None,
@@ -135,6 +140,12 @@ impl RaftCore {
         }
         self.node.tick();
         self.reads.tick();
+        self.windows.tick(&mut self.node.raft);
+    }
+
+    /// Sets the bytes that may be in flight to a follower, and that may wait to be applied.
+    pub fn set_window(&mut self, bytes: usize) {
+        self.windows.bytes_max = bytes;
     }
 
     /// Starts an election at once, if this member can.
@@ -331,10 +342,31 @@ impl RaftCore {
 
     /// Reports that messages to `member` were lost.
     pub fn report_unreachable(&mut self, member: u64) {
+        self.windows.unreachable(member);
         self.node.report_unreachable(member);
     }
 
-    /// The in-memory log.
+    /// For each follower, the index after which it needs entries, as far as the leader knows.
+    pub fn needed_by_followers(&self) -> Vec<(u64, u64)> {
+        let raft = &self.node.raft;
+        let followers = raft.prs().iter().filter(|(id, _)| self.is_leader() && **id != raft.id);
+        let needed =
+            |it: &raft::Progress| if it.matched > 0 { it.matched } else { it.next_idx - 1 };
+        followers.map(|(id, progress)| (*id, needed(progress))).collect()
+    }
+
+    /// Lets raft try again where it has waited for entries from the disk, or for a snapshot.
+    pub fn probe_lagging(&mut self) {
+        let raft = &self.node.raft;
+        let waits = |it: &raft::Progress| {
+            it.state == ProgressState::Probe && it.next_idx <= raft.store().base()
+        };
+        let waiting = raft.prs().iter().filter(|(id, it)| **id != raft.id && waits(it));
+        let waiting: Vec<u64> = waiting.filter(|_| self.is_leader()).map(|(id, _)| *id).collect();
+        waiting.into_iter().for_each(|id| self.node.raft.send_append(id));
+    }
+
+    /// The log.
     pub fn log(&mut self) -> &mut LogView {
         self.node.mut_store()
     }
@@ -347,11 +379,6 @@ impl RaftCore {
     /// Whether this member considers itself the leader.
     pub fn is_leader(&self) -> bool {
         self.node.raft.state == StateRole::Leader
-    }
-
-    /// Size of the entries that are proposed and not committed.
-    pub fn uncommitted_bytes(&self) -> usize {
-        self.node.raft.uncommitted_size()
     }
 
     /// The target of a leadership transfer in progress.
@@ -392,9 +419,14 @@ impl RaftCore {
     pub fn poll(&mut self) -> Option<Actions> {
         let mut actions = Actions::default();
         self.run_reads(&mut actions);
+        self.windows.send(&mut self.node.raft);
+        if !self.held_ack.is_empty() && self.outstanding == 0 && !self.applying_lags() {
+            actions.send.extend(self.held_ack.release());
+        }
         if !self.node.has_ready() {
             actions.committed = self.barrier.pass(Vec::new());
             let idle = actions.refused_reads.is_empty() && actions.committed.is_empty();
+            let idle = idle && actions.send.is_empty();
             return (!idle).then_some(actions);
         }
         let mut ready = self.node.ready();
@@ -429,7 +461,10 @@ impl RaftCore {
         self.node.mut_store().append(&persist.entries);
         let commit = self.last_hard_state.commit;
         persist.must_sync |= self.barrier.must_save(persist.number, &persist.entries, commit);
-        actions.send = ready.take_messages();
+        actions.send.append(&mut ready.take_messages());
+        self.windows.shape(&self.node.raft, &mut actions.send);
+        let lags = self.applying_lags();
+        self.held_ack.filter(&mut persist.after, lags);
         self.barrier.hide_commit(&mut actions.send);
         if self.term_record.is_some() {
             // A single voter leads before its vote is on disk. If that vote were lost in a crash,
@@ -441,6 +476,11 @@ impl RaftCore {
         self.node.advance_append_async(ready);
         self.write_or_complete(persist, &mut actions);
         Some(actions)
+    }
+
+    fn applying_lags(&self) -> bool {
+        let log = &self.node.raft.raft_log;
+        log.store.bytes_between(self.applied, log.committed) > self.windows.bytes_max
     }
 
     /// Passes a record on to the write-ahead log, or completes it at once if nothing has to be

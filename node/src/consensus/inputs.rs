@@ -7,7 +7,9 @@ use proto::peer::frame;
 use raft::eraftpb::{ConfChange, ConfState, Entry, Message, SnapshotMetadata};
 use tokio::sync::oneshot;
 
+use super::catch_up::Hold;
 use super::core::{FollowerProgress, Persist};
+use super::log_keeper::Prune;
 use super::proposals::Proposal;
 
 /// An input of the raft loop.
@@ -37,7 +39,15 @@ pub enum Input {
         change: Option<ConfChange>,
         done: crossbeam_channel::Sender<Option<ConfState>>,
     },
-    /// A new snapshot file is complete.
+    /// Entries that were read from the log on disk; none if that has failed.
+    Fetched(Vec<Entry>),
+    /// The log on disk has no entries up to this index any more.
+    LogReleased(u64),
+    /// The log, or a member with damaged data, needs a new snapshot.
+    SnapshotWanted,
+    /// The snapshot at this index cannot be read.
+    SnapshotDamaged(u64),
+    /// A new snapshot is complete, and has its marker in the log.
     SnapshotBuilt(SnapshotMetadata),
     /// A snapshot could not be made; it is requested again when needed.
     SnapshotFailed,
@@ -62,15 +72,21 @@ pub enum Input {
 /// A job for the thread of the write-ahead log.
 pub enum LogJob {
     Persist(Persist),
-    /// A snapshot file is complete: write its marker, and delete segments that only hold entries up
-    /// to `release`.
+    /// A snapshot is complete, or installed: write its marker. `size` is that of its own file.
     Snapshot {
         meta: SnapshotMetadata,
-        release: u64,
         size: u64,
+        is_installed: bool,
     },
-    /// Decide whether a snapshot is due. Sent at each tick, with the applied index.
-    CheckSize(u64),
+    /// Read about `bytes` of entries for a follower.
+    Fetch {
+        from: u64,
+        bytes: u64,
+    },
+    /// Decide whether a snapshot is due, and delete segments that nobody needs. Sent at each tick.
+    Trim(Vec<Hold>),
+    /// Old snapshots were removed.
+    Pruned(Prune),
     Stop,
 }
 
@@ -78,7 +94,7 @@ pub enum LogJob {
 pub enum ApplyJob {
     Entries(Vec<Entry>),
     Install(SnapshotMetadata),
-    /// Make a snapshot file of the current state.
+    /// Make a snapshot of the current state.
     Snapshot,
     Stop,
 }

@@ -14,19 +14,24 @@
 //!                         └─────────────────────────┘
 //! ```
 //!
-//! Commands are opaque bytes here. Only [`core`] and [`router`] call raft.
+//! [`catch_up`] decides how a follower that lags gets its entries, and [`log_keeper`] how long the log
+//! on disk is. Commands are opaque bytes here. Only [`core`] and its parts call raft.
 
 mod batching;
+pub mod catch_up;
 mod change_barrier;
 pub mod configuration;
 pub mod core;
 pub mod entry;
+mod flow;
 mod guard;
 pub mod handle;
 pub mod inputs;
+pub mod log_keeper;
 pub mod log_view;
 pub mod logger;
 pub mod message;
+mod old_entries;
 pub mod proposals;
 pub mod raft_loop;
 mod read_gate;

@@ -126,7 +126,6 @@ impl RaftLoop {
             self.progress.late_heartbeats.fetch_add(1, Ordering::Relaxed);
         }
         self.router.tick();
-        let _ = self.log.send(LogJob::CheckSize(self.router.applied_index()));
     }
 
     /// Lets raft work on its inputs, and carries out the effects.
@@ -173,6 +172,12 @@ impl RaftLoop {
             }
             Effect::BuildSnapshot => {
                 let _ = self.applier.send(ApplyJob::Snapshot);
+            }
+            Effect::Fetch { from, bytes } => {
+                let _ = self.log.send(LogJob::Fetch { from, bytes });
+            }
+            Effect::Trim(holds) => {
+                let _ = self.log.send(LogJob::Trim(holds));
             }
             Effect::LostEntries(lost) => self.transport.lost(lost),
             Effect::Answer { id, index } => {
@@ -226,6 +231,10 @@ pub fn handle_input(router: &mut Router, input: Input) {
             });
             let _ = done.send(conf_state);
         }
+        Input::Fetched(entries) => router.fetched(entries),
+        Input::LogReleased(index) => router.log_released(index),
+        Input::SnapshotWanted => router.want_snapshot(),
+        Input::SnapshotDamaged(index) => router.snapshot_damaged(index),
         Input::SnapshotBuilt(meta) => router.snapshot_built(meta),
         Input::SnapshotFailed => router.snapshot_failed(),
         Input::SnapshotSent { member, ok } => router.snapshot_sent(member, ok),

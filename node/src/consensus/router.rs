@@ -9,8 +9,6 @@
 //!   if the term has changed since: it means "not in the log of T", and the proposer may already
 //!   have sent the same proposal again in a later term.
 //! * A proposal is refused only if it is certainly not in the log.
-//! * The in-memory log is compacted only up to the applied index, and not past a snapshot that is
-//!   being made for a follower or sent to one (unless the log exceeds its size limit).
 
 use std::time::Duration;
 
@@ -18,25 +16,13 @@ use proto::peer::{self, frame};
 use raft::eraftpb::{ConfChange, ConfState, Entry, Message, MessageType, SnapshotMetadata};
 
 use super::batching::Batching;
+use super::catch_up::{CatchUp, Hold, LogLimits};
 use super::core::{Actions, FollowerProgress, Persist, RaftCore, RaftError, RaftStatus};
 use super::entry::{conf_change, entry_origin};
 use super::guard::LostEntries;
 use super::proposals::{Proposal, Proposals};
 use super::read_index::Waiter;
 
-/// How much of the log stays in memory.
-#[derive(Clone, Copy, Debug)]
-pub struct Retention {
-    /// The log is compacted when it holds more than this many applied entries beyond `catch_up`.
-    pub snapshot_count: u64,
-    /// Entries kept for followers that lag.
-    pub catch_up: u64,
-}
-
-/// Size limit of the in-memory log, whatever the number of entries.
-pub const LOG_BYTES_MAX: usize = 16 << 20;
-/// The same limit while a snapshot is made or sent: the follower needs the entries after it.
-const LOG_BYTES_MAX_SENDING: usize = 256 << 20;
 /// Largest number of commands in one proposal to raft.
 const PROPOSE_MAX: usize = 512;
 
@@ -57,6 +43,10 @@ pub enum Effect {
     Apply(Vec<Entry>),
     /// Make a snapshot of the applied state; call [`Router::snapshot_built`] when it is complete.
     BuildSnapshot,
+    /// Read about `bytes` of entries from the log on disk; pass them to [`Router::fetched`].
+    Fetch { from: u64, bytes: u64 },
+    /// Shorten the log on disk, but keep what the followers need. Comes with every tick.
+    Trim(Vec<Hold>),
     /// The answer to [`Router::read`]: an index, or `None` for a refusal.
     Answer { id: u64, index: Option<u64> },
     /// This member has lost entries it acknowledged, and must stop.
@@ -87,12 +77,8 @@ pub struct Router {
     forwarded: Vec<Forwarded>,
     batching: Batching,
     proposal_ticks: u64,
-    retention: Retention,
+    catch_up: CatchUp,
     applied: u64,
-    /// Index of the oldest snapshot that is being sent to a follower.
-    sending_from: Option<u64>,
-    /// Applied index at the time when the snapshot in progress was requested.
-    building_from: Option<u64>,
     effects: Vec<Effect>,
 }
 
@@ -101,11 +87,12 @@ impl Router {
     /// `proposal_ticks`.
     pub fn new(
         member: u64,
-        core: RaftCore,
+        mut core: RaftCore,
         applied: u64,
         proposal_ticks: u64,
-        retention: Retention,
+        limits: LogLimits,
     ) -> Self {
+        core.set_window(limits.window_bytes);
         Self {
             member,
             core,
@@ -113,10 +100,8 @@ impl Router {
             forwarded: Vec::new(),
             batching: Batching::default(),
             proposal_ticks,
-            retention,
+            catch_up: CatchUp::new(limits),
             applied,
-            sending_from: None,
-            building_from: None,
             effects: Vec::new(),
         }
     }
@@ -149,6 +134,7 @@ impl Router {
 
     /// A validated raft message.
     pub fn step(&mut self, message: Message) {
+        self.catch_up.heard(message.from);
         self.core.step(message);
     }
 
@@ -207,20 +193,40 @@ impl Router {
         self.core.apply_change(change)
     }
 
-    /// A new snapshot file is complete.
-    pub fn snapshot_built(&mut self, meta: SnapshotMetadata) {
-        self.building_from = None;
-        self.core.log().set_snapshot(meta);
+    /// The answer to [`Effect::Fetch`]; empty if the entries could not be read.
+    pub fn fetched(&mut self, entries: Vec<Entry>) {
+        self.catch_up.fetched(&mut self.core, entries);
     }
 
-    /// A snapshot could not be made; it is requested again when needed.
+    /// The log on disk has no entries up to `index` any more.
+    pub fn log_released(&mut self, index: u64) {
+        self.core.log().forget_through(index.min(self.applied));
+    }
+
+    /// Requests a snapshot, unless one is being made.
+    pub fn want_snapshot(&mut self) {
+        self.catch_up.want_snapshot();
+    }
+
+    /// A new snapshot is complete, and has its marker in the log.
+    pub fn snapshot_built(&mut self, meta: SnapshotMetadata) {
+        self.catch_up.snapshot_built(&mut self.core, meta);
+    }
+
+    /// A snapshot could not be made; it is requested again when needed, after a pause.
     pub fn snapshot_failed(&mut self) {
-        self.building_from = None;
+        self.catch_up.snapshot_failed();
+    }
+
+    /// The snapshot at `index` cannot be read, and has to be replaced.
+    pub fn snapshot_damaged(&mut self, index: u64) {
+        self.core.log().forget_snapshot(index);
+        self.catch_up.want_snapshot();
     }
 
     /// Reports whether a snapshot reached a member.
     pub fn snapshot_sent(&mut self, member: u64, ok: bool) {
-        self.sending_from = None;
+        self.catch_up.sent(&mut self.core, member, ok);
         self.core.report_snapshot(member, ok);
     }
 
@@ -248,6 +254,8 @@ impl Router {
     pub fn tick(&mut self) {
         self.core.tick();
         self.pending.tick();
+        let holds = self.catch_up.tick(&mut self.core, self.applied);
+        self.effects.push(Effect::Trim(holds));
     }
 
     /// Processes a batch of inputs and collects the resulting effects. `now` counts from any fixed
@@ -260,7 +268,7 @@ impl Router {
             self.handle_ready(actions);
         }
         self.effects.extend(self.core.take_lost_entries().map(Effect::LostEntries));
-        self.compact_and_snapshot();
+        self.catch_up.poll(&mut self.core, self.applied, &mut self.effects);
     }
 
     /// The effects to carry out now, in order.
@@ -271,11 +279,6 @@ impl Router {
     /// Leader, term and indexes.
     pub fn status(&self) -> RaftStatus {
         self.core.status()
-    }
-
-    /// The last index passed to [`Router::applied`].
-    pub fn applied_index(&self) -> u64 {
-        self.applied
     }
 
     /// Replication progress of every member; empty unless this member is the leader.
@@ -369,8 +372,7 @@ impl Router {
     fn handle_ready(&mut self, actions: Actions) {
         for message in &actions.send {
             if message.get_msg_type() == MessageType::MsgSnapshot {
-                let index = message.get_snapshot().get_metadata().index;
-                self.sending_from = Some(self.sending_from.map_or(index, |from| from.min(index)));
+                self.catch_up.sending(message.to, message.get_snapshot().get_metadata().index);
             }
         }
         if !actions.send.is_empty() {
@@ -399,42 +401,13 @@ impl Router {
             self.answer(waiter, None);
         }
     }
-
-    /// Requests a snapshot if raft needs one, and compacts the in-memory log.
-    fn compact_and_snapshot(&mut self) {
-        if self.core.log().take_snapshot_request() && self.building_from.is_none() {
-            self.building_from = Some(self.applied);
-            self.effects.push(Effect::BuildSnapshot);
-        }
-        self.compact_log();
-    }
-
-    fn compact_log(&mut self) {
-        let applied = self.applied;
-        let held = [self.sending_from, self.building_from].into_iter().flatten().min();
-        let keep = self.retention.catch_up;
-        let count_max = (self.retention.snapshot_count + keep) as usize;
-        let bytes_max = if held.is_some() { LOG_BYTES_MAX_SENDING } else { LOG_BYTES_MAX };
-        let log = self.core.log();
-        let too_big = log.bytes() > bytes_max;
-        if !too_big && log.len() <= count_max {
-            return;
-        }
-        let by_count = applied.saturating_sub(keep);
-        let mut index = by_count;
-        if too_big {
-            index = index.max(log.index_with_bytes_after(bytes_max / 2).min(applied));
-        } else if let Some(from) = held {
-            index = index.min(from);
-        }
-        log.compact(index.min(applied));
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use raft::Storage;
 
+    use super::super::catch_up::Retention;
     use super::super::core::tests::{leader, message};
     use super::*;
 
@@ -472,7 +445,7 @@ mod tests {
     #[test]
     fn the_log_keeps_the_entries_after_a_snapshot_in_progress() {
         let retention = Retention { snapshot_count: 0, catch_up: 0 };
-        let mut router = Router::new(1, leader(&[1, 2, 3]), 1, 50, retention);
+        let mut router = Router::new(1, leader(&[1, 2, 3]), 1, 50, LogLimits::new(Some(retention)));
         (1..4).for_each(|id| commit_one(&mut router, id));
         let index = router.status().commit;
         router.step(message(MessageType::MsgHeartbeatResponse, 3, 2));
@@ -498,7 +471,7 @@ mod tests {
     #[test]
     fn a_refusal_names_the_term_of_the_proposal() {
         let retention = Retention { snapshot_count: 10, catch_up: 10 };
-        let mut router = Router::new(1, leader(&[1, 2, 3]), 1, 50, retention);
+        let mut router = Router::new(1, leader(&[1, 2, 3]), 1, 50, LogLimits::new(Some(retention)));
         let proposal = peer::Proposal { id: 7, term: 2, ..peer::Proposal::default() };
         router.frame(3, frame::Kind::Proposal(proposal));
         // In the same batch of inputs, another member turns out to lead a later term. Member 3 may
@@ -515,7 +488,7 @@ mod tests {
     #[test]
     fn proposals_wait_for_the_running_sync_or_for_the_commit_whichever_is_first() {
         let retention = Retention { snapshot_count: 10, catch_up: 10 };
-        let mut router = Router::new(1, leader(&[1, 2, 3]), 1, 50, retention);
+        let mut router = Router::new(1, leader(&[1, 2, 3]), 1, 50, LogLimits::new(Some(retention)));
         // The number of the record that is written next, and how many entries it has.
         let record = |router: &mut Router, ids: &[u64]| {
             for &id in ids {

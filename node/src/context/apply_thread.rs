@@ -9,11 +9,11 @@
 //! the same code. It never waits for the state or the store: heartbeats depend on it.
 //!
 //! This thread also creates and installs snapshots, since both need a state that does not change
-//! meanwhile. To create one it copies only the small tables; a thread of its own then reads the
-//! mvcc records from the store at a fixed revision.
+//! in that time. To create one it copies only the small tables; a thread of its own then links the
+//! store's files. To install one it frees the old key space first, so that two are never in memory.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLockWriteGuard};
@@ -33,7 +33,7 @@ use crate::state::apply::{self, ApplyError, LeaseEvent, Reply};
 use crate::state::auth::AuthEvent;
 use crate::state::mvcc::{Change, RecordKind, check};
 use crate::state::v2;
-use crate::storage::snapshots;
+use crate::storage::snapshots::{self, SnapshotJob};
 use crate::storage::store::{AppliedMark, Batch, Compaction};
 use crate::util::mailbox::{Receiver, Sender};
 
@@ -55,8 +55,6 @@ pub struct Applier {
     pub log: Sender<LogJob>,
     pub replies: Replies,
     pub applied: watch::Sender<u64>,
-    /// Whether a snapshot is being created.
-    pub building: Arc<AtomicBool>,
     /// Held by the thread that applies entries or handles a snapshot.
     pub applying: Mutex<()>,
 }
@@ -163,7 +161,7 @@ impl Applier {
             state.applied.term = entry.term;
             self.command(&mut state, entry, &mut round);
         }
-        let mark = mark(&state);
+        let mark = snapshots::mark(&state);
         drop(state);
         self.finish(round, mark);
     }
@@ -247,7 +245,7 @@ impl Applier {
         let mark = {
             let state = self.member.state.read();
             self.reply(&mut round, origin, id, reply, &state);
-            mark(&state)
+            snapshots::mark(&state)
         };
         self.finish(round, mark);
         self.member.members_changed();
@@ -346,53 +344,49 @@ impl Applier {
         let ServerContext { metrics, directories, store, .. } = &*self.member;
         let begin = Instant::now();
         metrics.snapshots_installing.store(1, Ordering::Relaxed);
-        let state = match snapshots::load_into(&directories.snapshots, store, meta.index, meta.term)
-        {
-            Ok(state) => state,
+        self.member.installing.send_replace(true);
+        let replacement = store.begin_replacement();
+        let old = self.member.state.write().kv.unload();
+        drop(old);
+        let snapshot = directories.snapshots.open((meta.index, meta.term));
+        let (size, state) = match snapshot.and_then(|it| Ok((it.size(), it.load_into(store)?))) {
+            Ok(loaded) => loaded,
             Err(error) => fatal(&format!("a received snapshot cannot be installed: {error}")),
         };
-        let position = state.applied.clone();
         let (revision, compacted) = (state.kv.revision(), state.kv.compacted());
         *self.member.state.write() = state;
         self.member.restored(revision, compacted);
+        drop(replacement);
+        self.member.installing.send_replace(false);
         metrics.snapshots_installing.store(0, Ordering::Relaxed);
         metrics.snapshot_install.observe(begin.elapsed());
-        self.applied.send_replace(position.index);
-        let _ = self.raft.inbox.send(Input::Applied(position.index));
-        // With the snapshot saved, the WAL before its index can be released.
-        let done = LogJob::Snapshot { meta: meta.clone(), release: meta.index, size: 0 };
-        let _ = self.log.send(done);
+        self.applied.send_replace(meta.index);
+        let _ = self.raft.inbox.send(Input::Applied(meta.index));
+        let _ = self.log.send(LogJob::Snapshot { meta: meta.clone(), size, is_installed: true });
     }
 
-    /// Creates a snapshot in the background, unless one is being created already.
+    /// Creates a snapshot in the background.
     fn snapshot(&self) {
-        if self.building.swap(true, Ordering::AcqRel) {
-            return;
-        }
         let ServerContext { store, state, directories, .. } = &*self.member;
-        let job = snapshots::begin(store, state, &directories.snapshots);
-        let (inbox, log, building) =
-            (self.raft.inbox.clone(), self.log.clone(), self.building.clone());
-        let member = self.member.clone();
+        let job = directories.snapshots.begin(store, &state.read());
+        let (inbox, log, member) = (self.raft.inbox.clone(), self.log.clone(), self.member.clone());
         let spawned = std::thread::Builder::new().name("snapshot".to_owned()).spawn(move || {
             let begin = Instant::now();
-            match job.write() {
+            match job.and_then(SnapshotJob::write) {
                 Ok((meta, size)) => {
                     member.metrics.snapshot_save.observe(begin.elapsed());
-                    let release = meta.index;
-                    tracing::info!(snapshot_index = release, "saved snapshot to disk");
-                    let _ = log.send(LogJob::Snapshot { meta: meta.clone(), release, size });
-                    let _ = inbox.send(Input::SnapshotBuilt(meta));
+                    tracing::info!(snapshot_index = meta.index, "saved snapshot to disk");
+                    let _ = log.send(LogJob::Snapshot { meta, size, is_installed: false });
                 }
                 Err(error) => {
                     tracing::error!(%error, "cannot create a snapshot");
                     let _ = inbox.send(Input::SnapshotFailed);
                 }
             }
-            building.store(false, Ordering::Release);
         });
         if let Err(error) = spawned {
-            fatal(&format!("cannot start a thread: {error}"));
+            tracing::error!(%error, "cannot create a snapshot");
+            let _ = self.raft.inbox.send(Input::SnapshotFailed);
         }
     }
 }
@@ -426,10 +420,6 @@ fn are_short(entries: &[Entry]) -> bool {
     entries.len() <= INLINE_ENTRIES_MAX
         && entries.iter().map(entry_bytes).sum::<usize>() <= INLINE_BYTES_MAX
         && entries.iter().all(|entry| !is_change(entry) && is_short(entry))
-}
-
-fn mark(state: &apply::State) -> AppliedMark {
-    snapshots::mark(&state.applied, state.kv.revision(), state.kv.compacted())
 }
 
 /// Appends further queued entries, up to [`ROUND_BYTES`].

@@ -32,6 +32,8 @@ use crate::state::apply::{LeaseEvent, State};
 use crate::state::auth::{AuthEvent, Caller, PermissionCheck, Tokens};
 use crate::state::mvcc::Change;
 use crate::state::v2;
+use crate::storage::data_dir::DataDir;
+use crate::storage::snapshots::Snapshots;
 use crate::storage::store::{Store, StoreError};
 use crate::util::go_format;
 use crate::watch::service::Watchers;
@@ -41,8 +43,15 @@ use crate::watch::v2::V2Watchers;
 #[derive(Clone, Debug)]
 pub struct Directories {
     pub wal: PathBuf,
-    pub snapshots: PathBuf,
+    pub snapshots: Snapshots,
     pub state: PathBuf,
+}
+
+impl Directories {
+    pub fn of(directory: &DataDir) -> Self {
+        let snapshots = Snapshots::new(&directory.snap());
+        Self { wal: directory.wal(), snapshots, state: directory.state() }
+    }
 }
 
 /// The shared state itself; one per server, behind an `Arc`.
@@ -74,6 +83,8 @@ pub struct ServerContext {
     /// Whether this member has applied all it acknowledged before its start, as far as it can
     /// know. Until then its state may be older than what its clients have read before.
     pub caught_up: watch::Sender<bool>,
+    /// Whether a snapshot from the leader is being installed. There is no key space then.
+    pub installing: watch::Sender<bool>,
     /// Notified when a snapshot from the leader replaced log entries that were never applied here.
     pub skipped: watch::Sender<()>,
     /// The database size reported to clients; see [`ServerContext::db_size`].
@@ -194,6 +205,13 @@ impl ServerContext {
             let caller = Caller { name: owner.to_owned(), revision: state.auth.revision() };
             state.auth.is_admin(&caller).is_ok()
         });
+    }
+
+    /// Waits until this member has a key space again, if it is installing a snapshot.
+    pub async fn wait_installed(&self) {
+        if *self.installing.borrow() {
+            let _ = self.installing.subscribe().wait_for(|installs| !installs).await;
+        }
     }
 
     /// Called after a snapshot from the leader replaced the state. The skipped entries may have

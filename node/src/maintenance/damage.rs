@@ -3,7 +3,7 @@
 //! A value with a wrong checksum is never served. The member cannot keep running without it either:
 //! watchers would miss events, the corruption check could not hash the history, and no snapshot
 //! could be created. It stops with an error, and the next start sets the damaged store aside and
-//! rebuilds it from snapshot and WAL. It raises no CORRUPT alarm, which would stop the whole
+//! rebuilds it from snapshot and WAL, or from another member. It raises no CORRUPT alarm, which would stop the whole
 //! cluster for damage that one member can repair by itself.
 
 use std::sync::Arc;
@@ -16,8 +16,7 @@ pub async fn watch(member: Arc<ServerContext>) {
     let why = member.store.corruption().await;
     tracing::error!(
         error = %why,
-        "the applied state on disk is damaged; this member stops, and rebuilds it from snapshot \
-         and WAL at its next start"
+        "the applied state on disk is damaged; this member stops, and rebuilds it at its next start"
     );
     let _ = member.stop.send(StopReason(format!("the applied state is damaged: {why}")));
 }

@@ -21,6 +21,7 @@ use crate::consensus::handle::Handle;
 use crate::context::ServerContext;
 use crate::metrics::Metrics;
 use crate::state::apply::permissions;
+use crate::storage::store::StoreError;
 use crate::util::task;
 
 /// Interval of lease expiry, as in etcd.
@@ -127,6 +128,7 @@ pub async fn catch_up_watchers(member: Arc<ServerContext>) {
             task::spawn_blocking(move || worker.watchers.catch_up(&worker.store, &worker.state));
         match more.await {
             Ok(Ok(())) => {}
+            Ok(Err(StoreError::Replaced)) => member.wait_installed().await,
             Ok(Err(error)) => {
                 tracing::error!(%error, "cannot read past events for watchers");
                 tokio::time::sleep(RETRY).await;

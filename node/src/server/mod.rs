@@ -32,16 +32,17 @@ use crate::authn::Login;
 use crate::bootstrap::{self, Bootstrapped, Error};
 use crate::config::Config;
 use crate::config::features::Feature;
+use crate::consensus::catch_up::{LogLimits, Retention};
 use crate::consensus::core::RaftCore;
 use crate::consensus::handle::{Handle, HandleParts, RunRaft};
 use crate::consensus::inputs::{ApplyJob, Input, Leadership, LogJob, Progress, StopReason};
+use crate::consensus::log_keeper::{LogKeeper, LogSizes};
 use crate::consensus::log_view::LogView;
 use crate::consensus::logger;
 use crate::consensus::proposals;
 use crate::consensus::raft_loop::{RaftLoop, SharedRaft};
-use crate::consensus::router::{Retention, Router};
+use crate::consensus::router::Router;
 use crate::consensus::transport::Transport;
-use crate::consensus::wal::Wal;
 use crate::consensus::wal_thread::LogThread;
 use crate::context::apply_thread::Applier;
 use crate::context::lease_keeper::LeaseKeeper;
@@ -100,11 +101,7 @@ impl Server {
                 tracing::warn!(directory = %path.display(), why, "this file system may lose acknowledged writes");
             }
         }
-        let directories = Directories {
-            wal: directory.wal(),
-            snapshots: directory.snap(),
-            state: directory.state(),
-        };
+        let directories = Directories::of(&directory);
         // Ports first: a port in use is reported before anything is written to disk.
         let ports = Ports::open(&config)?;
         let runtimes = Runtimes::start()?;
@@ -372,7 +369,8 @@ fn lease_keeper(config: &Config) -> LeaseKeeper {
 /// Creates the shared [`ServerContext`] and the queues, and starts the threads.
 fn start_threads(open: Open) -> Result<Server, Error> {
     let Open { config, directories, directory, bootstrapped, transport, .. } = open;
-    let Bootstrapped { identity, wal, store, state, log, snapshot_bytes, alone, .. } = bootstrapped;
+    let Bootstrapped { identity, wal, store, state, log, base, alone, .. } = bootstrapped;
+    let keeper = LogKeeper::new(wal, store.clone(), &base, LogSizes::default());
     let replayed = log.last();
     let core = raft_core(&config, identity.member_id, &state, log, alone)?;
     let (queues, progress) = (Queues::new(), Arc::<Progress>::default());
@@ -399,6 +397,7 @@ fn start_threads(open: Open) -> Result<Server, Error> {
         stop: open.stop,
         serving: watch::Sender::new(true),
         caught_up: watch::Sender::new(false),
+        installing: watch::Sender::new(false),
         skipped: watch::Sender::new(()),
         size: Default::default(),
     });
@@ -415,7 +414,7 @@ fn start_threads(open: Open) -> Result<Server, Error> {
         clients: open.runtimes.clients.handle.clone(),
     };
     let (handle, replies) = Handle::new(parts, proposals::first_id(rand::random()));
-    let wal = log_thread(&member, wal, queues.log_jobs, &raft, &queues.applier, snapshot_bytes);
+    let wal = log_thread(&member, keeper, queues.log_jobs, &raft);
     let apply_thread = Arc::new(Applier {
         member: member.clone(),
         jobs: queues.apply_jobs,
@@ -423,7 +422,6 @@ fn start_threads(open: Open) -> Result<Server, Error> {
         log: queues.log.clone(),
         replies,
         applied: applied_now,
-        building: Arc::default(),
         applying: Mutex::default(),
     });
     Ok(Server {
@@ -461,25 +459,12 @@ fn run_raft(raft: Arc<SharedRaft>) -> RunRaft {
 
 fn log_thread(
     member: &ServerContext,
-    wal: Wal,
+    keeper: LogKeeper,
     jobs: Receiver<LogJob>,
     raft: &Arc<SharedRaft>,
-    applier: &Sender<ApplyJob>,
-    snapshot_bytes: u64,
 ) -> LogThread {
-    LogThread {
-        wal,
-        jobs,
-        raft: raft.clone(),
-        applier: applier.clone(),
-        transport: member.transport.clone(),
-        counts: member.metrics.wal.clone(),
-        store: member.store.clone(),
-        snapshot_bytes,
-        snapshot_asked: None,
-        replayed: member.replayed,
-        snapshots: member.directories.snapshots.clone(),
-    }
+    let (transport, counts) = (member.transport.clone(), member.metrics.wal.clone());
+    LogThread { keeper, jobs, raft: raft.clone(), transport, counts, pruning: None }
 }
 
 /// What the raft thread publishes: answers to ReadIndex requests, leadership, progress counters.
@@ -498,8 +483,9 @@ fn shared_raft(
     let proposal_ticks = ticks(timing.request_timeout(), timing.heartbeat);
     let retention =
         Retention { snapshot_count: limits.snapshot_count, catch_up: limits.catch_up_entries };
+    let limits = LogLimits::new(limits.counts_entries.then_some(retention));
     let raft = RaftLoop {
-        router: Router::new(member.id(), core, applied, proposal_ticks, retention),
+        router: Router::new(member.id(), core, applied, proposal_ticks, limits),
         transport: member.transport.clone(),
         log: queues.log.clone(),
         applier: queues.applier.clone(),

@@ -3,15 +3,12 @@
 //! A new file name survives a power loss only if the file is synced first, and then its directory.
 //! Files and directories created here are accessible to their owner only.
 
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// Makes created, renamed and removed names in `directory` durable.
-pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
-}
+use super::disk::{self, sync_directory};
 
 /// Creates a new file for reading and writing, mode 0600. Fails if it exists.
 pub(crate) fn create_file(path: &Path) -> io::Result<File> {
@@ -21,13 +18,14 @@ pub(crate) fn create_file(path: &Path) -> io::Result<File> {
 /// Creates `directory` with mode 0700 if it is missing, and makes its name durable. Returns whether
 /// it was missing.
 pub(crate) fn create_directory(directory: &Path) -> io::Result<bool> {
-    match DirBuilder::new().mode(0o700).create(directory) {
-        Ok(()) => sync_parent(directory).map(|()| true),
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && directory.is_dir() => {
-            Ok(false)
-        }
-        Err(error) => Err(error),
+    if disk::is_dir(directory) {
+        return Ok(false);
     }
+    if directory.parent().is_some_and(|it| !it.as_os_str().is_empty() && !disk::exists(it)) {
+        return Err(io::Error::from_raw_os_error(nix::libc::ENOENT));
+    }
+    disk::create_dir_all(directory)?;
+    sync_parent(directory).map(|()| true)
 }
 
 /// Makes the name of `path` durable.
@@ -37,4 +35,21 @@ pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
         Some(_) => sync_directory(Path::new(".")),
         None => Ok(()),
     }
+}
+
+/// Whether an error says nothing about the file: the process lacks disk space, memory, descriptors
+/// or rights. Such an error is never taken for damage.
+pub(crate) fn blames_the_machine(error: &io::Error) -> bool {
+    use io::ErrorKind as Kind;
+    matches!(error.raw_os_error(), Some(nix::libc::EMFILE | nix::libc::ENFILE))
+        || matches!(
+            error.kind(),
+            Kind::StorageFull
+                | Kind::QuotaExceeded
+                | Kind::FileTooLarge
+                | Kind::OutOfMemory
+                | Kind::WouldBlock
+                | Kind::PermissionDenied
+                | Kind::ReadOnlyFilesystem
+        )
 }

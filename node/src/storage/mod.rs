@@ -1,7 +1,7 @@
 //! The files below a data directory: the applied state in sled, snapshots, locks and permissions.
 //!
-//! Acknowledged writes do not depend on these files, but on the write-ahead log. The sled directory
-//! may be deleted at any time; it is rebuilt from the snapshot and the log.
+//! An acknowledged write is in the write-ahead log or in a snapshot. The directory of the applied
+//! state may be deleted while a member is down; it is rebuilt from those two.
 
 pub(crate) mod codec;
 pub mod data_dir;

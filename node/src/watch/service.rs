@@ -162,6 +162,7 @@ fn read(
     state: &RwLock<State>,
 ) -> Result<Vec<Change>, StoreError> {
     let Some((from, to)) = job.read() else { return Ok(Vec::new()) };
+    let epoch = store.epoch();
     let mut records: Vec<Record> = Vec::new();
     let mut bytes = 0;
     let mut stopped = None;
@@ -184,7 +185,8 @@ fn read(
     }
     let with_previous =
         |record: Record| Change { previous: previous(&record, store, state), record };
-    Ok(records.into_iter().map(with_previous).collect())
+    let changes = records.into_iter().map(with_previous).collect();
+    store.check_epoch(epoch).map(|()| changes)
 }
 
 /// The version that `record` replaced, if it is not compacted.

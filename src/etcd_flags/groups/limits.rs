@@ -9,8 +9,16 @@ use crate::etcd_flags::table::{Section, number};
 pub const SECTION: Section = Section {
     title: "Limits",
     flags: &[
-        number("snapshot-count", "10000", "Applied entries that trigger a snapshot."),
-        number("snapshot-catchup-entries", "5000", "Entries kept in memory for slow followers."),
+        number(
+            "snapshot-count",
+            "10000",
+            "If this or the next flag is given: after so many entries, followers that lag by more than --snapshot-catchup-entries need a snapshot.",
+        ),
+        number(
+            "snapshot-catchup-entries",
+            "5000",
+            "Entries kept for slow followers. Without both flags they get all that the log on disk has.",
+        ),
         number("quota-backend-bytes", "0", "Database size limit (0: 2GiB, negative: none)."),
         number("max-request-bytes", "1572864", "Maximum size of a client request, in bytes."),
         number("max-txn-ops", "128", "Maximum number of operations in a transaction."),
@@ -22,6 +30,9 @@ const QUOTA_DEFAULT_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 
 pub fn build(settings: &Settings) -> Result<Limits, FlagError> {
     Ok(Limits {
+        counts_entries: ["snapshot-count", "snapshot-catchup-entries"]
+            .iter()
+            .any(|name| settings.is_given(name)),
         snapshot_count: snapshot_count(settings)?,
         catch_up_entries: settings.number("snapshot-catchup-entries")?,
         quota_bytes: match settings.number::<i64>("quota-backend-bytes")? {

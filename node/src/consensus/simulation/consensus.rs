@@ -108,6 +108,14 @@ impl SimulatedCluster {
                 }
             }
             Effect::BuildSnapshot => self.work(node, Work::Snapshot),
+            Effect::Fetch { from, .. } => {
+                let entries = self.member(node).disk.read(from, 5);
+                if entries.is_empty() {
+                    self.input(node, Input::LogReleased(from));
+                }
+                self.input(node, Input::Fetched(entries));
+            }
+            Effect::Trim(_) => {}
             // Simulated disks never lose synced data.
             Effect::LostEntries(lost) => {
                 return Err(format!("member {node} lost entries: {lost:?}"));

@@ -178,12 +178,18 @@ impl Disk {
         self.markers.is_empty()
     }
 
+    /// Up to `count` entries from `from` on; none if the log begins later.
+    pub fn read(&self, from: u64, count: usize) -> Vec<Entry> {
+        let entries = self.entries.iter().skip_while(|entry| entry.index != from);
+        entries.take(count).cloned().collect()
+    }
+
     /// The result of reading the log at startup.
     pub fn recover(&self) -> Recovered {
         Recovered {
             identity: Identity { cluster_id: 1, member_id: 0, directory_id: [0; 16] },
             hard_state: self.hard_state.clone(),
-            entries: self.entries.iter().cloned().collect(),
+            terms: self.entries.iter().map(|entry| (entry.index, entry.term)).collect(),
             first_index: self.base + 1,
             last_index: self.last(),
             markers: self.markers.clone(),

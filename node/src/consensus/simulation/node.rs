@@ -131,7 +131,9 @@ impl Node {
                 let meta = snapshot.meta();
                 let fits = |saved: &&Rc<Saved>| {
                     let (index, term) = (saved.position.index, saved.position.term);
-                    bootstrap::fits(index, term, &meta, &recovered)
+                    index >= meta.index
+                        && index <= recovered.last_index
+                        && recovered.term_at(index).is_none_or(|found| found == term)
                 };
                 let ground = self.disk.saved.as_ref().filter(fits).unwrap_or(&snapshot);
                 (Applied::load(ground), meta)
@@ -141,9 +143,9 @@ impl Node {
             self.removed = true;
             return Ok(());
         }
-        let log = bootstrap::restart::log_view(recovered, &applied.state, &meta)
-            .map_err(|error| format!("member {} cannot start: {error}", self.id))?;
         let index = applied.state.applied.index;
+        let unapplied = self.disk.read(index + 1, usize::MAX);
+        let log = bootstrap::restart::log_view(&recovered, unapplied, &applied.state, &meta);
         let config = settings.raft_config(self.id, index);
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let mut core = RaftCore::new(&config, log, &logger).map_err(|error| error.to_string())?;
@@ -153,7 +155,8 @@ impl Node {
         } else {
             core.advance_election(config.election_tick - 1);
         }
-        let router = Router::new(self.id, core, index, settings.proposal_ticks, settings.retention);
+        let router =
+            Router::new(self.id, core, index, settings.proposal_ticks, settings.log_limits());
         let links = if self.disk.is_blank() {
             self.contacts.clone()
         } else {

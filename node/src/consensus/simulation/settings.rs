@@ -2,7 +2,7 @@
 
 use super::PlantedBug;
 use super::random::Random;
-use crate::consensus::router::Retention;
+use crate::consensus::catch_up::{LogLimits, Retention};
 
 /// How long a proposal stays pending, in ticks.
 pub const PROPOSAL_TICKS: u64 = 50;
@@ -57,6 +57,14 @@ impl Settings {
 
     pub fn has_bug(&self, bug: PlantedBug) -> bool {
         self.bug == Some(bug)
+    }
+
+    pub fn log_limits(&self) -> LogLimits {
+        let limits = LogLimits::new(Some(self.retention));
+        match self.small_messages {
+            true => LogLimits { memory_entries: 4, window_bytes: 800, ..limits },
+            false => limits,
+        }
     }
 
     pub fn raft_config(&self, id: u64, applied: u64) -> raft::Config {

@@ -5,7 +5,7 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use proto::peer::{Answer, Frame, Hello, Introduction, Ping, frame};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -144,6 +144,7 @@ async fn receive_frames(
     let mut inputs = Vec::new();
     // Frames may have arrived together with the introduction.
     let mut received = 0;
+    let (mut last_ping, mut answered) = (None, Instant::now());
     loop {
         if transport.members.read().is_removed(from) {
             return Ok(Some(REMOVED_TEXT.to_owned()));
@@ -159,7 +160,10 @@ async fn receive_frames(
         if !inputs.is_empty() {
             transport.deliver(&mut inputs, received < LOAD_BYTES);
         }
-        if let Some(Ping { sent_us }) = ping {
+        // On a slow link the next ping waits behind entries. Their arrival shows that the link works.
+        let repeated = last_ping.filter(|_| answered.elapsed() > transport.timeout * 3 / 4);
+        if let Some(Ping { sent_us }) = ping.or(repeated) {
+            (last_ping, answered) = (Some(Ping { sent_us }), Instant::now());
             let answer = answer(connection, Answer { sent_us, ..Answer::default() });
             timeout(SILENCE, answer).await??;
         }

@@ -19,17 +19,17 @@
 pub mod accept;
 pub mod admission;
 mod attempts;
+pub mod chunks;
 pub mod dial;
 mod framing;
 mod outbox;
 mod peer_exit;
 pub mod receive;
-mod snapshot;
+pub mod snapshot;
 #[cfg(test)]
 mod tests;
 
 use std::collections::HashMap;
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
@@ -52,6 +52,7 @@ use super::wal::Identity;
 use crate::metrics::PeerCounts;
 use crate::net::Dialer;
 use crate::state::membership::Members;
+use crate::storage::snapshots::Snapshots;
 use crate::util::mailbox::Sender;
 
 /// The members try to replace a leader whose process has ended one after the other, this part of
@@ -164,8 +165,8 @@ impl Drop for Incoming {
 pub struct Transport {
     pub identity: Identity,
     pub inbox: Sender<Input>,
-    /// Directory of the snapshot files to send and to receive.
-    pub snapshots: PathBuf,
+    /// The snapshots to send and to receive.
+    pub snapshots: Snapshots,
     /// Opens connections to other members.
     pub dialer: Dialer,
     /// Time limit for an answer of another member. The other limits of connections derive from it.
@@ -187,7 +188,7 @@ impl Transport {
     pub fn new(
         identity: Identity,
         inbox: Sender<Input>,
-        snapshots: PathBuf,
+        snapshots: Snapshots,
         dialer: Dialer,
         timeout: Duration,
         runtime: tokio::runtime::Handle,

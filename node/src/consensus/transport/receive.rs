@@ -1,5 +1,4 @@
-//! Receives a snapshot into a temporary file, verifies it, and only then passes the message to
-//! raft.
+//! Receives a snapshot from the leader, verifies it, and only then passes the message to raft.
 
 use proto::peer::{SnapshotChunk, SnapshotMeta};
 use raft::eraftpb::{ConfState, Snapshot, SnapshotMetadata};
@@ -7,10 +6,10 @@ use tonic::{Status, Streaming};
 
 use super::super::inputs::Input;
 use super::super::message;
-use super::{Transport, accept};
+use super::chunks::TransferError;
+use super::{Transport, accept, chunks};
 use crate::metrics::Metrics;
-use crate::storage::snapshot_file::SnapshotReceiver;
-use crate::util::task;
+use crate::storage::snapshot_file::Fingerprint;
 
 /// Receives a snapshot file.
 pub async fn snapshot(
@@ -33,7 +32,7 @@ async fn take(
     transport: &Transport,
     from: u64,
     first: SnapshotChunk,
-    mut chunks: Streaming<SnapshotChunk>,
+    chunks: Streaming<SnapshotChunk>,
 ) -> Result<(), Status> {
     let missing = || Status::invalid_argument("the first chunk does not describe a snapshot");
     let wire = first.message.ok_or_else(missing)?;
@@ -42,19 +41,17 @@ async fn take(
     let mut raft_message = message::check(wire, from, own)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     let metadata = metadata(&meta)?;
-    let sha256 = meta.sha256[..].try_into().map_err(|_| missing())?;
-    let failed = |error: &dyn std::fmt::Display| Status::internal(error.to_string());
-    let mut receiver = SnapshotReceiver::create(&transport.snapshots, meta.size, sha256)
-        .map_err(|error| failed(&error))?;
-    while let Some(chunk) = chunks.message().await? {
-        // Small writes into the page cache; `finish` syncs them.
-        receiver.write(chunk.offset, &chunk.data, chunk.crc32c).map_err(|error| failed(&error))?;
-    }
-    let finish = task::spawn_blocking(move || receiver.finish());
-    let info = finish.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
-    if (info.index, info.term) != (meta.index, meta.term) {
-        return Err(Status::invalid_argument("the file is another snapshot than announced"));
-    }
+    let place = (meta.index, meta.term);
+    let is_announced = move |found: &SnapshotMetadata, whole: Option<Fingerprint>| {
+        // A sender of protocol 2 announces size and hash.
+        let matches = |it: Fingerprint| (it.size, &it.sha256[..]) == (meta.size, &meta.sha256[..]);
+        (found.index, found.term) == place && (meta.sha256.is_empty() || whole.is_none_or(matches))
+    };
+    let received = chunks::receive(transport.snapshots.clone(), chunks, is_announced).await;
+    received.map_err(|error: TransferError| {
+        tracing::warn!(peer = %format!("{from:x}"), %error, "receiving a snapshot failed");
+        Status::internal(error.to_string())
+    })?;
     let mut snapshot = Snapshot::default();
     snapshot.set_metadata(metadata);
     raft_message.set_snapshot(snapshot);

@@ -35,7 +35,7 @@ impl Rig {
         let (stop, stop_reasons) = mpsc::unbounded_channel();
         let dialer = Dialer::new(Tls::open(TlsOptions::default()).unwrap());
         let runtime = tokio::runtime::Handle::current();
-        let directory = PathBuf::new();
+        let directory = Snapshots::new("".as_ref());
         let transport = Transport::new(identity, inbox, directory, dialer, timeout, runtime, stop);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -18,6 +18,8 @@
 //! at most one record, and nothing can follow it. Recovery relies on this: a damaged record that is
 //! followed by other data was not torn by a crash.
 //!
+//! Followers that lag and rebuilds of the applied state read entries from the segments (`spans`).
+//!
 //! # Invariants
 //! - A file gets its segment name only when it consists of a header and zeros, and is durable. So
 //!   `fdatasync` need not write metadata, except for very large records, for which the zeros are
@@ -41,7 +43,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use raft::eraftpb::{ConfState, Entry, HardState};
+use raft::eraftpb::{ConfState, HardState, SnapshotMetadata};
 
 use crate::util::faults::DiskFaults;
 
@@ -49,6 +51,7 @@ mod batch;
 mod record;
 mod recover;
 mod segment;
+mod spans;
 mod spare;
 mod state;
 mod tail;
@@ -80,6 +83,12 @@ pub struct SnapshotMarker {
     pub conf_state: ConfState,
 }
 
+impl From<&SnapshotMetadata> for SnapshotMarker {
+    fn from(meta: &SnapshotMetadata) -> Self {
+        Self { index: meta.index, term: meta.term, conf_state: meta.get_conf_state().clone() }
+    }
+}
+
 /// Options of a log.
 #[derive(Clone, Copy, Debug)]
 pub struct WalOptions {
@@ -103,10 +112,9 @@ impl Default for WalOptions {
 pub struct Recovered {
     pub identity: Identity,
     pub hard_state: HardState,
-    /// All entries from the requested index (or from the first one in the log) to the last, without
-    /// gaps. Each keeps its whole segment in memory; copy those that are needed for long.
-    pub entries: Vec<Entry>,
-    /// The first index that the log has an entry for, regardless of the requested one.
+    /// The first index and the term of each run of entries with one term, oldest first.
+    pub terms: Vec<(u64, u64)>,
+    /// The first index that the log has an entry for.
     pub first_index: u64,
     /// The index of the last entry, or of the snapshot if no entry follows it.
     pub last_index: u64,
@@ -116,6 +124,16 @@ pub struct Recovered {
     pub markers: Vec<SnapshotMarker>,
     /// Set if a torn tail was removed: one sentence for the server's log.
     pub repaired: Option<String>,
+}
+
+impl Recovered {
+    /// The term at `index`, if the log has an entry or a marker there.
+    pub fn term_at(&self, index: u64) -> Option<u64> {
+        let marker = self.markers.iter().rev().find(|marker| marker.index == index);
+        let run = self.terms.iter().rev().find(|(first, _)| *first <= index);
+        let entry = run.filter(|_| index <= self.last_index).map(|(_, term)| *term);
+        entry.or(marker.map(|marker| marker.term))
+    }
 }
 
 /// Why the log cannot be used.
@@ -129,7 +147,7 @@ pub enum WalError {
     )]
     Corrupt { file: PathBuf, offset: u64, why: String },
     #[error(
-        "write-ahead log: {} has format version {found}, this program reads version {supported}",
+        "write-ahead log: {} has format version {found}, this program reads version {supported}: start the release that wrote it, or a later one",
         file.display()
     )]
     UnsupportedVersion { file: PathBuf, found: u32, supported: u32 },

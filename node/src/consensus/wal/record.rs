@@ -108,13 +108,22 @@ pub(super) fn seal(buffer: &mut Vec<u8>, kind: Kind, offset: usize, chain: Chain
 
 /// Reads the record at `offset` of a segment file's bytes.
 pub(super) fn parse(bytes: &[u8], offset: usize, chain: Chain) -> Result<Framed<'_>, RecordError> {
-    let header = bytes.get(offset..offset + HEADER_BYTES).ok_or(RecordError::NoRoom)?;
+    parse_first(bytes.get(offset..).unwrap_or_default(), offset, chain)
+}
+
+/// Reads the record at the beginning of `bytes`, which were read from `offset` of a segment.
+pub(super) fn parse_first(
+    bytes: &[u8],
+    offset: usize,
+    chain: Chain,
+) -> Result<Framed<'_>, RecordError> {
+    let header = bytes.get(..HEADER_BYTES).ok_or(RecordError::NoRoom)?;
     if is_zero(header) {
         return Err(RecordError::ZeroHeader);
     }
     let (kind, length) = parse_header(header, offset, chain.epoch).ok_or(RecordError::BadHeader)?;
     let end = offset + framed_bytes(length);
-    let record = bytes.get(offset..end).ok_or(RecordError::PastEnd)?;
+    let record = bytes.get(..end - offset).ok_or(RecordError::PastEnd)?;
     let checksum = chain_checksum(record, chain);
     if header[12..16] != checksum.to_le_bytes() {
         let declared = u32::from_le_bytes([header[5], header[6], header[7], 0]) as usize;

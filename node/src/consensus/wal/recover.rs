@@ -8,18 +8,16 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-
-use bytes::Bytes;
-use raft::eraftpb::Entry;
 
 use super::batch::{self, Item};
 use super::record::{self, Chain, Kind, RecordError, is_zero};
 use super::segment::{self, FullSegment, Header, Name, Segment};
+use super::spans::{RecordAt, Spans, Written};
 use super::state::LogState;
 use super::tail::{self, Ending};
 use super::{Identity, Recovered, SnapshotMarker, WalError, WalOptions};
+use crate::storage::disk::{self, File};
 
 /// Size of one read.
 const PIECE_BYTES: usize = 256 << 10;
@@ -30,6 +28,7 @@ pub(super) struct Resume {
     pub active: Segment,
     pub full: VecDeque<FullSegment>,
     pub state: LogState,
+    pub spans: Spans,
     pub bytes_since_snapshot: u64,
 }
 
@@ -54,35 +53,27 @@ pub(super) fn list(dir: &Path) -> Result<Vec<(Name, PathBuf)>, WalError> {
 pub(super) fn remove_temporary_files(dir: &Path) -> Result<(), WalError> {
     for path in file_paths(dir)? {
         if path.extension().is_some_and(|extension| extension == "tmp") {
-            std::fs::remove_file(&path).map_err(WalError::io("remove", &path))?;
+            disk::remove_file(&path).map_err(WalError::io("remove", &path))?;
         }
     }
     Ok(())
 }
 
 fn file_paths(dir: &Path) -> Result<Vec<PathBuf>, WalError> {
-    let entries = match std::fs::read_dir(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.map_err(WalError::io("list directory", dir))?,
-    };
-    let paths = entries.map(|entry| entry.map(|entry| entry.path()));
-    paths.collect::<Result<_, _>>().map_err(WalError::io("list directory", dir))
+    match disk::list(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        paths => paths.map_err(WalError::io("list directory", dir)),
+    }
 }
 
-/// Reads the whole log. Keeps the entries from `keep_from` on, by default those of the last two
-/// segments.
-pub(super) fn recover(
-    dir: &Path,
-    options: WalOptions,
-    keep_from: Option<u64>,
-) -> Result<(Resume, Recovered), WalError> {
+/// Reads the whole log, with memory for one segment.
+pub(super) fn recover(dir: &Path, options: WalOptions) -> Result<(Resume, Recovered), WalError> {
     let mut names = list(dir)?;
     let Some((last_name, last_path)) = names.pop() else {
         return Err(WalError::Missing { dir: dir.to_owned() });
     };
-    let recent = names.last().map_or(0, |(name, _)| name.first_index);
-    let mut replay = Replay::new(keep_from.unwrap_or(recent));
-    let mut bytes = Bytes::new();
+    let mut replay = Replay::new();
+    let mut bytes = Vec::new();
     let mut full = VecDeque::new();
     for (name, path) in names {
         bytes = read(&path, bytes)?;
@@ -102,7 +93,6 @@ pub(super) fn recover(
         Ending::Torn(why) => Some(why),
         Ending::Corrupt(why) => return Err(WalError::corrupt(&last_path, offset, why)),
     };
-    replay.check_wanted_entries(keep_from.unwrap_or(0))?;
 
     remove_temporary_files(dir)?;
     let repaired = match torn {
@@ -115,26 +105,24 @@ pub(super) fn recover(
 
 /// State while reading the log.
 struct Replay {
-    keep_from: u64,
     identity: Option<Identity>,
     /// Sequence number of the last segment that was read.
     sequence: u64,
     chain: Chain,
     state: LogState,
-    entries: Vec<Entry>,
+    spans: Spans,
     markers: Vec<SnapshotMarker>,
     bytes_since_snapshot: u64,
 }
 
 impl Replay {
-    fn new(keep_from: u64) -> Self {
+    fn new() -> Self {
         Self {
-            keep_from,
             identity: None,
             sequence: 0,
             chain: Chain { epoch: 0, previous: 0 },
             state: LogState::default(),
-            entries: Vec::new(),
+            spans: Spans::default(),
             markers: Vec::new(),
             bytes_since_snapshot: 0,
         }
@@ -145,7 +133,7 @@ impl Replay {
         &mut self,
         name: Name,
         path: &Path,
-        bytes: &Bytes,
+        bytes: &[u8],
     ) -> Result<(usize, RecordError), WalError> {
         let (header, mut offset, chain) = segment::read_header(bytes, path)?;
         self.check_continuity(name, path, header)?;
@@ -161,11 +149,13 @@ impl Replay {
             }
             let items = batch::decode(framed.payload)
                 .map_err(|error| bad(format!("the record cannot be decoded: {error}")))?;
-            let mut has_marker = false;
+            let (mut has_marker, mut written) = (false, Written::default());
             for item in items {
                 has_marker |= matches!(item, Item::Snapshot { .. });
-                self.apply(item, bytes).map_err(bad)?;
+                self.apply(item, &mut written).map_err(bad)?;
             }
+            let range = offset..framed.end;
+            self.spans.add(written, RecordAt { segment: name, range, chain: self.chain });
             let record_bytes = (framed.end - offset) as u64;
             let since = &mut self.bytes_since_snapshot;
             *since = if has_marker { 0 } else { *since + record_bytes };
@@ -216,7 +206,7 @@ impl Replay {
         Ok(())
     }
 
-    fn apply(&mut self, item: Item<'_>, segment: &Bytes) -> Result<(), String> {
+    fn apply(&mut self, item: Item<'_>, written: &mut Written) -> Result<(), String> {
         match item {
             Item::HardState(hard_state) => self.state.hard_state = hard_state,
             Item::Entries { first, entries } => {
@@ -226,27 +216,16 @@ impl Replay {
                         "an entry with index {first} follows entry {last} and snapshot {snapshot}"
                     ));
                 }
+                written.entries(first, self.state.last());
                 self.state.extend(first, entries.iter().map(|entry| entry.term));
-                let kept = self.entries.partition_point(|entry| entry.index < first);
-                self.entries.truncate(kept);
-                let wanted = (first..).zip(entries).filter(|(index, _)| *index >= self.keep_from);
-                self.entries.extend(wanted.map(|(index, entry)| entry.to_entry(index, segment)));
             }
             Item::Snapshot { marker, installed } => {
                 if installed {
-                    self.entries.clear();
+                    written.install();
                 }
                 self.markers.push(marker.clone());
                 self.state.note_snapshot(marker, installed);
             }
-        }
-        Ok(())
-    }
-
-    fn check_wanted_entries(&self, needed: u64) -> Result<(), WalError> {
-        let first = self.state.base() + 1;
-        if needed > 0 && first > needed {
-            return Err(WalError::MissingEntries { needed, first });
         }
         Ok(())
     }
@@ -262,29 +241,28 @@ impl Replay {
         let recovered = Recovered {
             identity,
             hard_state: self.state.hard_state.clone(),
-            entries: self.entries,
+            terms: self.state.terms(),
             first_index: self.state.base() + 1,
             last_index: self.state.last(),
             markers: self.markers,
             repaired,
         };
-        let bytes_since_snapshot = self.bytes_since_snapshot;
-        let resume = Resume { identity, active, full, state: self.state, bytes_since_snapshot };
+        let Self { state, spans, bytes_since_snapshot, .. } = self;
+        let resume = Resume { identity, active, full, state, spans, bytes_since_snapshot };
         Some((resume, recovered))
     }
 }
 
-/// Reads the whole file. Reuses the buffer `previous` unless entries refer to it.
-fn read(path: &Path, previous: Bytes) -> Result<Bytes, WalError> {
+/// Reads the whole file, into the buffer `previous` if that has the right size.
+fn read(path: &Path, mut previous: Vec<u8>) -> Result<Vec<u8>, WalError> {
     let io = || WalError::io("read", path);
-    let file = std::fs::File::open(path).map_err(io())?;
-    let length = file.metadata().map_err(io())?.len();
-    if let Ok(mut bytes) = previous.try_into_mut()
-        && bytes.len() as u64 == length
-    {
-        file.read_exact_at(&mut bytes, 0).map_err(io())?;
-        return Ok(bytes.freeze());
+    let file = File::open(path).map_err(io())?;
+    let length = file.size().map_err(io())?;
+    if previous.len() as u64 == length {
+        file.read_exact_at(&mut previous, 0).map_err(io())?;
+        return Ok(previous);
     }
+    drop(previous);
     // Most of a new segment is zeros, which take no memory as long as they are not copied.
     let mut bytes = vec![0; usize::try_from(length).unwrap_or(usize::MAX)];
     let mut piece = vec![0; PIECE_BYTES.min(bytes.len())];
@@ -297,7 +275,7 @@ fn read(path: &Path, previous: Bytes) -> Result<Bytes, WalError> {
         }
         offset += wanted;
     }
-    Ok(bytes.into())
+    Ok(bytes)
 }
 
 /// Saves a copy of a torn record and overwrites it with zeros.
@@ -313,8 +291,7 @@ fn cut_tail(
     let end = bytes.iter().rposition(|byte| *byte != 0).map_or(offset, |last| last + 1);
     let torn = &bytes[offset..end.max(offset)];
     let copy = segment::save_damaged_copy(dir, name, torn, options)?;
-    let file = std::fs::File::options().write(true).open(path);
-    let file = file.map_err(WalError::io("open", path))?;
+    let file = File::open_rw(path).map_err(WalError::io("open", path))?;
     file.write_all_at(&vec![0; torn.len()], offset as u64)
         .map_err(WalError::io("write to", path))?;
     if !options.unsafe_no_fsync {
@@ -338,9 +315,8 @@ fn reopen(
     chain: Chain,
     options: WalOptions,
 ) -> Result<Segment, WalError> {
-    let file = std::fs::File::options().read(true).write(true).open(&path);
-    let file = file.map_err(WalError::io("open", &path))?;
-    let mut bytes = file.metadata().map_err(WalError::io("look at", &path))?.len();
+    let file = File::open_rw(&path).map_err(WalError::io("open", &path))?;
+    let mut bytes = file.size().map_err(WalError::io("look at", &path))?;
     let nominal = options.segment_bytes.max(offset as u64);
     if bytes < nominal {
         file.set_len(nominal).map_err(WalError::io("enlarge", &path))?;

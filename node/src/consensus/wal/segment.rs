@@ -5,9 +5,7 @@
 //! is created from a file full of zeros and gets its name when both are durable. So recovery may
 //! refuse any file that does not begin correctly.
 
-use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -17,7 +15,7 @@ use super::batch::{self, Item};
 use super::record::{self, Chain, HEADER_BYTES, Kind};
 use super::{FORMAT_VERSION, Identity, SnapshotMarker, WalError, WalOptions};
 use crate::storage::codec::{CodecError, Decoder, put_number};
-use crate::storage::files;
+use crate::storage::disk::{self, File};
 
 const MAGIC: &[u8; 8] = b"ETUI-WAL";
 /// Size of the preamble: magic, version, and a checksum of both.
@@ -162,9 +160,8 @@ impl ZeroedFile {
         stop: &AtomicBool,
     ) -> Result<Self, WalError> {
         let bytes = options.segment_bytes;
-        let file = File::options().write(true).read(true).open(&path);
-        let file = match file {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => files::create_file(&path),
+        let file = match File::open_rw(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => File::create_new(&path),
             opened => opened,
         };
         let file = file.map_err(WalError::io("create", &path))?;
@@ -180,7 +177,7 @@ impl ZeroedFile {
 fn allocate(file: &File, bytes: u64, options: WalOptions, stop: &AtomicBool) -> io::Result<()> {
     // A recycled file loses its old records.
     file.set_len(0)?;
-    if nix::fcntl::posix_fallocate(file, 0, bytes as _).is_err() {
+    if file.allocate(bytes).is_err() {
         // Not every file system can do it, and a full disk fails again.
         return fill(file, bytes, options, stop);
     }
@@ -257,7 +254,7 @@ impl Segment {
             file.sync_all().map_err(WalError::io("sync", &temporary_path))?;
         }
         let path = dir.join(header.name.file_name());
-        std::fs::rename(&temporary_path, &path).map_err(WalError::io("rename", &temporary_path))?;
+        disk::rename(&temporary_path, &path).map_err(WalError::io("rename", &temporary_path))?;
         sync_directory(dir, options)?;
         let chain = Chain { epoch: header.epoch, previous: sealed.previous };
         let segment = Self { file, path, name: header.name, offset: start.len(), bytes, chain };
@@ -311,7 +308,7 @@ pub(super) fn save_damaged_copy(
     let mut number = 0u32;
     loop {
         let path = dir.join(format!("{}.{number}.broken", name.file_name()));
-        match files::create_file(&path) {
+        match File::create_new(&path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
             Err(error) => return Err(WalError::io("create", &path)(error)),
             Ok(mut file) => {
@@ -330,5 +327,5 @@ pub(super) fn sync_directory(dir: &Path, options: WalOptions) -> Result<(), WalE
     if options.unsafe_no_fsync {
         return Ok(());
     }
-    files::sync_directory(dir).map_err(WalError::io("sync directory", dir))
+    disk::sync_directory(dir).map_err(WalError::io("sync directory", dir))
 }

@@ -3,7 +3,7 @@
 //! Filling 64 MiB with zeros takes a tenth of a second or more, and the writer must not wait for
 //! it. A background thread prepares the first file of zeros when the log has grown a bit, so that a
 //! member that hardly writes costs nothing. From then on it prepares the next file as soon as one
-//! is taken. It also removes segments that a snapshot has made obsolete. It keeps a few of them to
+//! is taken. It also removes segments that a snapshot has made obsolete. It keeps one of them to
 //! overwrite later, so that the file system need not allocate new space.
 //!
 //! # Invariant
@@ -26,9 +26,10 @@ use parking_lot::{Condvar, Mutex};
 
 use super::segment::{ZeroedFile, Zeros, sync_directory};
 use super::{WalError, WalOptions};
+use crate::storage::disk;
 
 /// Number of retired segments to keep for reuse.
-const REUSABLE_MAX: usize = 2;
+const REUSABLE_MAX: usize = 1;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// The interface to the background thread.
@@ -198,7 +199,7 @@ impl Worker {
         let mut state = self.shared.state.lock();
         if let Err(error) = &zeroed {
             // The incomplete file may occupy the space that is missing.
-            let _ = std::fs::remove_file(&path);
+            let _ = disk::remove_file(&path);
             if state.ready.is_none() {
                 tracing::warn!(
                     %error,
@@ -212,15 +213,15 @@ impl Worker {
     }
 
     fn retire(&mut self, path: &Path) -> Result<(), WalError> {
-        let size = std::fs::metadata(path).map_err(WalError::io("look at", path))?.len();
+        let size = disk::size(path).map_err(WalError::io("look at", path))?;
         if self.reusable.len() < REUSABLE_MAX && size == self.options.segment_bytes {
             let reusable = self.temporary_name();
-            std::fs::rename(path, &reusable).map_err(WalError::io("rename", path))?;
+            disk::rename(path, &reusable).map_err(WalError::io("rename", path))?;
             sync_directory(&self.dir, self.options)?;
             self.reusable.push(reusable);
             Ok(())
         } else {
-            std::fs::remove_file(path).map_err(WalError::io("remove", path))?;
+            disk::remove_file(path).map_err(WalError::io("remove", path))?;
             sync_directory(&self.dir, self.options)
         }
     }
@@ -235,7 +236,7 @@ impl Worker {
         let ready = self.shared.state.lock().ready.take();
         let zeroed = ready.and_then(Result::ok).map(|zeroed| zeroed.path);
         for path in self.reusable.drain(..).chain(zeroed) {
-            let _ = std::fs::remove_file(path);
+            let _ = disk::remove_file(&path);
         }
     }
 }

@@ -49,6 +49,11 @@ impl LogState {
         self.last
     }
 
+    /// The first index and the term of each run of entries, oldest first.
+    pub(super) fn terms(&self) -> Vec<(u64, u64)> {
+        self.runs.iter().map(|run| (run.first, run.term)).collect()
+    }
+
     /// Index of the last snapshot; 0 without one.
     pub(super) fn snapshot_index(&self) -> u64 {
         self.marker.as_ref().map_or(0, |marker| marker.index)

@@ -52,9 +52,32 @@ fn create(segment_bytes: u64) -> (TempDir, PathBuf, Wal) {
     (temp, dir, wal)
 }
 
+/// What recovery has found, and entries that were read afterwards.
+#[derive(Debug)]
+struct Contents {
+    entries: Vec<Entry>,
+    identity: Identity,
+    hard_state: HardState,
+    first_index: u64,
+    last_index: u64,
+    markers: Vec<SnapshotMarker>,
+    repaired: Option<String>,
+}
+
+/// Opens a log, and reads its entries from `from` on, or all of them for 0.
+fn open(dir: &Path, options: WalOptions, from: u64) -> Result<(Wal, Contents), WalError> {
+    let (wal, found) = Wal::open(dir, options)?;
+    let entries = wal.read(if from == 0 { found.first_index } else { from }, u64::MAX)?;
+    assert!(entries.iter().all(|entry| found.term_at(entry.index) == Some(entry.term)));
+    let Recovered { identity, hard_state, first_index, last_index, markers, repaired, .. } = found;
+    let contents =
+        Contents { entries, identity, hard_state, first_index, last_index, markers, repaired };
+    Ok((wal, contents))
+}
+
 /// Opens a log, returns its contents, and closes it.
-fn recovered(dir: &Path) -> Result<Recovered, WalError> {
-    Wal::open(dir, options(4096), 0).map(|(_, recovered)| recovered)
+fn recovered(dir: &Path) -> Result<Contents, WalError> {
+    open(dir, options(4096), 0).map(|(_, recovered)| recovered)
 }
 
 fn put(wal: &mut Wal, entries: &[Entry]) {

@@ -12,6 +12,7 @@ use raft::eraftpb::{Entry, HardState};
 use super::record::{HEADER_BYTES, PAYLOAD_BYTES_MAX, framed_bytes};
 use super::recover::{self, Resume};
 use super::segment::{FullSegment, Header, Name, Segment, ZeroedFile, Zeros};
+use super::spans::{RecordAt, Spans, Written};
 use super::spare::Spares;
 use super::state::LogState;
 use super::{Identity, Recovered, SnapshotMarker, WalError, WalOptions, batch};
@@ -31,6 +32,7 @@ pub struct Wal {
     segments: Segments,
     staged: LogState,
     durable: LogState,
+    spans: Spans,
     pending: Unsynced,
     poisoned: bool,
 }
@@ -53,11 +55,12 @@ struct Unsynced {
     /// Space for the record's header, then the payload.
     buffer: Vec<u8>,
     has_marker: bool,
+    written: Written,
 }
 
 impl Unsynced {
     fn new() -> Self {
-        Self { buffer: vec![0; HEADER_BYTES], has_marker: false }
+        Self { buffer: vec![0; HEADER_BYTES], has_marker: false, written: Written::default() }
     }
 
     fn is_empty(&self) -> bool {
@@ -71,6 +74,7 @@ impl Unsynced {
             self.buffer.truncate(HEADER_BYTES);
             self.buffer.fill(0);
             self.has_marker = false;
+            self.written = Written::default();
         }
     }
 }
@@ -105,32 +109,20 @@ impl Wal {
             active,
             full: VecDeque::new(),
             state: LogState::default(),
+            spans: Spans::default(),
             bytes_since_snapshot: 0,
         };
         Self::resume(dir, options, resume)
     }
 
-    /// Reads the log in `dir` and opens it for appending. `keep_from` is the first entry needed,
-    /// usually the one after the snapshot to be loaded. It is an error if the log begins after it.
-    /// 0 accepts any first entry.
-    pub fn open(
-        dir: &Path,
-        options: WalOptions,
-        keep_from: u64,
-    ) -> Result<(Self, Recovered), WalError> {
-        let (resume, recovered) = recover::recover(dir, options, Some(keep_from))?;
-        Ok((Self::resume(dir, options, resume)?, recovered))
-    }
-
-    /// Like [`Wal::open`], but returns only the entries of the last two segments. The others are
-    /// verified as well, and take no memory.
-    pub fn open_recent(dir: &Path, options: WalOptions) -> Result<(Self, Recovered), WalError> {
-        let (resume, recovered) = recover::recover(dir, options, None)?;
+    /// Verifies the log in `dir` and opens it for reading and appending.
+    pub fn open(dir: &Path, options: WalOptions) -> Result<(Self, Recovered), WalError> {
+        let (resume, recovered) = recover::recover(dir, options)?;
         Ok((Self::resume(dir, options, resume)?, recovered))
     }
 
     fn resume(dir: &Path, options: WalOptions, resume: Resume) -> Result<Self, WalError> {
-        let Resume { identity, active, full, state, bytes_since_snapshot } = resume;
+        let Resume { identity, active, full, state, spans, bytes_since_snapshot } = resume;
         let spares = Spares::start(dir, options)?;
         let soon = active.offset as u64 + active.bytes / 16;
         let spare_from = Some(soon.min(active.bytes / 4 * 3));
@@ -141,6 +133,7 @@ impl Wal {
             segments: Segments { active, full, spares, spare_from, bytes_since_snapshot },
             staged: state.clone(),
             durable: state,
+            spans,
             pending: Unsynced::new(),
             poisoned: false,
         })
@@ -163,6 +156,7 @@ impl Wal {
             if !wal.staged.accepts(first) {
                 return Err(wal.out_of_order(first));
             }
+            wal.pending.written.entries(first, wal.staged.last());
             wal.staged.extend(first, entries.iter().map(|entry| entry.term));
             let indexes = first..;
             if let Some((entry, _)) =
@@ -185,10 +179,33 @@ impl Wal {
             }
             let installed = wal.staged.is_replaced_by(marker);
             batch::put_snapshot(&mut wal.pending.buffer, marker, installed);
+            if installed {
+                wal.pending.written.install();
+            }
             wal.staged.note_snapshot(marker.clone(), installed);
             wal.pending.has_marker = true;
             Ok(())
         })
+    }
+
+    /// Continues the log after a snapshot from outside of raft, durably, and updates `recovered`.
+    pub fn adopt(
+        &mut self,
+        marker: &SnapshotMarker,
+        recovered: &mut Recovered,
+    ) -> Result<(), WalError> {
+        let mut hard_state = self.staged.hard_state.clone();
+        if hard_state.term < marker.term {
+            (hard_state.term, hard_state.vote) = (marker.term, 0);
+        }
+        hard_state.commit = hard_state.commit.max(marker.index);
+        self.mark_snapshot(marker)?;
+        self.append(&[], Some(&hard_state))?;
+        self.sync()?;
+        recovered.markers.push(marker.clone());
+        (recovered.hard_state, recovered.terms) = (hard_state, self.durable.terms());
+        (recovered.first_index, recovered.last_index) = (self.first_index(), self.last_index());
+        Ok(())
     }
 
     /// Bytes that the next [`Wal::sync`] will write.
@@ -212,7 +229,10 @@ impl Wal {
             if !wal.segments.active.has_room_for(record_bytes) {
                 wal.roll(record_bytes)?;
             }
+            let Segment { name, offset, chain, .. } = wal.segments.active;
             wal.segments.active.write(&mut wal.pending.buffer, wal.options)?;
+            let range = offset..wal.segments.active.offset;
+            wal.spans.add(wal.pending.written, RecordAt { segment: name, range, chain });
             let written = wal.segments.active.offset as u64;
             if wal.segments.spare_from.take_if(|from| written >= *from).is_some() {
                 wal.segments.spares.start_preparing();
@@ -240,11 +260,41 @@ impl Wal {
                 if let Some(segment) = full.pop_front() {
                     spares.retire(segment.path);
                 }
+                wal.spans.forget_before(next);
                 wal.staged.forget_through(next.first_index.saturating_sub(1));
                 wal.durable.forget_through(next.first_index.saturating_sub(1));
             }
             Ok(())
         })
+    }
+
+    /// Reads durable entries from `from` on, until they have about `bytes`: at least one, unless
+    /// the log ends before it. They share buffers of about that size. An error leaves the log usable.
+    pub fn read(&self, from: u64, bytes: u64) -> Result<Vec<Entry>, WalError> {
+        if from < self.first_index() {
+            return Err(WalError::MissingEntries { needed: from, first: self.first_index() });
+        }
+        self.spans.read(&self.dir, from, bytes)
+    }
+
+    /// The first index that [`Wal::read`] accepts.
+    pub fn first_index(&self) -> u64 {
+        self.durable.base() + 1
+    }
+
+    /// About the size of the durable records with the entries after `index`.
+    pub fn bytes_after(&self, index: u64) -> u64 {
+        if index >= self.durable.last() { 0 } else { self.spans.bytes_from(index + 1) }
+    }
+
+    /// The highest index after which the log has at least `bytes`; 0 if it is smaller.
+    pub fn index_with_bytes_after(&self, bytes: u64) -> u64 {
+        self.spans.index_with_bytes_after(bytes)
+    }
+
+    /// Bytes that may still be written to the log's file system, if that is known.
+    pub fn free_bytes(&self) -> Option<u64> {
+        crate::storage::disk::free_bytes(&self.dir).ok()
     }
 
     /// Index of the last appended entry (durable or not), or of the snapshot that replaced it.

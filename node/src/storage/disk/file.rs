@@ -14,7 +14,7 @@ use nix::fcntl::{PosixFadviseAdvice, posix_fadvise, posix_fallocate};
 use super::simulated::{Access, SimulatedFile};
 
 #[derive(Debug)]
-pub(crate) struct File(Backend);
+pub struct File(Backend);
 
 #[derive(Debug)]
 enum Backend {

@@ -7,8 +7,6 @@
 //! Files and directories created here are accessible to their owner only. No function here syncs
 //! unless its name says so.
 
-#![allow(dead_code, unused_imports, reason = "not every operation has a caller")]
-
 mod file;
 #[cfg(test)]
 mod simulated;

@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 
-use super::{FORMAT_VERSION, SnapshotError};
+use super::{FORMAT_VERSION, Format, SnapshotError};
+use crate::storage::codec::CodecError;
 
 /// Largest payload of a block.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 64 << 10;
@@ -30,9 +31,9 @@ pub(super) enum Kind {
 }
 
 /// The first bytes of every file.
-pub(super) fn preamble() -> Vec<u8> {
+pub(super) fn preamble(format: Format) -> Vec<u8> {
     let mut out = MAGIC.to_vec();
-    out.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
+    out.extend_from_slice(&(format as u32).to_le_bytes());
     out.extend_from_slice(&crc32c::crc32c(&out).to_le_bytes());
     out
 }
@@ -59,6 +60,7 @@ fn checksum(number: u64, fields: &[u8], payload: &[u8]) -> u32 {
 pub(super) struct BlockReader<R> {
     source: R,
     path: PathBuf,
+    format: Format,
     offset: u64,
     number: u64,
     hasher: Sha256,
@@ -75,17 +77,14 @@ impl<R: Read> BlockReader<R> {
             return Err(SnapshotError::corrupt(path, 0, why));
         }
         let found = u32::from_le_bytes([bytes[8], bytes[9], bytes[10], bytes[11]]);
-        if found != FORMAT_VERSION {
-            let file = path.to_owned();
-            return Err(SnapshotError::UnsupportedVersion {
-                file,
-                found,
-                supported: FORMAT_VERSION,
-            });
-        }
+        let known = [Format::Records, Format::Runs].into_iter().find(|it| *it as u32 == found);
+        let Some(format) = known else {
+            let (file, supported) = (path.to_owned(), FORMAT_VERSION);
+            return Err(SnapshotError::UnsupportedVersion { file, found, supported });
+        };
         let hasher = Sha256::new_with_prefix(bytes);
         let offset = PREAMBLE_BYTES as u64;
-        Ok(Self { source, path: path.to_owned(), offset, number: 0, hasher })
+        Ok(Self { source, path: path.to_owned(), format, offset, number: 0, hasher })
     }
 
     /// Reads the next block into `payload`.
@@ -132,6 +131,14 @@ impl<R: Read> BlockReader<R> {
     /// Offset of the next block.
     pub(super) fn offset(&self) -> u64 {
         self.offset
+    }
+
+    pub(super) fn format(&self) -> Format {
+        self.format
+    }
+
+    pub(super) fn undecodable(&self, error: CodecError) -> SnapshotError {
+        self.corrupt(&error.to_string())
     }
 
     pub(super) fn corrupt(&self, why: &str) -> SnapshotError {

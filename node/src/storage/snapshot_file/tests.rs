@@ -1,6 +1,7 @@
 use std::path::Path;
 
 use proptest::prelude::*;
+use sha2::{Digest, Sha256};
 
 use super::*;
 use crate::state::mvcc::{Fields, Record, RecordKind};
@@ -61,12 +62,11 @@ proptest! {
         let info = write(dir.path(), &meta, &records);
         let bytes = std::fs::read(&info.path).unwrap();
         prop_assert_eq!(bytes.len() as u64, info.size);
-        prop_assert_eq!(<[u8; 32]>::from(Sha256::digest(&bytes)), info.sha256);
-        let reader = SnapshotReader::open(&info.path).unwrap();
-        prop_assert_eq!(reader.info(), &info);
+        let mut reader = SnapshotReader::open(&info.path).unwrap();
         prop_assert_eq!(reader.meta(), &meta);
-        prop_assert_eq!(reader.record_count(), records.len() as u64);
-        let read: Vec<Record> = reader.map(Result::unwrap).collect();
+        let read: Vec<Record> = reader.by_ref().map(Result::unwrap).collect();
+        let whole = Fingerprint { size: info.size, sha256: Sha256::digest(&bytes).into() };
+        prop_assert_eq!(reader.fingerprint(), whole);
         prop_assert_eq!(read, records);
     }
 }
@@ -96,10 +96,6 @@ fn every_flipped_byte_and_every_truncation_is_refused() {
             bad[at] ^= flip;
             std::fs::write(&info.path, &bad).unwrap();
             assert!(SnapshotReader::open(&info.path).is_err(), "byte {at} flipped by {flip:#x}");
-            assert!(matches!(
-                verify(&info.path, &info.sha256),
-                Err(SnapshotError::WrongHash { .. })
-            ));
         }
         std::fs::write(&info.path, &good[..at]).unwrap();
         assert!(SnapshotReader::open(&info.path).is_err(), "cut at {at}");
@@ -108,7 +104,6 @@ fn every_flipped_byte_and_every_truncation_is_refused() {
     std::fs::write(&info.path, longer).unwrap();
     assert!(SnapshotReader::open(&info.path).is_err(), "a byte too many");
     std::fs::write(&info.path, good).unwrap();
-    verify(&info.path, &info.sha256).unwrap();
     assert_eq!(SnapshotReader::open(&info.path).unwrap().count(), 2);
 }
 
@@ -143,19 +138,18 @@ fn a_newer_version_is_refused_with_both_versions() {
     let dir = tempfile::tempdir().unwrap();
     let info = write(dir.path(), &meta(5, 1), &[]);
     let mut bytes = std::fs::read(&info.path).unwrap();
-    bytes[8] = 2;
+    bytes[8] = 3;
     let checksum = crc32c::crc32c(&bytes[..12]).to_le_bytes();
     bytes[12..16].copy_from_slice(&checksum);
     std::fs::write(&info.path, bytes).unwrap();
     let text = SnapshotReader::open(&info.path).unwrap_err().to_string();
-    assert!(text.contains("version 2") && text.contains("version 1"), "{text}");
+    assert!(text.contains("version 3") && text.contains("up to 2"), "{text}");
 }
 
 #[test]
 fn an_unfinished_snapshot_leaves_no_file_even_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     drop(SnapshotWriter::create(dir.path(), &meta(5, 1)).unwrap());
-    drop(SnapshotReceiver::create(dir.path(), 10, [0; 32]).unwrap());
     assert_eq!(names(dir.path()), Vec::<String>::new());
     std::mem::forget(SnapshotWriter::create(dir.path(), &meta(5, 1)).unwrap());
     assert_eq!(names(dir.path()).len(), 1);
@@ -165,71 +159,12 @@ fn an_unfinished_snapshot_leaves_no_file_even_after_a_crash() {
 }
 
 #[test]
-fn the_newest_intact_snapshot_is_found_and_old_ones_are_removed() {
+fn files_are_listed_newest_first() {
     let dir = tempfile::tempdir().unwrap();
-    let infos: Vec<SnapshotInfo> =
-        [(5, 1), (0x20, 2), (9, 1)].map(|(i, t)| write(dir.path(), &meta(i, t), &[])).to_vec();
-    std::fs::write(dir.path().join("20-2.snap"), "not in the exact form").unwrap();
-    let indexes = |dir| -> Vec<u64> { list(dir).unwrap().iter().map(|name| name.index).collect() };
-    assert_eq!(indexes(dir.path()), [0x20, 9, 5]);
-    std::fs::write(&infos[1].path, "damaged").unwrap();
-    let newest = newest_valid(dir.path()).unwrap();
-    assert_eq!(newest.reader.unwrap().info().index, 9);
-    assert_eq!(newest.rejected.len(), 1);
-    // The newest marker in the log is 9, so 9 and 5 must stay however many newer files there are.
-    assert_eq!(prune(dir.path(), 9, 2).unwrap(), Vec::<std::path::PathBuf>::new());
-    assert_eq!(prune(dir.path(), 0x20, 2).unwrap(), std::slice::from_ref(&infos[0].path));
-    assert_eq!(indexes(dir.path()), [0x20, 9]);
-}
-
-#[test]
-fn a_snapshot_is_received_in_chunks() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let sent = write(from.path(), &meta(5, 1), &[put(2, vec![9; 5000])]);
-    let bytes = std::fs::read(&sent.path).unwrap();
-    let mut receiver = SnapshotReceiver::create(to.path(), sent.size, sent.sha256).unwrap();
-    for chunk in bytes.chunks(700) {
-        receiver.write(receiver.received(), chunk, crc32c::crc32c(chunk)).unwrap();
+    for (index, term) in [(5, 1), (0x20, 2), (9, 1)] {
+        write(dir.path(), &meta(index, term), &[]);
     }
-    assert!(list(to.path()).unwrap().is_empty(), "no name before it is complete");
-    let got = receiver.finish().unwrap();
-    assert_eq!(
-        SnapshotInfo { path: sent.path, ..got.clone() },
-        SnapshotInfo { path: from.path().join(file_name(5, 1)), ..sent }
-    );
-    assert_eq!(SnapshotReader::open(&got.path).unwrap().count(), 1);
-}
-
-#[test]
-fn a_damaged_transfer_is_refused_and_leaves_no_file() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let sent = write(from.path(), &meta(5, 1), &[put(2, vec![9; 500])]);
-    let bytes = std::fs::read(&sent.path).unwrap();
-    let create = || SnapshotReceiver::create(to.path(), sent.size, sent.sha256).unwrap();
-    let write = |receiver: &mut SnapshotReceiver, offset: usize, bytes: &[u8]| {
-        receiver.write(offset as u64, bytes, crc32c::crc32c(bytes))
-    };
-
-    let mut receiver = create();
-    write(&mut receiver, 0, &bytes[..100]).unwrap();
-    let error = write(&mut receiver, 200, &bytes[200..]).unwrap_err();
-    assert!(matches!(error, SnapshotError::ChunkOutOfOrder { expected: 100, got: 200 }));
-    let error = write(&mut receiver, 0, &bytes[..100]).unwrap_err();
-    assert!(matches!(error, SnapshotError::ChunkOutOfOrder { .. }), "a chunk twice");
-    let error = receiver.write(100, &bytes[100..], 1).unwrap_err();
-    assert!(matches!(error, SnapshotError::BadChunk { offset: 100 }));
-    let error = write(&mut receiver, 100, &[&bytes[100..], b"x"].concat()).unwrap_err();
-    assert!(matches!(error, SnapshotError::WrongSize { .. }));
-    assert!(matches!(receiver.finish(), Err(SnapshotError::WrongSize { received: 100, .. })));
-
-    let mut receiver = create();
-    let mut flipped = bytes.clone();
-    flipped[300] ^= 1;
-    write(&mut receiver, 0, &flipped).unwrap();
-    assert!(receiver.finish().is_err(), "right chunk checksums, wrong file");
-
-    let mut receiver = SnapshotReceiver::create(to.path(), sent.size, [1; 32]).unwrap();
-    write(&mut receiver, 0, &bytes).unwrap();
-    assert!(matches!(receiver.finish(), Err(SnapshotError::WrongHash { .. })));
-    assert_eq!(names(to.path()), Vec::<String>::new());
+    std::fs::write(dir.path().join("20-2.snap"), "not in the exact form").unwrap();
+    let indexes: Vec<u64> = list(dir.path()).unwrap().iter().map(|name| name.index).collect();
+    assert_eq!(indexes, [0x20, 9, 5]);
 }

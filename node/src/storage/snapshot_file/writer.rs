@@ -1,96 +1,120 @@
-//! Writes a snapshot record by record.
+//! Writes a snapshot item by item, to a file or to a stream.
 
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 
 use super::block::{self, Kind, PAYLOAD_BYTES_MAX};
 use super::meta::{self, Footer};
 use super::temporary::Temporary;
-use super::{SnapshotError, SnapshotInfo, SnapshotMeta, file_name};
+use super::{Fingerprint, Format, SnapshotError, SnapshotInfo, SnapshotMeta, file_name};
 use crate::state::mvcc::{Record, Revision};
 use crate::storage::codec::put_number;
 use crate::storage::record_codec;
 
-/// The file is synced after this many blocks (2 MiB). A sync of the log waits for the data that the
-/// disk has queued, and one sync at the end would queue the whole snapshot.
-const BLOCKS_PER_SYNC: u64 = 32;
-
-/// A snapshot that is being written. If it is dropped before [`SnapshotWriter::finish`], the file
-/// is removed.
+/// A snapshot that is being written. A file is removed if this is dropped before
+/// [`SnapshotWriter::finish`].
 #[derive(Debug)]
-pub struct SnapshotWriter {
-    blocks: BlockWriter,
+pub struct SnapshotWriter<W = Temporary> {
+    sink: W,
+    /// The name of the sink in errors.
+    path: PathBuf,
     index: u64,
     term: u64,
-    records: u64,
+    items: u64,
     last: Option<Revision>,
-    /// Buffer for one encoded record.
-    encoded: Vec<u8>,
-}
-
-impl SnapshotWriter {
-    /// Starts a snapshot in `dir`.
-    pub fn create(dir: &Path, meta: &SnapshotMeta) -> Result<Self, SnapshotError> {
-        let mut blocks = BlockWriter::begin(Temporary::create(dir)?)?;
-        blocks.put(&meta::encode(meta))?;
-        blocks.end_section(Kind::Records)?;
-        let SnapshotMeta { index, term, .. } = *meta;
-        Ok(Self { blocks, index, term, records: 0, last: None, encoded: Vec::new() })
-    }
-
-    /// Adds a record. Revisions must increase.
-    pub fn push(&mut self, record: &Record) -> Result<(), SnapshotError> {
-        let after = record.revision;
-        if let Some(before) = self.last.filter(|before| *before >= after) {
-            return Err(SnapshotError::RecordOutOfOrder { before, after });
-        }
-        self.last = Some(after);
-        self.records += 1;
-        self.encoded.clear();
-        record_codec::encode(record, &mut self.encoded);
-        let mut length = Vec::with_capacity(10);
-        put_number(&mut length, self.encoded.len() as u64);
-        self.blocks.put(&length)?;
-        self.blocks.put(&self.encoded)
-    }
-
-    /// Completes the file, makes it durable, and gives it its final name. An existing snapshot of
-    /// the same index and term is replaced.
-    pub fn finish(mut self) -> Result<SnapshotInfo, SnapshotError> {
-        let (index, term) = (self.index, self.term);
-        self.blocks.end_section(Kind::Footer)?;
-        let sha256 = self.blocks.hasher.clone().finalize().into();
-        let footer = Footer { index, term, records: self.records, sha256 };
-        self.blocks.put(&footer.encode())?;
-        self.blocks.flush_block()?;
-        let BlockWriter { temporary, hasher, size, .. } = self.blocks;
-        temporary.sync()?;
-        let path = temporary.publish(&file_name(index, term))?;
-        Ok(SnapshotInfo { path, index, term, size, sha256: hasher.finalize().into() })
-    }
-}
-
-/// Divides the sections into blocks.
-#[derive(Debug)]
-struct BlockWriter {
-    temporary: Temporary,
     hasher: Sha256,
     size: u64,
-    /// Number of the current block.
+    /// Number, kind and contents of the current block.
     number: u64,
     kind: Kind,
     payload: Vec<u8>,
 }
 
-impl BlockWriter {
-    fn begin(temporary: Temporary) -> Result<Self, SnapshotError> {
-        let payload = Vec::with_capacity(PAYLOAD_BYTES_MAX);
-        let (hasher, kind) = (Sha256::new(), Kind::Meta);
-        let mut writer = Self { temporary, hasher, size: 0, number: 0, kind, payload };
-        writer.write(&block::preamble())?;
+impl SnapshotWriter {
+    /// Starts a file in `dir` that holds its records.
+    pub fn create(dir: &Path, meta: &SnapshotMeta) -> Result<Self, SnapshotError> {
+        Self::create_in(Format::Records, dir, meta)
+    }
+
+    /// Starts a file of any format in `dir`.
+    pub fn create_in(
+        format: Format,
+        dir: &Path,
+        meta: &SnapshotMeta,
+    ) -> Result<Self, SnapshotError> {
+        let temporary = Temporary::create(dir)?;
+        let path = temporary.path().to_owned();
+        Self::begin(temporary, &path, format, meta)
+    }
+
+    /// Completes the file, makes it durable, and gives it its final name. An existing snapshot of
+    /// the same index and term is replaced.
+    pub fn finish(self) -> Result<SnapshotInfo, SnapshotError> {
+        let (index, term) = (self.index, self.term);
+        let (temporary, Fingerprint { size, .. }) = self.end()?;
+        let path = temporary.publish(&file_name(index, term))?;
+        Ok(SnapshotInfo { path, index, term, size })
+    }
+}
+
+impl<W: Write> SnapshotWriter<W> {
+    /// Writes the meta section.
+    pub fn begin(
+        sink: W,
+        path: &Path,
+        format: Format,
+        meta: &SnapshotMeta,
+    ) -> Result<Self, SnapshotError> {
+        let mut writer = Self {
+            sink,
+            path: path.to_owned(),
+            index: meta.index,
+            term: meta.term,
+            items: 0,
+            last: None,
+            hasher: Sha256::new(),
+            size: 0,
+            number: 0,
+            kind: Kind::Meta,
+            payload: Vec::new(),
+        };
+        writer.write(&block::preamble(format))?;
+        writer.put(&meta::encode(meta))?;
+        writer.end_section(Kind::Records)?;
         Ok(writer)
+    }
+
+    /// Adds a record. Revisions must increase.
+    pub fn push(&mut self, record: &Record) -> Result<(), SnapshotError> {
+        let after = record.revision;
+        if let Some(before) = self.last.replace(after).filter(|before| *before >= after) {
+            return Err(SnapshotError::RecordOutOfOrder { before, after });
+        }
+        let mut encoded = Vec::new();
+        record_codec::encode(record, &mut encoded);
+        self.push_item(&encoded)
+    }
+
+    /// Adds an item that is encoded already.
+    pub fn push_item(&mut self, item: &[u8]) -> Result<(), SnapshotError> {
+        self.items += 1;
+        let mut length = Vec::with_capacity(10);
+        put_number(&mut length, item.len() as u64);
+        self.put(&length)?;
+        self.put(item)
+    }
+
+    /// Writes the footer.
+    pub fn end(mut self) -> Result<(W, Fingerprint), SnapshotError> {
+        self.end_section(Kind::Footer)?;
+        let sha256 = self.hasher.clone().finalize().into();
+        let footer = Footer { index: self.index, term: self.term, records: self.items, sha256 };
+        self.put(&footer.encode())?;
+        self.flush_block()?;
+        self.sink.flush().map_err(SnapshotError::io("write to", &self.path))?;
+        Ok((self.sink, Fingerprint { size: self.size, sha256: self.hasher.finalize().into() }))
     }
 
     fn put(&mut self, mut bytes: &[u8]) -> Result<(), SnapshotError> {
@@ -121,16 +145,12 @@ impl BlockWriter {
         payload.clear();
         self.payload = payload;
         self.number += 1;
-        if self.number.is_multiple_of(BLOCKS_PER_SYNC) {
-            self.temporary.sync()?;
-        }
         Ok(())
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         self.hasher.update(bytes);
         self.size += bytes.len() as u64;
-        let written = self.temporary.file.write_all(bytes);
-        written.map_err(SnapshotError::io("write to", self.temporary.path()))
+        self.sink.write_all(bytes).map_err(SnapshotError::io("write to", &self.path))
     }
 }

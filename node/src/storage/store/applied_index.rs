@@ -3,9 +3,12 @@
 
 use crate::state::mvcc::Revision;
 
+use super::StoreError;
 use super::cell::Checksums;
 
-const VERSION: u8 = 2;
+/// The format version of the applied state. Version 2 lacks the digest of the meta rows, and is read
+/// as it is. Version 1 is rebuilt from snapshot and log.
+pub(super) const VERSION: u8 = 3;
 
 /// The log position whose effects are in the store.
 ///
@@ -36,6 +39,8 @@ pub(super) struct StoredMark {
     /// The highest revision that was ever stored, even if it was compacted later.
     pub(super) last: Revision,
     pub(super) sums: Checksums,
+    /// Wrapping sum of [`cell::row_digest`](super::cell::row_digest) of all cells of meta rows.
+    pub(super) rows: u64,
 }
 
 impl StoredMark {
@@ -57,12 +62,22 @@ impl StoredMark {
                 out.extend_from_slice(&member.to_le_bytes());
             }
         }
+        out.extend_from_slice(&self.rows.to_le_bytes());
         out
     }
 
-    /// `None` if the bytes do not have this format version.
-    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (&VERSION, rest) = bytes.split_first()? else { return None };
+    /// The mark, and whether it has the digest of the rows.
+    pub(super) fn decode(bytes: &[u8]) -> Result<(Self, bool), StoreError> {
+        let decoded = match bytes.split_first() {
+            Some((2, rest)) => Self::fields(&[rest, &[0; 8]].concat()).map(|mark| (mark, false)),
+            Some((&VERSION, rest)) => Self::fields(rest).map(|mark| (mark, true)),
+            Some((&found, _)) => return Err(StoreError::OtherFormat(found)),
+            None => None,
+        };
+        decoded.ok_or_else(|| StoreError::Damaged("the applied position is invalid".into()))
+    }
+
+    fn fields(rest: &[u8]) -> Option<Self> {
         let mut numbers = rest.chunks(8).map(|chunk| chunk.try_into().ok().map(u64::from_le_bytes));
         let mut next = || numbers.next().flatten();
         let mut mark = Self::default();
@@ -78,6 +93,7 @@ impl StoredMark {
                 members.push(next()?);
             }
         }
+        mark.rows = next()?;
         numbers.next().is_none().then_some(mark)
     }
 }
@@ -100,11 +116,12 @@ mod tests {
             compacted: 50,
             last: Revision { main: 70, sub: 4 },
             sums: Checksums { count: 1, bytes: 2, digest: 3 },
+            rows: 4,
         };
         let bytes = mark.encode();
-        assert_eq!(StoredMark::decode(&bytes), Some(mark));
+        assert_eq!(StoredMark::decode(&bytes).unwrap(), (mark, true));
         for cut in 0..bytes.len() {
-            assert_eq!(StoredMark::decode(&bytes[..cut]), None, "cut at {cut}");
+            assert!(StoredMark::decode(&bytes[..cut]).is_err(), "cut at {cut}");
         }
     }
 }

@@ -175,30 +175,36 @@ impl Reassembly {
     }
 }
 
+/// What a cell of a meta row adds to the digest of all rows: a hash of its checksum.
+pub(super) fn row_digest(value: &[u8]) -> u64 {
+    value.first_chunk().map_or(0, |crc| hash(1 << 32 | u64::from(u32::from_le_bytes(*crc))))
+}
+
+fn hash(number: u64) -> u64 {
+    let product = u128::from(number) * 0x9e37_79b9_7f4a_7c15;
+    product as u64 ^ (product >> 64) as u64
+}
+
 /// Checksums of the stored records. They are written atomically with the applied position, so that
 /// loading detects missing and duplicated records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Checksums {
+pub(in crate::storage) struct Checksums {
     /// Number of records.
-    pub(super) count: u64,
+    pub count: u64,
     /// Total encoded size.
-    pub(super) bytes: u64,
+    pub bytes: u64,
     /// Wrapping sum of the hashes of the revisions, independent of their order.
-    pub(super) digest: u64,
+    pub digest: u64,
 }
 
 impl Checksums {
     /// The checksums of one record of this encoded size. Its block has a checksum of the contents.
-    pub(super) fn of(revision: Revision, bytes: usize) -> Self {
-        let hash = |number: u64| {
-            let product = u128::from(number) * 0x9e37_79b9_7f4a_7c15;
-            product as u64 ^ (product >> 64) as u64
-        };
+    pub fn of(revision: Revision, bytes: usize) -> Self {
         let digest = hash(hash(revision.main as u64) ^ revision.sub as u64);
         Self { count: 1, bytes: bytes as u64, digest }
     }
 
-    pub(super) fn add(&mut self, other: Self) {
+    pub fn add(&mut self, other: Self) {
         self.count = self.count.wrapping_add(other.count);
         self.bytes = self.bytes.wrapping_add(other.bytes);
         self.digest = self.digest.wrapping_add(other.digest);

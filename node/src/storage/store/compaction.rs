@@ -16,7 +16,7 @@ use std::time::Instant;
 
 use crate::state::mvcc::Revision;
 
-use super::cell::{self, Checksums};
+use super::cell::Checksums;
 use super::engine::Engine;
 use super::run::{Blocks, Changes, Packer, Run, Stored};
 use super::{Compaction, StoreError};
@@ -25,6 +25,9 @@ use super::{Compaction, StoreError};
 const STEP_BYTES: u64 = 1 << 20;
 /// A run of less than this size is joined with small neighbours.
 const SMALL_BYTES: usize = 64 << 10;
+/// A file is written again when less than this percentage of it is in use. So the files take at most
+/// 1.25 times the size of their records.
+const USED_PERCENT_MIN: usize = 80;
 
 /// A compaction in progress.
 pub(super) struct CompactionScan {
@@ -39,6 +42,10 @@ pub(super) struct CompactionStep {
     pub(super) removed: Checksums,
     /// Encoded size of the records in `changes`.
     pub(super) written: u64,
+    /// Size of the files that `changes` remove.
+    pub(super) dropped: u64,
+    /// The last run that `changes` may replace.
+    pub(super) reached: Option<Revision>,
     pub(super) done: bool,
 }
 
@@ -75,16 +82,17 @@ impl CompactionScan {
         let mut removed = Checksums::default();
         let remainders = read.runs.iter().map(|run| self.remainder(run, &mut removed));
         let remainders = remainders.collect::<Result<Vec<_>, _>>()?;
-        let mut packer = Packer::default();
+        let (mut packer, mut dropped) = (Packer::default(), 0);
         for group in remainders.chunk_by(|one, next| one.needs_packing() && next.needs_packing()) {
             match group {
                 [one] if !one.has_changed => {}
                 [one] if !one.needs_packing() => one.replace_index(&mut packer.changes),
-                _ => repack(group, &mut packer),
+                _ => dropped += repack(group, &mut packer),
             }
         }
         let (changes, written) = packer.finish();
-        Ok(CompactionStep { changes, removed, written: written.bytes, done })
+        let reached = read.runs.last().map(|run| run.last);
+        Ok(CompactionStep { changes, removed, written: written.bytes, dropped, reached, done })
     }
 
     fn remainder<'a>(
@@ -109,31 +117,28 @@ impl CompactionScan {
 }
 
 impl Remainder<'_> {
-    /// Whether the run is worth writing again: it is small, mostly unused, or has too many gaps for
+    /// Whether the run is worth writing again: it is small, too empty, or has too many gaps for
     /// an index.
     fn needs_packing(&self) -> bool {
         let has_too_many_gaps = self.has_changed && self.blocks.is_full();
-        has_too_many_gaps || self.blocks.bytes() < SMALL_BYTES.max(self.run.bytes.len() / 2)
-    }
-
-    /// Call it before adding the new cells, which may have the same key.
-    fn remove_cell(&self, changes: &mut Changes) {
-        changes.cells.push((cell::record_key(self.run.last).to_vec(), None));
+        let used_min = SMALL_BYTES.max(self.run.bytes.len() / 100 * USED_PERCENT_MIN);
+        has_too_many_gaps || self.blocks.bytes() < used_min
     }
 
     fn replace_index(&self, changes: &mut Changes) {
         let id = self.run.file.expect("a run in a cell is small");
-        self.remove_cell(changes);
+        changes.remove_cell(self.run.last);
         changes.put_index(id, &self.run.bytes, &self.blocks);
     }
 }
 
-/// Replaces neighbouring runs by new ones.
-fn repack(group: &[Remainder<'_>], packer: &mut Packer) {
+/// Replaces neighbouring runs by new ones; returns the size of their files.
+fn repack(group: &[Remainder<'_>], packer: &mut Packer) -> u64 {
     for remainder in group {
-        remainder.remove_cell(&mut packer.changes);
+        packer.changes.remove_cell(remainder.run.last);
         packer.changes.old_files.extend(remainder.run.file);
         remainder.kept.iter().for_each(|stored| packer.copy(remainder.run, stored));
     }
     packer.end_run();
+    group.iter().map(|remainder| remainder.run.file_bytes()).sum()
 }

@@ -4,35 +4,29 @@
 //! |---|---|
 //! | `<dir>/<8 digits>/` | a generation: one sled database |
 //! | `<dir>/CURRENT` | the number of the current generation, replaced by rename |
-//! | `<dir>/STARTING` | one byte for each startup that did not finish loading |
 //! | `<dir>/CONDEMNED` | why the current generation is corrupt and must not be used again |
 //! | `<dir>.bad-<n>/` | the last generation that was set aside, for analysis |
+//! | `<dir>.outdated/` | a generation in format 1, until it is rebuilt |
 //!
 //! # Invariants
 //! A generation becomes the current one by one rename after its files are complete. All others are
 //! unused, and are removed at open. sled keeps absolute paths, so a generation in use is never
 //! renamed, except to set it aside for good.
-//!
-//! `STARTING` exists because release builds abort on a panic: a database that crashes the process
-//! while it is loaded would crash every later startup too. After [`FAILED_STARTS_MAX`] such
-//! startups it is set aside, like one that returns an error.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::collections::HashSet;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::StoreError;
+use super::record_files::RecordFiles;
+use crate::storage::disk::{self, File};
+use crate::storage::files::blames_the_machine;
 
 const CURRENT: &str = "CURRENT";
-const STARTING: &str = "STARTING";
 const CONDEMNED: &str = "CONDEMNED";
 
-/// Startups that may end while loading before the database is considered damaged. A single one may
-/// be due to a `kill`.
-const FAILED_STARTS_MAX: u64 = 2;
-
 /// The directory of a store.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct StoreDirectory {
     dir: PathBuf,
 }
@@ -41,15 +35,25 @@ impl StoreDirectory {
     /// Creates the directory if it is missing.
     pub(super) fn open(dir: &Path) -> Result<Self, StoreError> {
         let directory = Self { dir: dir.to_path_buf() };
-        fs::create_dir_all(dir).map_err(|error| directory.error("create", error))?;
+        disk::create_dir_all(dir).map_err(|error| directory.error("create", error))?;
         Ok(directory)
     }
 
-    /// The number of the current generation; `None` if the directory is new or unreadable.
-    pub(super) fn current(&self) -> Option<u64> {
-        let text = fs::read_to_string(self.dir.join(CURRENT)).ok()?;
-        let number = text.strip_suffix('\n')?.parse().ok()?;
-        self.generation(number).is_dir().then_some(number)
+    /// The number of the current generation; `None` if the directory is new, or names none.
+    pub(super) fn current(&self) -> Result<Option<u64>, StoreError> {
+        let bytes = match disk::read(&self.dir.join(CURRENT)) {
+            Err(error) if blames_the_machine(&error) => return Err(self.error("read", error)),
+            bytes => bytes.unwrap_or_default(),
+        };
+        let number = str::from_utf8(&bytes).ok().and_then(|it| it.strip_suffix('\n')?.parse().ok());
+        Ok(number.filter(|number| disk::is_dir(&self.generation(*number))))
+    }
+
+    /// The only generation, if [`StoreDirectory::current`] names none. Its own checksums tell
+    /// whether it is complete.
+    pub(super) fn only_generation(&self) -> Result<Option<u64>, StoreError> {
+        let numbers = self.generations().map_err(|error| self.error("list", error))?;
+        Ok((numbers.len() == 1).then(|| numbers[0]))
     }
 
     /// The directory of a generation.
@@ -61,7 +65,8 @@ impl StoreDirectory {
     pub(super) fn begin(&self) -> Result<u64, StoreError> {
         let numbers = self.generations().map_err(|error| self.error("list", error))?;
         let number = numbers.into_iter().max().unwrap_or(0) + 1;
-        fs::create_dir(self.generation(number)).map_err(|error| self.error("create", error))?;
+        disk::create_dir_all(&self.generation(number))
+            .map_err(|error| self.error("create", error))?;
         Ok(number)
     }
 
@@ -69,12 +74,13 @@ impl StoreDirectory {
     pub(super) fn publish(&self, number: u64) -> Result<(), StoreError> {
         let result = (|| {
             let temporary = self.dir.join("CURRENT.new");
-            let mut file = File::create(&temporary)?;
-            writeln!(file, "{number}")?;
+            remove_if_there(&temporary)?;
+            let file = File::create_new(&temporary)?;
+            file.write_all_at(format!("{number}\n").as_bytes(), 0)?;
             file.sync_all()?;
-            fs::rename(&temporary, self.dir.join(CURRENT))?;
+            disk::rename(&temporary, &self.dir.join(CURRENT))?;
             remove_if_there(&self.dir.join(CONDEMNED))?;
-            File::open(&self.dir)?.sync_all()
+            disk::sync_directory(&self.dir)
         })();
         result.map_err(|error| self.error("publish a generation in", error))
     }
@@ -84,7 +90,7 @@ impl StoreDirectory {
         let result = self.generations().and_then(|mut numbers| {
             numbers.retain(|number| Some(*number) != keep);
             for number in &numbers {
-                fs::remove_dir_all(self.generation(*number))?;
+                disk::remove_dir_all(&self.generation(*number))?;
             }
             Ok(numbers.len())
         });
@@ -98,54 +104,62 @@ impl StoreDirectory {
             let mut newest = 0;
             for (earlier, path) in self.bad_directories()? {
                 newest = newest.max(earlier);
-                fs::remove_dir_all(path)?;
+                disk::remove_dir_all(&path)?;
             }
             let aside = self.bad_directory(newest + 1);
-            fs::rename(self.generation(number), &aside)?;
+            disk::rename(&self.generation(number), &aside)?;
             Ok(aside)
         })();
         result.map_err(|error| self.error("set aside a damaged database from", error))
     }
 
-    /// Records that a startup begins to load; returns how many earlier ones did not finish.
-    pub(super) fn begin_loading(&self) -> Result<u64, StoreError> {
-        let path = self.dir.join(STARTING);
-        let before = fs::metadata(&path).map_or(0, |metadata| metadata.len());
-        let result = OpenOptions::new().create(true).append(true).open(path);
-        result
-            .and_then(|mut file| file.write_all(b"."))
-            .map_err(|error| self.error("note a start in", error))?;
-        Ok(before)
+    /// Moves a generation in an earlier format out of the way. An earlier release can still read
+    /// it, should the rebuild fail.
+    pub(super) fn outdate(&self, number: u64) -> Result<(), StoreError> {
+        let moved = self.remove_outdated();
+        let moved = moved.and_then(|()| disk::rename(&self.generation(number), &self.outdated()));
+        moved.map_err(|error| self.error("move an outdated database from", error))
     }
 
-    /// Whether the database has to be set aside after so many unfinished startups.
-    pub(super) fn too_many_failed_starts(before: u64) -> bool {
-        before >= FAILED_STARTS_MAX
+    /// Removes what a complete rebuild has made needless: an outdated generation, and those files of
+    /// a damaged one that are `elsewhere`, too.
+    pub(super) fn remove_leftovers(&self, elsewhere: &HashSet<u64>) -> Result<(), StoreError> {
+        let failed = |error| self.error("remove old databases beside", error);
+        self.remove_outdated().map_err(failed)?;
+        for (_, path) in self.bad_directories().map_err(failed)? {
+            let files = RecordFiles::of(&path);
+            files.remove_all_except(&(&files.ids()? - elsewhere))?;
+        }
+        Ok(())
     }
 
-    /// Records that loading has finished.
-    pub(super) fn loading_finished(&self) -> Result<(), StoreError> {
-        remove_if_there(&self.dir.join(STARTING))
-            .map_err(|error| self.error("remove a file in", error))
+    fn outdated(&self) -> PathBuf {
+        self.dir.with_extension("outdated")
+    }
+
+    fn remove_outdated(&self) -> io::Result<()> {
+        let path = self.outdated();
+        if disk::exists(&path) { disk::remove_dir_all(&path) } else { Ok(()) }
     }
 
     /// Makes the next open set the current generation aside. Errors are ignored, because this is
     /// called after another failure.
     pub(super) fn mark_corrupt(&self, why: &str) {
-        let _ = fs::write(self.dir.join(CONDEMNED), why);
+        let file = File::create_new(&self.dir.join(CONDEMNED));
+        let _ = file.and_then(|file| file.write_all_at(why.as_bytes(), 0));
     }
 
     /// Why the current generation is corrupt, if it is marked as such.
     pub(super) fn corruption(&self) -> Option<String> {
-        let bytes = fs::read(self.dir.join(CONDEMNED)).ok()?;
+        let bytes = disk::read(&self.dir.join(CONDEMNED)).ok()?;
         Some(String::from_utf8_lossy(&bytes).into_owned())
     }
 
     fn generations(&self) -> io::Result<Vec<u64>> {
         let mut numbers = Vec::new();
-        for entry in fs::read_dir(&self.dir)? {
-            let name = entry?.file_name();
-            let number = name.to_str().filter(|name| name.len() == 8);
+        for path in disk::list(&self.dir)? {
+            let number =
+                path.file_name().and_then(|name| name.to_str()).filter(|name| name.len() == 8);
             numbers.extend(number.and_then(|number| number.parse::<u64>().ok()));
         }
         Ok(numbers)
@@ -158,12 +172,10 @@ impl StoreDirectory {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
         };
-        for entry in fs::read_dir(parent)? {
-            let entry = entry?;
-            let name = entry.file_name();
-            let number = name.to_str().and_then(|name| name.strip_prefix(&stem));
+        for path in disk::list(parent)? {
+            let number = path.file_name().and_then(|name| name.to_str()?.strip_prefix(&stem));
             if let Some(number) = number.and_then(|number| number.parse().ok()) {
-                found.push((number, entry.path()));
+                found.push((number, path));
             }
         }
         Ok(found)
@@ -184,7 +196,7 @@ impl StoreDirectory {
 }
 
 fn remove_if_there(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
+    match disk::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }

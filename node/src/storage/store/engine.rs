@@ -11,8 +11,9 @@
 //! `writer` decides which records exist, `directory` where the databases are.
 
 use std::any::Any;
-use std::fs::{self, File};
+use std::collections::HashMap;
 use std::io;
+use std::ops::RangeInclusive;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -22,12 +23,14 @@ use parking_lot::RwLock;
 
 use crate::state::MetaRow;
 use crate::state::mvcc::{Record, Revision};
+use crate::storage::disk::{self, File};
+use crate::storage::files::blames_the_machine;
 
 use super::StoreError;
 use super::applied_index::StoredMark;
-use super::cell::{self, Kind, Reassembly};
+use super::cell::{self, Kind, Reassembly, Write};
 use super::record_files::RecordFiles;
-use super::run::{Changes, FileIndex, Run};
+use super::run::{Changes, Run, RunCell};
 
 /// Number of attempts and pause while waiting for the lock of a database that this process is about
 /// to close.
@@ -43,6 +46,9 @@ const CELLS_PER_STEP: usize = 128;
 /// Approximate number of small meta rows in one page of sled.
 const ROWS_PER_PAGE: usize = 32;
 
+/// Number of cells that [`Engine::read_cells`] returns at most.
+const CELLS_AT_ONCE: usize = 256;
+
 /// Consecutive runs.
 #[derive(Default)]
 pub(super) struct Runs {
@@ -56,6 +62,8 @@ pub(super) struct Runs {
 pub(super) struct Rows {
     /// The rows, and the number of cells that each one takes.
     pub(super) entries: Vec<(MetaRow, u32)>,
+    /// What their cells add to [`StoredMark::rows`].
+    pub(super) digest: u64,
     /// Where to continue reading; `None` if these are the last rows.
     pub(super) next: Option<Vec<u8>>,
 }
@@ -90,9 +98,11 @@ impl Engine {
                 Err(error) => return Err(error),
             }
         };
+        let files = RecordFiles::of(dir);
+        files.create_directory()?;
         Ok(Self {
             db,
-            files: RecordFiles::open(dir)?,
+            files,
             dir: dir.to_path_buf(),
             whole: RwLock::new(()),
             #[cfg(test)]
@@ -113,14 +123,14 @@ impl Engine {
     /// Writes all changes and the applied position, or nothing.
     pub(super) fn write(
         &self,
-        Changes { cells, new_files, old_files }: Changes,
+        Changes { cells, file_writes, old_files }: Changes,
         mark: Option<&StoredMark>,
     ) -> Result<(), StoreError> {
         #[cfg(test)]
         self.largest_write.fetch_max(cells.len(), std::sync::atomic::Ordering::Relaxed);
         let count = cells.len();
         let mut batch = sled::Batch::default();
-        new_files.into_iter().try_for_each(|(id, bytes)| self.files.write(id, &bytes))?;
+        file_writes.into_iter().try_for_each(|write| self.files.write(&write))?;
         for (key, value) in cells {
             match value {
                 Some(value) => batch.insert(key, value),
@@ -149,29 +159,35 @@ impl Engine {
     /// Makes sled's files durable, because its own flush does not sync.
     pub(super) fn sync(&self) -> Result<(), StoreError> {
         self.flush()?;
-        let result = fs::read_dir(&self.dir).and_then(|entries| {
-            for entry in entries {
-                let path = entry?.path();
-                if path.is_file() {
-                    File::open(path)?.sync_all()?;
-                }
-            }
-            File::open(&self.dir)?.sync_all()
+        let result = disk::list(&self.dir).and_then(|paths| {
+            let mut files = paths.iter().filter(|path| !disk::is_dir(path));
+            files.try_for_each(|path| File::open(path)?.sync_all())?;
+            disk::sync_directory(&self.dir)
         });
         result.map_err(|error| StoreError::io("sync", &self.dir, error))
     }
 
-    /// The applied position; `None` if the database never had one.
-    pub(super) fn mark(&self) -> Result<Option<StoredMark>, StoreError> {
+    /// The applied position, and whether it has the digest of the rows; `None` if the database never
+    /// had one.
+    pub(super) fn mark(&self) -> Result<Option<(StoredMark, bool)>, StoreError> {
         guarded(|| {
             let Some(value) = self.db.get(cell::MARK_KEY).map_err(damaged)? else {
                 return Ok(None);
             };
             let (_, body) = unseal(cell::MARK_KEY, &value)?;
-            let mark = StoredMark::decode(body).ok_or_else(|| {
-                StoreError::Damaged("it has the format of another version".into())
-            })?;
-            Ok(Some(mark))
+            StoredMark::decode(body).map(Some)
+        })
+    }
+
+    /// What writing these cells of meta rows will add to [`StoredMark::rows`].
+    pub(super) fn rows_change(&self, cells: &[Write]) -> Result<u64, StoreError> {
+        let last: HashMap<_, _> = cells.iter().map(|(key, value)| (key, value)).collect();
+        guarded(|| {
+            last.into_iter().try_fold(0u64, |sum, (key, new)| {
+                let old = self.db.get(key).map_err(damaged)?;
+                let digest = |value: Option<&[u8]>| value.map_or(0, cell::row_digest);
+                Ok(sum.wrapping_add(digest(new.as_deref())).wrapping_sub(digest(old.as_deref())))
+            })
         })
     }
 
@@ -181,7 +197,11 @@ impl Engine {
         guarded(|| {
             let mut rows = Rows::default();
             let start = from.max(&[cell::ROWS]);
-            let mut cells = self.db.range(start..&[cell::ROWS + 1]);
+            let mut digest = 0u64;
+            let mut cells = self.db.range(start..&[cell::ROWS + 1]).inspect(|cell| {
+                let added = cell.as_ref().map_or(0, |(_, value)| cell::row_digest(value));
+                digest = digest.wrapping_add(added);
+            });
             while let Some(next) = cells.next() {
                 let (key, value) = next.map_err(damaged)?;
                 let (table, name) = cell::parse_row_key(&key).ok_or_else(|| {
@@ -196,10 +216,10 @@ impl Engine {
                 if rows.entries.len() >= limit {
                     // This key lies after all parts of the row, and before the next row.
                     rows.next = Some(cell::part_key(stem, u32::MAX));
-                    return Ok(rows);
+                    break;
                 }
             }
-            Ok(rows)
+            Ok(Rows { digest, ..rows })
         })
     }
 
@@ -210,7 +230,7 @@ impl Engine {
         guarded(|| {
             let (mut runs, mut collected) = (Vec::new(), 0);
             for cell in self.cells_from(from) {
-                let run = self.read_run(cell, None)?;
+                let run = self.run_cell(cell)?.read(&self.files, None)?;
                 let next = Some(run.last.successor());
                 collected += run.bytes.len() as u64;
                 runs.push(run);
@@ -222,12 +242,25 @@ impl Engine {
         })
     }
 
+    /// The first few cells of the runs that end within `range`.
+    pub(super) fn read_cells(
+        &self,
+        range: RangeInclusive<Revision>,
+    ) -> Result<Vec<RunCell>, StoreError> {
+        let _still = self.whole.read();
+        guarded(|| {
+            let cells = self.cells_from(*range.start()).take(CELLS_AT_ONCE);
+            let cells = cells.map(|cell| self.run_cell(cell));
+            cells.take_while(|cell| !cell.as_ref().is_ok_and(|it| it.last > *range.end())).collect()
+        })
+    }
+
     /// The record at `revision`.
     pub(super) fn record_at(&self, revision: Revision) -> Result<Option<Record>, StoreError> {
         let _still = self.whole.read();
         guarded(|| {
             let Some(cell) = self.cells_from(revision).next() else { return Ok(None) };
-            let run = self.read_run(cell, Some(revision))?;
+            let run = self.run_cell(cell)?.read(&self.files, Some(revision))?;
             let found = run.records()?.into_iter().find(|it| it.record.revision == revision);
             Ok(found.map(|stored| stored.record.to_record()))
         })
@@ -237,22 +270,10 @@ impl Engine {
         self.db.range(&cell::record_key(from)[..]..&[cell::RECORDS + 1])
     }
 
-    /// Reads the run of a cell. If `only` is set, just the block for that revision is read.
-    fn read_run(&self, cell: Cell, only: Option<Revision>) -> Result<Run, StoreError> {
+    fn run_cell(&self, cell: Cell) -> Result<RunCell, StoreError> {
         let (key, value) = cell.map_err(damaged)?;
         self.count_page_uses(&key)?;
-        match (cell::parse_record_key(&key), unseal(&key, &value)?) {
-            (Some(last), (Kind::Block, block)) => Ok(Run::in_cell(last, block)),
-            (Some(last), (Kind::InFile, index)) => {
-                let mut index = FileIndex::decode(index)?;
-                if let Some(revision) = only {
-                    index.narrow_to(revision);
-                }
-                let bytes = self.files.read(index.id, index.range.clone())?;
-                index.verify(last, bytes)
-            }
-            _ => Err(StoreError::Damaged("a run has an invalid key or kind".into())),
-        }
+        RunCell::unseal(&key, &value)
     }
 
     /// Makes sled notice that a page is in its cache. sled checks the size of its cache only after
@@ -292,7 +313,7 @@ fn reassemble(
     stem: &[u8],
     key: &[u8],
     head: &[u8],
-    cells: &mut sled::Iter,
+    cells: &mut impl Iterator<Item = Cell>,
 ) -> Result<(Vec<u8>, u32), StoreError> {
     let (kind, body) = unseal(key, head)?;
     if kind != Kind::Head {
@@ -314,7 +335,10 @@ fn unseal<'a>(key: &[u8], value: &'a [u8]) -> Result<(Kind, &'a [u8]), StoreErro
 }
 
 fn damaged(error: sled::Error) -> StoreError {
-    StoreError::Damaged(error.to_string())
+    match error {
+        sled::Error::Io(error) if blames_the_machine(&error) => StoreError::Inaccessible(error),
+        other => StoreError::Damaged(other.to_string()),
+    }
 }
 
 fn write_failed(error: sled::Error) -> StoreError {
@@ -339,21 +363,18 @@ fn panic_text(payload: &(dyn Any + Send)) -> String {
 /// If the process is killed while sled writes its snapshot, the leftover file makes every later
 /// open fail.
 fn remove_unfinished_snapshots(dir: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
+    for path in disk::list(dir)? {
         if path.extension().is_some_and(|extension| extension == "generating") {
-            fs::remove_file(path)?;
+            disk::remove_file(&path)?;
         }
     }
     Ok(())
 }
 
 fn directory_size(dir: &Path) -> u64 {
-    let Ok(entries) = fs::read_dir(dir) else { return 0 };
-    let sizes = entries.flatten().map(|entry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => directory_size(&entry.path()),
-        Ok(metadata) => metadata.len(),
-        Err(_) => 0,
-    });
-    sizes.sum()
+    let size = |path: PathBuf| match disk::is_dir(&path) {
+        true => directory_size(&path),
+        false => disk::size(&path).unwrap_or(0),
+    };
+    disk::list(dir).unwrap_or_default().into_iter().map(size).sum()
 }

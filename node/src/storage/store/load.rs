@@ -5,6 +5,7 @@
 //! All threads are temporary, so that their memory can be reused: the allocator reclaims a thread's
 //! freed memory only when that thread ends or allocates again, and the main thread stays idle.
 
+use std::collections::HashSet;
 use std::io;
 use std::panic::resume_unwind;
 use std::thread::{self, Builder};
@@ -26,7 +27,7 @@ type Decoded = Result<(Vec<Record>, Checksums), StoreError>;
 
 /// Calls `f` with every record, in revision order.
 pub(super) fn load(engine: &Engine, f: &mut (dyn FnMut(Record) + Send)) -> Result<(), StoreError> {
-    let expected = engine.mark()?.unwrap_or_default().sums;
+    let expected = engine.mark()?.unwrap_or_default().0.sums;
     let named = |name: &str| Builder::new().name(name.into());
     let ended = thread::scope(|scope| {
         let (mut inputs, mut outputs) = (Vec::new(), Vec::new());
@@ -55,8 +56,8 @@ pub(super) fn load(engine: &Engine, f: &mut (dyn FnMut(Record) + Send)) -> Resul
 }
 
 /// Returns the ids of the files that it has read.
-fn read(engine: &Engine, decoders: &[Sender<Vec<Run>>]) -> Result<Vec<u64>, StoreError> {
-    let (mut files, mut next) = (Vec::new(), Some(Revision::default()));
+fn read(engine: &Engine, decoders: &[Sender<Vec<Run>>]) -> Result<HashSet<u64>, StoreError> {
+    let (mut files, mut next) = (HashSet::new(), Some(Revision::default()));
     for decoder in decoders.iter().cycle() {
         let Some(from) = next else { break };
         let read = engine.read_runs(from, SCAN_BYTES)?;

@@ -11,6 +11,7 @@
 //!   disk is always that of exactly one log position, possibly an older one.
 //! - A value that fails its checksum is never returned. The read fails, the database is marked as
 //!   corrupt, and the next open sets it aside.
+//! - While a snapshot replaces the contents, and across that, a scan fails. It never ends early.
 //! - Reads never wait for the writer, except for the duration of a single write.
 //!
 //! # Startup
@@ -23,7 +24,8 @@
 //! `cell`: format of sled entries · `engine`: access to sled · `directory`: directories of the
 //! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`: physical
 //! compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
-//! `run`, `record_files`: format and files of records · `open`, `load`: the startup.
+//! `run`, `record_files`: format and files of records · `sealed`: the runs for a snapshot ·
+//! `open`, `load`, `panics`: the startup.
 
 mod applied_index;
 mod cell;
@@ -33,9 +35,11 @@ mod directory;
 mod engine;
 mod load;
 mod open;
+mod panics;
 mod queue;
 mod record_files;
 mod run;
+mod sealed;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -45,6 +49,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -54,7 +59,12 @@ use crate::state::mvcc::{History, HistoryError, KeyValue, Kv, Record, RecordKind
 use crate::storage::codec::CodecError;
 
 pub use applied_index::AppliedMark;
+pub(super) use cell::Checksums;
+pub(super) use queue::Adoption;
 use queue::{Command, Shared, Source};
+pub(super) use record_files::RecordFiles;
+pub(super) use run::{Packer, Run, RunCell};
+pub(super) use sealed::SealedRuns;
 
 /// Encoded size of the records that a scan reads while it holds the lock once.
 const SCAN_BYTES: u64 = 256 << 10;
@@ -82,7 +92,7 @@ impl Default for StoreOptions {
             cache_bytes: 16 << 20,
             linger: Duration::from_millis(100),
             batch_bytes: 1 << 20,
-            pending_limit: 64 << 20,
+            pending_limit: 32 << 20,
             writes: Arc::default(),
             compactions: Arc::default(),
         }
@@ -130,6 +140,17 @@ pub struct Loaded {
 pub enum StoreError {
     #[error("could not {action} {path}: {source}", path = path.display())]
     Io { action: &'static str, path: PathBuf, source: io::Error },
+    #[error("the applied state cannot be read: {0}")]
+    Inaccessible(io::Error),
+    #[error(
+        "the applied state has format version {0}, and this program reads versions up to {max}: start the release that wrote it, or a later one",
+        max = applied_index::VERSION
+    )]
+    OtherFormat(u8),
+    #[error(
+        "this member is installing a snapshot from the leader: try again, or ask another member"
+    )]
+    Replaced,
     #[error("the applied state is damaged: {0}")]
     Damaged(String),
     #[error("the applied state could not be written: {0}")]
@@ -182,7 +203,7 @@ impl Store {
     ///
     /// If the existing database is damaged in any way, that is logged, the database is moved to
     /// `<dir>.bad-<n>`, and the result is a new store and `None`. Errors are returned only if the
-    /// directory cannot be used at all.
+    /// directory cannot be used now, or belongs to a later release.
     pub fn open(dir: &Path, options: StoreOptions) -> Result<(Self, Option<Loaded>), StoreError> {
         open::open(dir, options)
     }
@@ -192,16 +213,54 @@ impl Store {
     /// If it fails with [`StoreError::Damaged`], the records passed to `f` must be discarded, and
     /// the store has been emptied.
     pub fn load_records(&self, f: &mut (dyn FnMut(Record) + Send)) -> Result<(), StoreError> {
-        let loaded = load::load(&self.shared().engine(), f);
-        match loaded {
-            Err(StoreError::Damaged(why)) => {
-                self.shared().run(|reply| Command::Replace(Some(why.clone()), reply))?;
-                self.shared().directory.loading_finished()?;
-                Err(StoreError::Damaged(why))
-            }
-            Err(error) => Err(error),
-            Ok(()) => self.shared().directory.loading_finished(),
+        let shared = self.shared();
+        let loaded = panics::blame(&shared.directory, || load::load(&shared.engine(), f));
+        if let Err(StoreError::Damaged(why)) = &loaded {
+            shared.run(|reply| Command::Replace(Some(why.clone()), reply))?;
         }
+        loaded
+    }
+
+    /// Fills an empty store with the runs of a snapshot, and calls `f` with every record. The store
+    /// is complete after a batch with a mark.
+    pub(super) fn adopt(
+        &self,
+        adoption: Adoption,
+        f: &mut (dyn FnMut(Record) + Send),
+    ) -> Result<(), StoreError> {
+        self.shared().run(|reply| Command::Adopt(adoption, reply))?;
+        load::load(&self.shared().engine(), f)
+    }
+
+    /// Fixes the runs with everything that is enqueued, without waiting for the writer.
+    pub(super) fn seal(&self) -> Result<SealedRuns, StoreError> {
+        let pause = self.pause_compaction();
+        let (reply, sealed) = crossbeam_channel::bounded(1);
+        self.shared().post(Command::Seal(reply))?;
+        Ok(SealedRuns { sealed, pause })
+    }
+
+    /// Removes what a rebuild has left behind. The record files `elsewhere` belong to a snapshot.
+    pub(super) fn remove_leftovers(&self, elsewhere: &HashSet<u64>) -> Result<(), StoreError> {
+        self.shared().directory.remove_leftovers(elsewhere)
+    }
+
+    /// Makes scans fail until the guard is dropped, and those that run now for good.
+    pub fn begin_replacement(&self) -> Replacement<'_> {
+        self.shared().epoch.fetch_add(1, Ordering::SeqCst);
+        Replacement { store: self }
+    }
+
+    /// The moment at which a reader begins; see [`Store::check_epoch`].
+    pub fn epoch(&self) -> Epoch {
+        Epoch(self.shared().epoch.load(Ordering::SeqCst))
+    }
+
+    /// Fails if the contents were being replaced at any time since `epoch`. What was read in that
+    /// time must be discarded then.
+    pub fn check_epoch(&self, epoch: Epoch) -> Result<(), StoreError> {
+        let is_same = epoch.0.is_multiple_of(2) && epoch == self.epoch();
+        if is_same { Ok(()) } else { Err(StoreError::Replaced) }
     }
 
     /// Adds the effects of applied entries. Returns at once, unless too much is unwritten.
@@ -221,6 +280,27 @@ impl Store {
     /// Calls `f` with the records from `from` up to and including the main revision
     /// `to_main_inclusive`, in order.
     pub fn scan(
+        &self,
+        from: Revision,
+        to_main_inclusive: i64,
+        f: &mut dyn FnMut(Record) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        self.scan_in(self.epoch(), from, to_main_inclusive, f)
+    }
+
+    fn scan_in(
+        &self,
+        epoch: Epoch,
+        from: Revision,
+        to_main_inclusive: i64,
+        f: &mut dyn FnMut(Record) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        self.check_epoch(epoch)?;
+        self.read_records(from, to_main_inclusive, f)?;
+        self.check_epoch(epoch)
+    }
+
+    fn read_records(
         &self,
         from: Revision,
         to_main_inclusive: i64,
@@ -263,7 +343,7 @@ impl Store {
     /// Pauses physical compaction until the guard is dropped.
     pub fn pause_compaction(&self) -> CompactionPause {
         self.shared().pause();
-        CompactionPause { store: self.clone() }
+        CompactionPause { store: self.clone(), epoch: self.epoch() }
     }
 
     /// Continues a compaction that was interrupted by the last shutdown.
@@ -293,7 +373,7 @@ impl Store {
         self.shared().run(|reply| Command::Replace(None, reply))
     }
 
-    /// Copies the live data into a new database and removes the old one. Reads continue, and new
+    /// Moves the live data into a new database and removes the old one. Reads continue, and new
     /// batches wait in memory.
     pub fn defragment(&self) -> Result<(), StoreError> {
         self.shared().run(Command::Defragment)
@@ -309,9 +389,9 @@ impl Store {
         self.shared().logical_bytes()
     }
 
-    /// Like [`Store::logical_bytes`], but `None` until all scheduled compactions are complete.
-    pub fn compacted_bytes(&self) -> Option<u64> {
-        self.shared().compacted_bytes()
+    /// Size of all files that were removed since the start. A snapshot may still hold them.
+    pub fn dropped_bytes(&self) -> u64 {
+        self.shared().dropped_bytes()
     }
 
     /// Waits until a read finds damage; returns its description.
@@ -355,9 +435,37 @@ impl History for Store {
     }
 }
 
-/// Pauses physical compaction until it is dropped.
+/// Tells the contents of a store before and after a replacement apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Epoch(u64);
+
+/// Ends the replacement of a store's contents when it is dropped.
+pub struct Replacement<'a> {
+    store: &'a Store,
+}
+
+impl Drop for Replacement<'_> {
+    fn drop(&mut self) {
+        self.store.shared().epoch.fetch_add(1, Ordering::SeqCst);
+    }
+}
+
+/// Pauses physical compaction until it is dropped. Create it before looking at the state: then the
+/// store keeps the records of that state, or the scan fails.
 pub struct CompactionPause {
     store: Store,
+    epoch: Epoch,
+}
+
+impl CompactionPause {
+    /// Calls `f` with all records up to and including the main revision `to`, in order.
+    pub fn scan(
+        &self,
+        to: i64,
+        f: &mut dyn FnMut(Record) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        self.store.scan_in(self.epoch, Revision::default(), to, f)
+    }
 }
 
 impl Drop for CompactionPause {

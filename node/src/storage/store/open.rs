@@ -3,7 +3,8 @@
 //! # Invariant
 //! A database is used unchanged or not at all. If its state cannot be the result of a simple
 //! `kill`, it is set aside, and the store starts empty. That costs the time of a rebuild, but no
-//! data.
+//! data. A lack of disk space, memory, descriptors or rights, and a later format, are errors that
+//! leave the database where it is.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -11,13 +12,13 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
 
-use super::applied_index::StoredMark;
-use super::cell;
+use super::applied_index::{StoredMark, VERSION};
 use super::directory::StoreDirectory;
 use super::engine::Engine;
 use super::queue::Shared;
+use super::run::Packer;
 use super::writer::Writer;
-use super::{Handle, Loaded, Store, StoreError, StoreOptions};
+use super::{Handle, Loaded, Store, StoreError, StoreOptions, cell, panics};
 
 /// Number of meta rows to read while the lock is held once.
 const ROWS_AT_ONCE: usize = 4096;
@@ -36,7 +37,13 @@ pub(super) fn open(
     options: StoreOptions,
 ) -> Result<(Store, Option<Loaded>), StoreError> {
     let directory = StoreDirectory::open(dir)?;
-    let current = directory.current();
+    let mut current = directory.current()?;
+    if current.is_none()
+        && let Some(only) = directory.only_generation()?
+    {
+        directory.publish(only)?;
+        current = Some(only);
+    }
     if directory.remove_all_except(current)? > 0 && current.is_none() {
         tracing::warn!(dir = %dir.display(), "no applied state is marked as current: it is rebuilt");
     }
@@ -58,22 +65,23 @@ fn open_existing(
     generation: u64,
     options: &StoreOptions,
 ) -> Result<Option<Opened>, StoreError> {
-    let read = match (directory.corruption(), directory.begin_loading()?) {
-        (Some(why), _) => Err(StoreError::Damaged(why)),
-        (None, starts) if StoreDirectory::too_many_failed_starts(starts) => {
-            Err(StoreError::Damaged(format!("{starts} startups ended while loading it")))
-        }
-        _ => read(directory, generation, options),
+    let read = match directory.corruption() {
+        Some(why) => Err(StoreError::Damaged(why)),
+        None => panics::blame(directory, || read(directory, generation, options)),
     };
     match read {
-        Ok(opened) => Ok(opened),
-        Err(error @ StoreError::Locked { .. }) => Err(error),
-        Err(error) => {
+        Err(StoreError::OtherFormat(format)) if format < VERSION => {
+            directory.outdate(generation)?;
+            tracing::info!(format, "the applied state is converted to the current format");
+            Ok(None)
+        }
+        Err(error @ StoreError::Damaged(_)) => {
             let kept = directory.set_aside(generation)?;
             let kept = kept.display();
             tracing::warn!(%error, %kept, "the applied state was set aside and is rebuilt");
             Ok(None)
         }
+        read => read,
     }
 }
 
@@ -83,7 +91,7 @@ fn read(
     options: &StoreOptions,
 ) -> Result<Option<Opened>, StoreError> {
     let engine = Engine::open(&directory.generation(generation), options.cache_bytes)?;
-    let Some(mark) = engine.mark()? else {
+    let Some((mut mark, has_digest)) = engine.mark()? else {
         let empty = engine.read_runs(Default::default(), 0)?.runs.is_empty();
         return match empty && engine.read_rows(&[], 1)?.entries.is_empty() {
             true => Ok(None),
@@ -96,7 +104,7 @@ fn read(
     }
     let mut meta_rows = Vec::new();
     let mut row_cells = HashMap::new();
-    let mut next = Some(Vec::new());
+    let (mut next, mut digest) = (Some(Vec::new()), 0u64);
     while let Some(from) = next {
         let rows = engine.read_rows(&from, ROWS_AT_ONCE)?;
         for (entry, cells) in rows.entries {
@@ -105,8 +113,13 @@ fn read(
             }
             meta_rows.push(entry);
         }
+        digest = digest.wrapping_add(rows.digest);
         next = rows.next;
     }
+    if has_digest && digest != mark.rows {
+        return Err(StoreError::Damaged("meta rows are missing or out of date".into()));
+    }
+    mark.rows = digest;
     let loaded = Some(Loaded { mark: mark.applied.clone(), meta_rows });
     Ok(Some(Opened { engine, generation, mark, row_cells, loaded }))
 }
@@ -117,7 +130,6 @@ fn open_empty(directory: &StoreDirectory, options: &StoreOptions) -> Result<Open
     engine.sync()?;
     directory.publish(generation)?;
     directory.remove_all_except(Some(generation))?;
-    directory.loading_finished()?;
     let (mark, row_cells) = (StoredMark::default(), HashMap::new());
     Ok(Opened { engine, generation, mark, row_cells, loaded: None })
 }
@@ -142,6 +154,7 @@ fn start(
         generation: opened.generation,
         mark: opened.mark,
         row_cells: opened.row_cells,
+        packer: Packer::default(),
         compaction_scan: None,
         next_compaction: None,
         compact_at: Instant::now(),

@@ -10,6 +10,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
@@ -17,9 +18,13 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::state::mvcc::{Record, RecordKind, Revision};
 
+use super::cell::Checksums;
 use super::corruption::CorruptionNotice;
 use super::directory::StoreDirectory;
 use super::engine::Engine;
+use super::record_files::RecordFiles;
+use super::run::RunCell;
+use super::sealed::Sealed;
 use super::{AppliedMark, Batch, Compaction, StoreError, StoreOptions};
 use crate::state::MetaRow;
 
@@ -48,6 +53,16 @@ pub(super) enum Command {
     /// Start an empty database. The old one is set aside if there is a reason, otherwise removed.
     Replace(Option<String>, Sender<Result<(), StoreError>>),
     Resume(Arc<Compaction>),
+    /// Close the newest run, for a snapshot.
+    Seal(Sender<Sealed>),
+    Adopt(Adoption, Sender<Result<(), StoreError>>),
+}
+
+/// The runs of a snapshot, to become those of an empty database.
+pub(in crate::storage) struct Adoption {
+    pub cells: Box<dyn Iterator<Item = Result<RunCell, StoreError>> + Send>,
+    pub files: RecordFiles,
+    pub sums: Checksums,
 }
 
 /// The next task of the writer.
@@ -69,6 +84,8 @@ pub(super) struct QueueState {
     pub(super) engine: Arc<Engine>,
     /// Encoded size of the records in the database.
     pub(super) stored_bytes: u64,
+    /// Size of all files that compactions and defragmentations have removed.
+    pub(super) dropped_bytes: u64,
     pub(super) last: Revision,
     /// Revisions up to which physical compaction is complete, and scheduled.
     pub(super) compacted: i64,
@@ -93,6 +110,8 @@ pub(super) struct Shared {
     pub(super) directory: StoreDirectory,
     pub(super) options: StoreOptions,
     pub(super) corruption: CorruptionNotice,
+    /// Counts the beginnings and the ends of replacements, so it is odd during one.
+    pub(super) epoch: AtomicU64,
     state: Mutex<QueueState>,
     /// Notified when there is work for the writer.
     work: Condvar,
@@ -109,6 +128,7 @@ impl Shared {
         let state = QueueState {
             engine,
             stored_bytes: 0,
+            dropped_bytes: 0,
             last: Revision::default(),
             compacted: 0,
             scheduled: 0,
@@ -125,8 +145,8 @@ impl Shared {
             stopping: false,
         };
         let (work, progress) = (Condvar::new(), Condvar::new());
-        let corruption = CorruptionNotice::default();
-        Self { directory, options, corruption, state: Mutex::new(state), work, progress }
+        let (corruption, epoch) = Default::default();
+        Self { directory, options, corruption, epoch, state: Mutex::new(state), work, progress }
     }
 
     /// Reads or changes the state, and wakes everyone who waits for progress.
@@ -149,10 +169,8 @@ impl Shared {
         state.stored_bytes + state.pending_bytes as u64
     }
 
-    pub(super) fn compacted_bytes(&self) -> Option<u64> {
-        let state = self.state.lock();
-        let bytes = state.stored_bytes + state.pending_bytes as u64;
-        (state.compacted >= state.scheduled).then_some(bytes)
+    pub(super) fn dropped_bytes(&self) -> u64 {
+        self.state.lock().dropped_bytes
     }
 
     pub(super) fn has_room(&self) -> bool {
@@ -343,10 +361,11 @@ impl Shared {
         });
     }
 
-    pub(super) fn stepped(&self, stored_bytes: u64, compacted: i64) {
+    pub(super) fn stepped(&self, stored_bytes: u64, dropped_bytes: u64, compacted: i64) {
         self.with(|state| {
             state.stepping = false;
             state.stored_bytes = stored_bytes;
+            state.dropped_bytes += dropped_bytes;
             state.compacted = state.compacted.max(compacted);
         });
     }

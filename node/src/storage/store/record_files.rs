@@ -1,78 +1,143 @@
-//! The files that hold all but the smallest runs of records, beside sled.
+//! The files that hold all but the smallest runs of records.
 //!
 //! sled writes a page again whenever it splits or consolidates it, and so writes each byte about
-//! three times. A file is written once and never changed. Its index is a cell in sled.
+//! three times. A byte of a file is written once: only the newest file grows, and no file changes
+//! otherwise. So the store and the snapshots can share files by hard links. The index of a file is
+//! a cell in sled, or an item of a snapshot.
 //!
 //! # Invariant
-//! A file is complete before its index is in sled, and is removed after the removal of the index was
-//! flushed. So a killed process can leave orphan files only, which the next startup removes. The
-//! files are not synced. After a power loss their checksums may fail, and the store is rebuilt as
-//! after any other damage.
+//! Bytes are in their file before an index in sled names them, and a file is removed after the
+//! removal of its index was flushed. So a killed process can leave orphans only, which the next
+//! startup removes. A file is synced when a snapshot takes it. After a power loss the checksums of
+//! newer files may fail, and the store is rebuilt as after any other damage.
 
 use std::collections::HashSet;
-use std::io::Write as _;
+use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{fs, io};
 
-use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::libc::{EMFILE, ENFILE};
 
 use super::StoreError;
+use crate::storage::disk::{self, File};
+use crate::storage::files::blames_the_machine;
 
 /// Attempts and pause while connections have taken all file descriptors. Together they outlast
 /// connections that send nothing.
 const OPEN_TRIES: u32 = 300;
 const OPEN_PAUSE: Duration = Duration::from_millis(50);
 
-/// The files of one database, by their ids.
-pub(super) struct RecordFiles {
+/// Bytes for the end of a file; at offset 0 they create it.
+pub(in crate::storage) struct FileWrite {
+    pub id: u64,
+    pub offset: usize,
+    pub bytes: Vec<u8>,
+    /// Whether the file ends with these bytes for good.
+    pub is_last: bool,
+}
+
+/// The record files of one database, or those of the snapshots, by their ids.
+#[derive(Clone, Debug)]
+pub(in crate::storage) struct RecordFiles {
     dir: PathBuf,
 }
 
 impl RecordFiles {
-    /// The files of the database in `database`.
-    pub(super) fn open(database: &Path) -> Result<Self, StoreError> {
-        let dir = database.join("records");
-        fs::create_dir_all(&dir).map_err(|error| StoreError::io("create", &dir, error))?;
-        Ok(Self { dir })
+    /// The files that belong to the directory `owner`.
+    pub fn of(owner: &Path) -> Self {
+        Self { dir: owner.join("records") }
     }
 
-    pub(super) fn write(&self, id: u64, value: &[u8]) -> Result<(), StoreError> {
+    pub fn create_directory(&self) -> Result<(), StoreError> {
+        disk::create_dir_all(&self.dir).map_err(|error| StoreError::io("create", &self.dir, error))
+    }
+
+    /// Starts the writeback of a complete file. The kernel would otherwise collect gigabytes and
+    /// write them at once, and syncs of the log would wait for more than a second.
+    pub fn write(&self, write: &FileWrite) -> Result<(), StoreError> {
+        let path = self.path(write.id);
+        let open = if write.offset == 0 { File::create_new } else { File::open_rw };
+        let written = with_descriptor(|| open(&path)).and_then(|file| {
+            file.write_all_at(&write.bytes, write.offset as u64)?;
+            if write.is_last {
+                file.start_writeback();
+            }
+            Ok(())
+        });
+        written.map_err(|error| StoreError::io("write", &path, error))
+    }
+
+    /// A part of a file. A file that is missing or too short is damaged.
+    pub fn read(&self, id: u64, range: Range<usize>) -> Result<Vec<u8>, StoreError> {
         let path = self.path(id);
-        with_descriptor(|| write_file(&path, value))
-            .map_err(|error| StoreError::io("write", &path, error))
+        let read = with_descriptor(|| File::open(&path)).and_then(|file| {
+            if file.size()? < range.end as u64 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            let mut bytes = vec![0; range.len()];
+            file.read_exact_at(&mut bytes, range.start as u64).map(|()| bytes)
+        });
+        read.map_err(|error| unreadable(&path, error))
     }
 
-    /// A part of a file. A file that cannot be read counts as damage, as sled's do, so that the store
-    /// is rebuilt.
-    pub(super) fn read(&self, id: u64, range: Range<usize>) -> Result<Vec<u8>, StoreError> {
-        let (path, mut bytes) = (self.path(id), vec![0; range.len()]);
-        let file = with_descriptor(|| fs::File::open(&path));
-        let read = file.and_then(|file| file.read_exact_at(&mut bytes, range.start as u64));
-        read.map(|()| bytes).map_err(|error| match lacks_descriptor(&error) {
-            true => StoreError::io("read", &path, error),
-            false => StoreError::Damaged(format!("{}: {error}", path.display())),
+    /// Makes the contents of a file durable.
+    pub fn sync(&self, id: u64) -> Result<(), StoreError> {
+        let path = self.path(id);
+        let file = with_descriptor(|| File::open(&path)).map_err(|it| unreadable(&path, it))?;
+        file.sync_data().map_err(|error| StoreError::io("sync", &path, error))
+    }
+
+    /// Makes the names of all files, and of their directory, durable.
+    pub fn sync_names(&self) -> Result<(), StoreError> {
+        let both = [Some(&*self.dir), self.dir.parent()].into_iter().flatten();
+        both.into_iter().try_for_each(|dir| {
+            let synced = with_descriptor(|| disk::sync_directory(dir));
+            synced.map_err(|error| StoreError::io("sync", dir, error))
         })
     }
 
-    pub(super) fn remove(&self, id: u64) -> Result<(), StoreError> {
+    /// Adds the file `id` of `owner`: as a hard link, or as a copy if the file system has none.
+    pub fn share(&self, owner: &Self, id: u64) -> Result<(), StoreError> {
+        let (from, to) = (owner.path(id), self.path(id));
+        let shared = disk::hard_link(&from, &to).or_else(|_| {
+            let partial = to.with_extension("tmp");
+            let _ = disk::remove_file(&partial);
+            let (bytes, copy) = (disk::read(&from)?, File::create_new(&partial)?);
+            copy.write_all_at(&bytes, 0)?;
+            copy.sync_data()?;
+            disk::rename(&partial, &to)
+        });
+        shared.map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => unreadable(&from, error),
+            _ => StoreError::io("create", &to, error),
+        })
+    }
+
+    pub fn remove(&self, id: u64) -> Result<(), StoreError> {
         let path = self.path(id);
-        fs::remove_file(&path).map_err(|error| StoreError::io("remove", &path, error))
+        disk::remove_file(&path).map_err(|error| StoreError::io("remove", &path, error))
+    }
+
+    /// The ids of all files.
+    pub fn ids(&self) -> Result<HashSet<u64>, StoreError> {
+        Ok(self.paths()?.iter().filter_map(|path| id_of(path)).collect())
     }
 
     /// Removes the orphans.
-    pub(super) fn remove_all_except(&self, used: &[u64]) -> Result<(), StoreError> {
-        let used: HashSet<_> = used.iter().map(|id| self.path(*id)).collect();
-        let removed = fs::read_dir(&self.dir).and_then(|mut entries| {
-            entries.try_for_each(|entry| match entry?.path() {
-                path if used.contains(&path) => Ok(()),
-                path => fs::remove_file(path),
-            })
-        });
-        removed.map_err(|error| StoreError::io("remove unused files in", &self.dir, error))
+    pub fn remove_all_except(&self, used: &HashSet<u64>) -> Result<(), StoreError> {
+        let mut unused = self.paths()?;
+        unused.retain(|path| id_of(path).is_none_or(|id| !used.contains(&id)));
+        unused.iter().try_for_each(|path| {
+            disk::remove_file(path).map_err(|error| StoreError::io("remove", path, error))
+        })
+    }
+
+    fn paths(&self) -> Result<Vec<PathBuf>, StoreError> {
+        match with_descriptor(|| disk::list(&self.dir)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            paths => paths.map_err(|error| StoreError::io("list", &self.dir, error)),
+        }
     }
 
     fn path(&self, id: u64) -> PathBuf {
@@ -80,39 +145,51 @@ impl RecordFiles {
     }
 }
 
-/// Writes a file and starts its writeback. The kernel would otherwise collect gigabytes and write
-/// them at once, and syncs of the log would wait for more than a second.
-fn write_file(path: &Path, value: &[u8]) -> io::Result<()> {
-    let mut file = fs::File::create(path)?;
-    file.write_all(value)?;
-    let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
-    Ok(())
+fn id_of(path: &Path) -> Option<u64> {
+    u64::from_str_radix(path.file_name()?.to_str()?, 16).ok()
+}
+
+fn unreadable(path: &Path, error: io::Error) -> StoreError {
+    match blames_the_machine(&error) {
+        true => StoreError::io("read", path, error),
+        false => StoreError::Damaged(format!("{}: {error}", path.display())),
+    }
 }
 
 /// Repeats `access` for a while, as long as it gets no file descriptor.
 fn with_descriptor<T>(mut access: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     for _ in 1..OPEN_TRIES {
         match access() {
-            Err(error) if lacks_descriptor(&error) => std::thread::sleep(OPEN_PAUSE),
+            Err(error) if matches!(error.raw_os_error(), Some(EMFILE | ENFILE)) => {
+                std::thread::sleep(OPEN_PAUSE);
+            }
             done => return done,
         }
     }
     access()
 }
 
-fn lacks_descriptor(error: &io::Error) -> bool {
-    matches!(error.raw_os_error(), Some(EMFILE | ENFILE))
-}
-
 #[cfg(test)]
 mod tests {
+    use nix::libc::{EACCES, EIO, ENOENT, ENOMEM, ENOSPC};
+
     use super::*;
 
     #[test]
     fn only_a_lack_of_descriptors_is_waited_out() {
-        for (code, succeeds) in [(EMFILE, true), (nix::libc::EIO, false)] {
+        for (code, succeeds) in [(EMFILE, true), (EIO, false)] {
             let mut failure = Some(io::Error::from_raw_os_error(code));
             assert_eq!(with_descriptor(|| failure.take().map_or(Ok(()), Err)).is_ok(), succeeds);
         }
+    }
+
+    #[test]
+    fn a_lack_of_resources_or_rights_is_no_damage() {
+        let is_damage = |code| {
+            let error = unreadable(Path::new("file"), io::Error::from_raw_os_error(code));
+            matches!(error, StoreError::Damaged(_))
+        };
+        assert_eq!([EMFILE, ENFILE, ENOMEM, ENOSPC, EACCES].map(is_damage), [false; 5]);
+        assert_eq!([ENOENT, EIO].map(is_damage), [true; 2]);
     }
 }

@@ -1,9 +1,9 @@
 //! Runs: the unit in which records are stored.
 //!
 //! A *block* is a few KiB of consecutive encoded records, or one larger record. A *run* is one or
-//! more blocks, and has one cell in sled, whose key is the revision of its last record. A small run
-//! is the value of that cell. A larger one is in a file (`record_files`), and the cell holds the
-//! [`FileIndex`].
+//! more blocks, and has one cell in sled, whose key is the revision of its last record. One small
+//! block is the value of that cell. Any other run is in a file (`record_files`), and the cell holds
+//! the [`FileIndex`]. The newest run grows until it is full, so slow writes share a file, too.
 //!
 //! # Invariant
 //! The revisions of runs do not overlap. A [`Run`] contains only blocks that match their checksums.
@@ -14,12 +14,13 @@ use std::ops::Range;
 
 use super::StoreError;
 use super::cell::{self, BODY_LIMIT, Checksums, Kind, Write};
+use super::record_files::{FileWrite, RecordFiles};
 use crate::state::mvcc::{Record, Revision};
 use crate::storage::codec::{CodecError, Decoder, put_number, put_signed};
 use crate::storage::record_codec::{self, RecordView};
 
-/// From this size on, a file costs less than cells.
-const FILE_BYTES_MIN: usize = 16 << 10;
+/// A run of this size will probably fill a file.
+const RESERVE_FROM_BYTES: usize = 16 << 10;
 /// A file ends after this size, because scans read it as a whole.
 const FILE_BYTES_MAX: usize = 512 << 10;
 /// Limit of blocks in one file, so that its index always fits into a cell.
@@ -27,10 +28,9 @@ const BLOCKS_MAX: usize = 200;
 
 /// The contents of one write.
 #[derive(Default)]
-pub(super) struct Changes {
+pub(in crate::storage) struct Changes {
     pub(super) cells: Vec<Write>,
-    /// Ids and contents of the files to create.
-    pub(super) new_files: Vec<(u64, Vec<u8>)>,
+    pub file_writes: Vec<FileWrite>,
     /// Ids of the files that no cell refers to afterwards.
     pub(super) old_files: Vec<u64>,
 }
@@ -47,6 +47,20 @@ impl Changes {
         self.cells.push((key.to_vec(), Some(cell::seal(&key, kind, &[body]))));
     }
 
+    pub(super) fn put_cell(&mut self, cell: &RunCell) {
+        self.put(cell.last, cell.kind, &cell.body);
+    }
+
+    /// Call it before adding new cells, which may have the same key.
+    pub(super) fn remove_cell(&mut self, last: Revision) {
+        self.cells.push((cell::record_key(last).to_vec(), None));
+    }
+
+    /// The cells of the new runs.
+    pub fn run_cells(&self) -> impl Iterator<Item = Result<RunCell, StoreError>> {
+        self.cells.iter().filter_map(|(key, value)| Some(RunCell::unseal(key, value.as_ref()?)))
+    }
+
     /// Adds the cell of the file `id` with the contents `bytes`, of which `blocks` are in use.
     pub(super) fn put_index(&mut self, id: u64, bytes: &[u8], blocks: &Blocks) {
         let Some(Block { last, .. }) = blocks.0.last() else { return };
@@ -61,6 +75,65 @@ impl Changes {
             put_number(&mut index, crc32c::crc32c(&bytes[range.clone()]).into());
         }
         self.put(*last, Kind::InFile, &index);
+    }
+}
+
+/// The cell of a run: its block, or the index of its file. A snapshot is a list of these.
+#[derive(Clone, Debug)]
+pub(in crate::storage) struct RunCell {
+    /// The revision of the run's last record.
+    pub last: Revision,
+    kind: Kind,
+    body: Vec<u8>,
+}
+
+impl RunCell {
+    /// Verifies an entry of sled.
+    pub(super) fn unseal(key: &[u8], value: &[u8]) -> Result<Self, StoreError> {
+        match (cell::parse_record_key(key), cell::unseal(key, value).map_err(StoreError::Damaged)?)
+        {
+            (Some(last), (kind @ (Kind::Block | Kind::InFile), body)) => {
+                Ok(Self { last, kind, body: body.to_vec() })
+            }
+            _ => Err(StoreError::Damaged("a run has an invalid key or kind".into())),
+        }
+    }
+
+    /// Its form in a snapshot.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = vec![self.kind as u8];
+        put_signed(&mut out, self.last.main);
+        put_signed(&mut out, self.last.sub);
+        out.extend_from_slice(&self.body);
+        out
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
+        let mut decoder = Decoder::new(bytes);
+        let tag = decoder.byte()?;
+        let kind = [Kind::Block, Kind::InFile].into_iter().find(|kind| *kind as u8 == tag);
+        let kind = kind.ok_or(CodecError::UnknownTag(tag))?;
+        let last = Revision::new(decoder.signed()?, decoder.signed()?);
+        Ok(Self { last, kind, body: bytes[decoder.position()..].to_vec() })
+    }
+
+    /// The id of the run's file, if it has one.
+    pub fn file(&self) -> Result<Option<u64>, CodecError> {
+        (self.kind == Kind::InFile).then(|| Decoder::new(&self.body).number()).transpose()
+    }
+
+    /// Reads and verifies the run. If `only` is set, just the block for that revision is read.
+    pub fn read(&self, files: &RecordFiles, only: Option<Revision>) -> Result<Run, StoreError> {
+        if self.kind == Kind::Block {
+            let blocks = std::iter::once(0..self.body.len()).collect();
+            return Ok(Run { last: self.last, file: None, bytes: self.body.clone(), blocks });
+        }
+        let mut index = FileIndex::decode(&self.body)?;
+        if let Some(revision) = only {
+            index.narrow_to(revision);
+        }
+        let bytes = files.read(index.id, index.range.clone())?;
+        index.verify(self.last, bytes)
     }
 }
 
@@ -145,19 +218,19 @@ impl FileIndex {
 }
 
 /// A run that was read.
-pub(super) struct Run {
+pub(in crate::storage) struct Run {
     /// The revision in the key of its cell.
     pub(super) last: Revision,
     pub(super) file: Option<u64>,
-    pub(super) bytes: Vec<u8>,
+    pub bytes: Vec<u8>,
     blocks: Vec<Range<usize>>,
 }
 
 /// A record in a [`Run`].
-pub(super) struct Stored<'a> {
-    pub(super) record: RecordView<'a>,
+pub(in crate::storage) struct Stored<'a> {
+    pub record: RecordView<'a>,
     /// Its position in [`Run::bytes`].
-    pub(super) range: Range<usize>,
+    pub range: Range<usize>,
 }
 
 impl Stored<'_> {
@@ -167,14 +240,24 @@ impl Stored<'_> {
 }
 
 impl Run {
-    /// The run that is the value of a cell.
-    pub(super) fn in_cell(last: Revision, block: &[u8]) -> Self {
-        let blocks = std::iter::once(0..block.len()).collect();
-        Self { last, file: None, bytes: block.to_vec(), blocks }
+    /// The bytes of one of its records.
+    pub fn encoded(&self, stored: &Stored<'_>) -> &[u8] {
+        &self.bytes[stored.range.clone()]
+    }
+
+    /// Whether the run is large, and compaction has left no gap in it.
+    pub(super) fn is_dense(&self) -> bool {
+        let used: usize = self.blocks.iter().map(Range::len).sum();
+        used == self.bytes.len() && used >= FILE_BYTES_MAX / 2
+    }
+
+    /// Size of its file.
+    pub(super) fn file_bytes(&self) -> u64 {
+        self.file.map_or(0, |_| self.bytes.len() as u64)
     }
 
     /// Its records, in revision order.
-    pub(super) fn records(&self) -> Result<Vec<Stored<'_>>, StoreError> {
+    pub fn records(&self) -> Result<Vec<Stored<'_>>, StoreError> {
         let mut records: Vec<Stored<'_>> = Vec::new();
         for mut rest in self.blocks.iter().cloned() {
             while !rest.is_empty() {
@@ -191,15 +274,25 @@ impl Run {
     }
 }
 
+/// The part of the open run that is in the changes already.
+#[derive(Clone, Copy)]
+struct StoredPart {
+    last: Revision,
+    file: Option<u64>,
+    bytes: usize,
+}
+
 /// Packs records, given in revision order, into runs.
 #[derive(Default)]
-pub(super) struct Packer {
+pub(in crate::storage) struct Packer {
     /// The complete runs.
-    pub(super) changes: Changes,
-    /// The checksums of all records added so far.
-    pub(super) sums: Checksums,
+    pub changes: Changes,
+    /// The checksums of the records added since the last [`Packer::take`].
+    pub sums: Checksums,
+    /// The open run.
     bytes: Vec<u8>,
     blocks: Blocks,
+    stored: Option<StoredPart>,
 }
 
 impl Packer {
@@ -207,15 +300,19 @@ impl Packer {
         self.add(record.revision, |bytes| record_codec::encode(record, bytes));
     }
 
+    /// Adds a record that is encoded already.
+    pub fn push_encoded(&mut self, revision: Revision, encoded: &[u8]) {
+        self.add(revision, |bytes| bytes.extend_from_slice(encoded));
+    }
+
     /// Adds a record of another run.
-    pub(super) fn copy(&mut self, run: &Run, stored: &Stored<'_>) {
-        let encoded = &run.bytes[stored.range.clone()];
-        self.add(stored.record.revision, |bytes| bytes.extend_from_slice(encoded));
+    pub fn copy(&mut self, run: &Run, stored: &Stored<'_>) {
+        self.push_encoded(stored.record.revision, run.encoded(stored));
     }
 
     fn add(&mut self, revision: Revision, encode: impl FnOnce(&mut Vec<u8>)) {
         let start = self.bytes.len();
-        if start >= FILE_BYTES_MIN {
+        if start >= RESERVE_FROM_BYTES {
             // Reserves room for a whole file, because each doubling would copy the bytes again.
             self.bytes.reserve_exact(2 * FILE_BYTES_MAX - start);
         }
@@ -229,23 +326,53 @@ impl Packer {
     }
 
     /// Makes the next record start a new run.
-    pub(super) fn end_run(&mut self) {
-        let (bytes, blocks) = (std::mem::take(&mut self.bytes), std::mem::take(&mut self.blocks));
-        let fits_cell = |block: &Block| block.range.len() <= BODY_LIMIT;
-        if bytes.len() < FILE_BYTES_MIN && blocks.0.iter().all(fits_cell) {
-            for Block { last, range } in blocks.0 {
-                self.changes.put(last, Kind::Block, &bytes[range]);
-            }
-        } else {
-            let id = rand::random();
-            self.changes.put_index(id, &bytes, &blocks);
-            self.changes.new_files.push((id, bytes));
-        }
+    pub fn end_run(&mut self) {
+        self.store_run(true);
+        (self.bytes, self.blocks, self.stored) = Default::default();
     }
 
-    /// The changes, and the checksums of all records.
+    /// The changes since the last call, and the checksums of their records. The last run is among
+    /// them, and stays open: later changes replace its cell and extend its file.
+    pub(super) fn take(&mut self) -> (Changes, Checksums) {
+        self.store_run(false);
+        (std::mem::take(&mut self.changes), std::mem::take(&mut self.sums))
+    }
+
+    /// Like [`Packer::take`], for the last time.
     pub(super) fn finish(mut self) -> (Changes, Checksums) {
         self.end_run();
-        (self.changes, self.sums)
+        self.take()
+    }
+
+    /// The key of the open run's cell.
+    pub(super) fn open_run(&self) -> Option<Revision> {
+        self.stored.map(|stored| stored.last)
+    }
+
+    /// Adds what is new in the open run to the changes.
+    fn store_run(&mut self, is_last: bool) {
+        let (Some(&Block { last, .. }), size) = (self.blocks.0.last(), self.bytes.len()) else {
+            return;
+        };
+        match self.stored {
+            Some(stored) if stored.bytes == size => return,
+            Some(stored) => self.changes.remove_cell(stored.last),
+            None => {}
+        }
+        let file = if size <= BODY_LIMIT {
+            self.changes.put(last, Kind::Block, &self.bytes);
+            None
+        } else {
+            let begun = self.stored.and_then(|stored| Some((stored.file?, stored.bytes)));
+            let (id, offset) = begun.unwrap_or_else(|| (rand::random(), 0));
+            self.changes.put_index(id, &self.bytes, &self.blocks);
+            let bytes = match is_last && offset == 0 {
+                true => std::mem::take(&mut self.bytes),
+                false => self.bytes[offset..].to_vec(),
+            };
+            self.changes.file_writes.push(FileWrite { id, offset, bytes, is_last });
+            Some(id)
+        };
+        self.stored = Some(StoredPart { last, file, bytes: size });
     }
 }

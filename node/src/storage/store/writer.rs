@@ -15,19 +15,20 @@
 //! batch in the queue during that time.
 
 use std::collections::HashMap;
-use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::state::mvcc::Revision;
+use crate::storage::disk;
 
 use super::applied_index::StoredMark;
 use super::cell::{self, Checksums, Write};
 use super::compaction::CompactionScan;
 use super::engine::Engine;
-use super::queue::{Command, PendingBatch, Shared, Work};
+use super::queue::{Adoption, Command, PendingBatch, Shared, Work};
 use super::run::{Changes, Packer};
+use super::sealed::Sealed;
 use super::{Compaction, StoreError};
 use crate::state::MetaRow;
 
@@ -41,8 +42,8 @@ const PIECE_BYTES: u64 = 4 << 20;
 const PIECE_CELLS: usize = 4096;
 /// Approximate size that sled writes for a small cell in addition to its contents.
 const CELL_COST: u64 = 512;
-/// Encoded size of the records that a defragmentation copies at a time.
-const COPY_BYTES: u64 = 4 << 20;
+/// Cells of a snapshot in one write.
+const ADOPTED_AT_ONCE: usize = 256;
 
 pub(super) struct Writer {
     pub(super) shared: Arc<Shared>,
@@ -51,6 +52,8 @@ pub(super) struct Writer {
     pub(super) mark: StoredMark,
     /// Number of cells of each meta row that takes more than one.
     pub(super) row_cells: HashMap<Vec<u8>, u32>,
+    /// Holds the newest run, which the next records extend.
+    pub(super) packer: Packer,
     pub(super) compaction_scan: Option<CompactionScan>,
     pub(super) next_compaction: Option<Arc<Compaction>>,
     pub(super) compact_at: Instant,
@@ -89,18 +92,17 @@ impl Writer {
     }
 
     fn write(&mut self, batches: &[Arc<PendingBatch>]) -> Result<(), StoreError> {
-        let mut packer = Packer::default();
         for record in batches.iter().flat_map(|pending| &pending.records) {
-            packer.push(record);
-            if packer.sums.bytes >= PIECE_BYTES {
+            self.packer.push(record);
+            if self.packer.sums.bytes >= PIECE_BYTES {
                 self.mark.last = record.revision;
-                self.write_piece(&mut packer, &mut Vec::new())?;
+                self.write_piece(Vec::new())?;
             }
         }
         let mut row_cells = Vec::new();
         for row in batches.iter().flat_map(|pending| &pending.meta_rows) {
             if row_cells.len() >= PIECE_CELLS {
-                self.write_piece(&mut packer, &mut row_cells)?;
+                self.write_piece(std::mem::take(&mut row_cells))?;
             }
             self.write_row(row, &mut row_cells);
         }
@@ -108,7 +110,7 @@ impl Writer {
             self.mark.applied = newest.mark.clone();
             self.mark.last = newest.last;
         }
-        self.write_packed(packer, row_cells)?;
+        self.write_packed(row_cells)?;
         self.shared.written(self.mark.sums.bytes);
         for compaction in batches.iter().filter_map(|pending| pending.compaction.as_ref()) {
             self.schedule(compaction.clone());
@@ -117,18 +119,15 @@ impl Writer {
     }
 
     /// Writes a piece after which the store is still incomplete.
-    fn write_piece(
-        &mut self,
-        packer: &mut Packer,
-        row_cells: &mut Vec<Write>,
-    ) -> Result<(), StoreError> {
+    fn write_piece(&mut self, row_cells: Vec<Write>) -> Result<(), StoreError> {
         self.mark.applied.index = 0;
-        self.write_packed(std::mem::take(packer), std::mem::take(row_cells))
+        self.write_packed(row_cells)
     }
 
     /// Performs one write: the packed records, the cells of meta rows, and the current position.
-    fn write_packed(&mut self, packer: Packer, row_cells: Vec<Write>) -> Result<(), StoreError> {
-        let (mut changes, sums) = packer.finish();
+    fn write_packed(&mut self, row_cells: Vec<Write>) -> Result<(), StoreError> {
+        let (mut changes, sums) = self.packer.take();
+        self.mark.rows = self.mark.rows.wrapping_add(self.engine.rows_change(&row_cells)?);
         let written = sums.bytes + cost(&row_cells);
         changes.cells.extend(row_cells);
         self.mark.sums.add(sums);
@@ -177,7 +176,42 @@ impl Writer {
                 let _ = reply.send(Ok(()));
             }
             Command::Resume(compaction) => self.schedule(compaction),
+            Command::Seal(reply) => {
+                self.close_run();
+                let StoredMark { last, sums, .. } = self.mark;
+                let _ = reply.send(Sealed { engine: self.engine.clone(), last, sums });
+            }
+            Command::Adopt(adoption, reply) => {
+                let _ = reply.send(self.adopt(adoption));
+            }
         }
+        Ok(())
+    }
+
+    /// Leaves the newest run as it was last written.
+    fn close_run(&mut self) {
+        self.packer = Packer::default();
+    }
+
+    /// Fills the empty database with runs whose files it shares. It stays incomplete.
+    fn adopt(&mut self, Adoption { cells, files, sums }: Adoption) -> Result<(), StoreError> {
+        let mut changes = Changes::default();
+        for cell in cells {
+            let cell = cell?;
+            if let Some(id) = cell.file()? {
+                self.engine.files.share(&files, id)?;
+            }
+            changes.put_cell(&cell);
+            self.mark.last = cell.last;
+            if changes.cells.len() >= ADOPTED_AT_ONCE {
+                self.engine.write(std::mem::take(&mut changes), Some(&self.mark))?;
+                self.engine.flush()?;
+            }
+        }
+        self.mark.sums = sums;
+        self.engine.write(changes, Some(&self.mark))?;
+        let last = self.mark.last;
+        self.shared.with(|state| (state.stored_bytes, state.last) = (sums.bytes, last));
         Ok(())
     }
 
@@ -212,11 +246,14 @@ impl Writer {
             );
             self.compaction_scan = self.next_compaction.take().map(CompactionScan::new);
         }
+        if !step.changes.cells.is_empty() && self.packer.open_run() <= step.reached {
+            self.close_run();
+        }
         if step.done || !step.changes.cells.is_empty() {
             self.engine.write(step.changes, Some(&self.mark))?;
         }
         self.flush_after(step.written)?;
-        self.shared.stepped(self.mark.sums.bytes, self.mark.compacted);
+        self.shared.stepped(self.mark.sums.bytes, step.dropped, self.mark.compacted);
         // Half speed: a pause as long as the step leaves CPU time for consensus.
         let now = Instant::now();
         counts.pause.observe_ms(now - began);
@@ -224,44 +261,59 @@ impl Writer {
         Ok(())
     }
 
-    /// Copies everything into a new database and replaces the old one.
+    /// Moves everything into a new database and replaces the old one.
     fn defragment(&mut self) -> Result<(), StoreError> {
         let directory = self.shared.directory.clone();
         let generation = directory.begin()?;
         let dir = directory.generation(generation);
         let copied = Engine::open(&dir, self.shared.options.cache_bytes)
-            .and_then(|fresh| self.copy_to(&fresh).map(|()| fresh))
-            .and_then(|fresh| directory.publish(generation).map(|()| fresh));
+            .and_then(|fresh| Ok((self.copy_to(&fresh)?, fresh)))
+            .and_then(|copied| directory.publish(generation).map(|()| copied));
         match copied {
-            Ok(fresh) => {
+            Ok((dropped, fresh)) => {
                 let old = self.swap(generation, fresh);
                 remove(&old);
+                self.shared.with(|state| state.dropped_bytes += dropped);
                 Ok(())
             }
             Err(error) => {
-                if directory.current() != Some(generation) {
-                    let _ = fs::remove_dir_all(&dir);
+                if directory.current().is_ok_and(|current| current != Some(generation)) {
+                    let _ = disk::remove_dir_all(&dir);
                 }
                 Err(error)
             }
         }
     }
 
-    fn copy_to(&self, fresh: &Engine) -> Result<(), StoreError> {
-        let mut sums = Checksums::default();
-        let mut next = Some(Revision::default());
-        while let Some(from) = next {
-            let read = self.engine.read_runs(from, COPY_BYTES)?;
-            let mut packer = Packer::default();
-            for run in &read.runs {
-                run.records()?.iter().for_each(|stored| packer.copy(run, stored));
+    /// Shares the dense files with `fresh`, and packs the other runs anew. Returns the size of the
+    /// files that are not shared.
+    fn copy_to(&self, fresh: &Engine) -> Result<u64, StoreError> {
+        let (mut packer, mut sums, mut dropped) = (Packer::default(), Checksums::default(), 0);
+        let mut next = Revision::default();
+        loop {
+            let cells = self.engine.read_cells(next..=self.mark.last)?;
+            let Some(end) = cells.last() else { break };
+            next = end.last.successor();
+            for cell in &cells {
+                let run = cell.read(&self.engine.files, None)?;
+                let records = run.records()?;
+                records.iter().for_each(|stored| sums.add(stored.sums()));
+                if let Some(id) = run.file.filter(|_| run.is_dense()) {
+                    packer.end_run();
+                    fresh.files.share(&self.engine.files, id)?;
+                    packer.changes.put_cell(cell);
+                } else {
+                    dropped += run.file_bytes();
+                    records.iter().for_each(|stored| packer.copy(&run, stored));
+                }
+                if !packer.changes.file_writes.is_empty() {
+                    fresh.write(std::mem::take(&mut packer.changes), None)?;
+                }
             }
-            let (changes, copied) = packer.finish();
-            sums.add(copied);
-            fresh.write(changes, None)?;
+            fresh.write(std::mem::take(&mut packer.changes), None)?;
             fresh.flush()?;
-            next = read.next;
         }
+        fresh.write(packer.finish().0, None)?;
         if sums != self.mark.sums {
             return Err(StoreError::Damaged("records are missing or duplicated".into()));
         }
@@ -280,7 +332,7 @@ impl Writer {
         }
         // The new database becomes valid only with the applied position.
         fresh.write(Changes::default(), Some(&self.mark))?;
-        fresh.sync()
+        fresh.sync().map(|()| dropped)
     }
 
     /// Replaces the database with an empty one.
@@ -317,6 +369,7 @@ impl Writer {
     /// Makes `fresh` the current database; returns the old one. Reads in progress may still use it.
     fn swap(&mut self, generation: u64, fresh: Engine) -> Arc<Engine> {
         self.generation = generation;
+        self.close_run();
         let fresh = Arc::new(fresh);
         self.shared.with(|state| state.engine = fresh.clone());
         std::mem::replace(&mut self.engine, fresh)
@@ -336,7 +389,7 @@ fn remove(engine: &Arc<Engine>) {
     while Arc::strong_count(engine) > 1 {
         std::thread::sleep(Duration::from_millis(1));
     }
-    if let Err(error) = fs::remove_dir_all(engine.dir()) {
+    if let Err(error) = disk::remove_dir_all(engine.dir()) {
         tracing::warn!(%error, "an old applied state could not be removed");
     }
 }

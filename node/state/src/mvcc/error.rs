@@ -28,6 +28,9 @@ pub enum KvError {
     Compacted,
     #[error("etcdserver: mvcc: required revision is a future revision")]
     FutureRevision,
+    /// This member has no key space for the moment; other members can answer.
+    #[error("etcdserver: this member is installing a snapshot")]
+    Installing,
     /// This member cannot read its stored values; other members may be able to answer.
     #[error(transparent)]
     History(#[from] HistoryError),

@@ -39,6 +39,7 @@ pub struct Kv {
     previously_compacted: i64,
     /// Number of live keys.
     pub(super) live: usize,
+    is_loaded: bool,
 }
 
 impl Default for Kv {
@@ -57,7 +58,25 @@ impl Kv {
             pins: Pins::default(),
             previously_compacted: 0,
             live: 0,
+            is_loaded: true,
         }
+    }
+
+    /// Takes the keys away, to make room for those of a snapshot. What is left knows its revisions,
+    /// and refuses every read.
+    pub fn unload(&mut self) -> Self {
+        let (index, pins) = (TreeIndex::new(), Pins::default());
+        let left = Self { index, pins, dropped: self.compacted, is_loaded: false, ..*self };
+        std::mem::replace(self, left)
+    }
+
+    /// False after [`Kv::unload`].
+    pub fn is_loaded(&self) -> bool {
+        self.is_loaded
+    }
+
+    pub(super) fn check_loaded(&self) -> Result<(), KvError> {
+        if self.is_loaded { Ok(()) } else { Err(KvError::Installing) }
     }
 
     /// The current main revision.
@@ -102,6 +121,7 @@ impl Kv {
 
     /// Finds the versions for a range request; the response can be built later.
     pub fn find<'q>(&self, query: &'q Query, history: &dyn History) -> Result<Page<'q>, KvError> {
+        self.check_loaded()?;
         range::find(self, query, history)
     }
 
@@ -129,6 +149,7 @@ impl Kv {
 
     /// Whether `revision` is readable. The compacted revision itself is.
     pub(super) fn check_readable(&self, revision: i64) -> Result<(), KvError> {
+        self.check_loaded()?;
         if revision > self.revision {
             Err(KvError::FutureRevision)
         } else if revision < self.compacted {

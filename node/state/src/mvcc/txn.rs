@@ -47,6 +47,7 @@ pub fn read_txn(
     if !check::is_read_only(request) {
         return Ok(None);
     }
+    kv.check_loaded()?;
     let plan = Planner { kv, history, lease_exists: &|_| false }.plan(request)?;
     let answer = |step| match step {
         PlannedOp::Answered(response) => Some(range_op(kv, response)),

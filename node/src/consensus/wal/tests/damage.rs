@@ -59,12 +59,12 @@ fn a_repaired_log_accepts_new_records() {
     let (_temp, dir, bytes, ends) = small_log();
     let path = segments(&dir).remove(0);
     std::fs::write(&path, &bytes[..ends[2] - 20]).unwrap();
-    let (mut wal, recovered) = Wal::open(&dir, options(4096), 0).unwrap();
+    let (mut wal, recovered) = open(&dir, options(4096), 0).unwrap();
     let text = recovered.repaired.unwrap();
     assert!(text.contains(&format!("at offset {}", ends[1])) && text.contains(".broken"), "{text}");
     put(&mut wal, &entries(6..=6, 2, 50));
     drop(wal);
-    let (_wal, recovered) = Wal::open(&dir, options(4096), 4).unwrap();
+    let (_wal, recovered) = open(&dir, options(4096), 4).unwrap();
     assert_eq!(recovered.entries, [entries(4..=5, 1, 300), entries(6..=6, 2, 50)].concat());
     assert_eq!(recovered.repaired, None);
     assert_eq!(std::fs::metadata(&path).unwrap().len(), 4096);

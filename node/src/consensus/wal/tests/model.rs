@@ -147,6 +147,9 @@ impl Run {
     }
 
     fn crash(&mut self, wanted: u64) {
+        let running = self.wal.as_ref().unwrap();
+        let first = running.first_index();
+        assert_eq!(running.read(first, u64::MAX).unwrap(), self.durable.from(first));
         self.lives += 1;
         let dir = self.temp.path().join(format!("life-{}", self.lives));
         copy_segments(&self.dir, &dir);
@@ -160,7 +163,7 @@ impl Run {
         assert!(everything.first_index <= self.released.max(model.base) + 1);
         assert_eq!(everything.entries, model.from(everything.first_index));
         let keep_from = (everything.first_index + wanted).min(model.last() + 1);
-        let (wal, found) = Wal::open(&self.dir, options(2048), keep_from).unwrap();
+        let (wal, found) = open(&self.dir, options(2048), keep_from).unwrap();
         assert_eq!(found.entries, model.from(keep_from));
         assert_eq!((found.last_index, found.repaired), (model.last(), None));
         assert_eq!(found.hard_state, model.hard_state);

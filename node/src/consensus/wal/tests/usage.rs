@@ -13,7 +13,7 @@ fn only_synced_data_survives_a_restart() {
     wal.append(&entries(6..=6, 2, 10), Some(&hard_state(2, 3, 6))).unwrap();
     drop(wal);
 
-    let (mut wal, recovered) = Wal::open(&dir, options(1 << 16), 0).unwrap();
+    let (mut wal, recovered) = open(&dir, options(1 << 16), 0).unwrap();
     assert_eq!(recovered.identity, IDENTITY);
     assert_eq!(recovered.hard_state, hard_state(2, 3, 3));
     assert_eq!(recovered.entries, [entries(1..=3, 1, 10), entries(4..=5, 2, 0)].concat());
@@ -21,7 +21,7 @@ fn only_synced_data_survives_a_restart() {
     assert_eq!((recovered.markers, recovered.repaired), (vec![], None));
     put(&mut wal, &entries(6..=6, 3, 1));
     drop(wal);
-    assert_eq!(Wal::open(&dir, options(1 << 16), 6).unwrap().1.entries, entries(6..=6, 3, 1));
+    assert_eq!(open(&dir, options(1 << 16), 6).unwrap().1.entries, entries(6..=6, 3, 1));
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn it_works_with_real_syncs_and_the_normal_size() {
     let size = std::fs::metadata(&segments(temp.path())[0]).unwrap().len();
     assert_eq!(size, 64 << 20);
     drop(wal);
-    let (_wal, recovered) = Wal::open(temp.path(), options, 1).unwrap();
+    let (_wal, recovered) = open(temp.path(), options, 1).unwrap();
     assert_eq!(recovered.entries, entries(1..=1, 1, 100));
 }
 
@@ -59,7 +59,7 @@ fn a_log_of_many_segments_is_recovered() {
     assert!(segments(&dir).len() >= 8);
     let bytes = wal.bytes();
     drop(wal);
-    let (wal, recovered) = Wal::open(&dir, options(4096), 0).unwrap();
+    let (wal, recovered) = open(&dir, options(4096), 0).unwrap();
     let expected: Vec<Entry> = (1..=40).flat_map(|i| entries(i..=i, i, 700)).collect();
     assert_eq!(recovered.entries, expected);
     assert_eq!(recovered.hard_state, hard_state(40, 1, 39));
@@ -110,12 +110,12 @@ fn segments_are_deleted_only_up_to_a_durable_snapshot_marker() {
     assert!(left.len() < all && left.len() >= all / 2, "{all} {left:?}");
     assert_eq!(files_with(&dir, ".tmp"), Vec::<PathBuf>::new());
 
-    let (mut wal, recovered) = Wal::open(&dir, options(4096), 21).unwrap();
+    let (mut wal, recovered) = open(&dir, options(4096), 21).unwrap();
     assert_eq!(recovered.entries, entries(21..=40, 1, 700));
     assert!(recovered.first_index <= 21);
     assert_eq!(recovered.markers, [marker(20, 1)]);
     let first = recovered.first_index;
-    let error = Wal::open(&dir, options(4096), first - 1).unwrap_err();
+    let error = open(&dir, options(4096), first - 1).unwrap_err();
     assert!(
         matches!(error, WalError::MissingEntries { needed, first: at } if needed + 1 == at && at == first)
     );
@@ -127,24 +127,29 @@ fn segments_are_deleted_only_up_to_a_durable_snapshot_marker() {
     wal.release(40).unwrap();
     drop(wal);
     assert_eq!(segments(&dir).len(), 1);
-    let (_wal, recovered) = Wal::open(&dir, options(4096), 41).unwrap();
+    let (_wal, recovered) = open(&dir, options(4096), 41).unwrap();
     assert_eq!((recovered.hard_state, recovered.last_index), (hard_state(4, 1, 40), 40));
 }
 
 #[test]
-fn opening_for_recent_entries_verifies_the_older_segments_too() {
+fn entries_are_read_in_portions_and_damage_in_an_old_segment_is_an_error() {
     let (_temp, dir, mut wal) = create(4096);
     for index in 1..=40 {
         put(&mut wal, &entries(index..=index, 1, 700));
     }
-    drop(wal);
-    let (_, recovered) = Wal::open_recent(&dir, options(4096)).unwrap();
-    assert_eq!((recovered.first_index, recovered.entries), (1, entries(31..=40, 1, 700)));
+    assert_eq!(wal.read(4, 1).unwrap(), entries(4..=4, 1, 700));
+    assert_eq!(wal.read(5, 2500).unwrap(), entries(5..=9, 1, 700));
+    assert_eq!(wal.read(41, 1).unwrap(), []);
+    let index = wal.index_with_bytes_after(7000);
+    assert!((28..=31).contains(&index) && wal.bytes_after(index) >= 7000, "{index}");
     let old = &segments(&dir)[2];
     let mut bytes = std::fs::read(old).unwrap();
     bytes[1000] ^= 1;
     std::fs::write(old, bytes).unwrap();
-    assert!(matches!(Wal::open_recent(&dir, options(4096)), Err(WalError::Corrupt { .. })));
+    assert!(matches!(wal.read(1, u64::MAX), Err(WalError::Corrupt { .. })));
+    put(&mut wal, &entries(41..=41, 1, 700));
+    drop(wal);
+    assert!(matches!(Wal::open(&dir, options(4096)), Err(WalError::Corrupt { .. })));
 }
 
 #[test]
@@ -159,7 +164,7 @@ fn hard_state_and_marker_survive_the_deletion_of_their_segment() {
     wal.release(2).unwrap();
     drop(wal);
     assert!(segments(&dir)[0].to_str().unwrap().contains("0000000000000002-"));
-    let (_wal, recovered) = Wal::open(&dir, options(4096), 3).unwrap();
+    let (_wal, recovered) = open(&dir, options(4096), 3).unwrap();
     assert_eq!(recovered.hard_state, hard_state(3, 9, 2));
     assert_eq!(recovered.markers, [marker(2, 3)]);
     assert_eq!(recovered.entries, entries(3..=20, 3, 3900));
@@ -174,7 +179,7 @@ fn a_snapshot_ahead_of_the_log_replaces_it() {
     wal.append(&entries(1001..=1002, 4, 10), None).unwrap();
     wal.sync().unwrap();
     drop(wal);
-    let (mut wal, recovered) = Wal::open(&dir, options(4096), 1001).unwrap();
+    let (mut wal, recovered) = open(&dir, options(4096), 1001).unwrap();
     assert_eq!(recovered.entries, entries(1001..=1002, 4, 10));
     assert_eq!(recovered.markers, [marker(1000, 4)]);
     assert!(matches!(
@@ -259,7 +264,7 @@ fn a_full_disk_is_an_error_and_the_log_opens_again_once_there_is_space() {
     assert!(matches!(wal.sync(), Err(WalError::Poisoned)));
     drop(wal);
     obstacles.iter().for_each(|path| std::fs::remove_dir(path).unwrap());
-    let (mut wal, recovered) = Wal::open(&dir, options(4096), 0).unwrap();
+    let (mut wal, recovered) = open(&dir, options(4096), 0).unwrap();
     assert_eq!(recovered.last_index, 2);
     put(&mut wal, &entries(3..=3, 1, 3000));
 }
@@ -302,7 +307,7 @@ fn bytes_since_the_last_snapshot_include_those_before_a_restart() {
     let since = wal.bytes_since_snapshot();
     assert!(since > 15 * 500);
     drop(wal);
-    let (wal, _) = Wal::open(&dir, options(4096), 0).unwrap();
+    let (wal, _) = open(&dir, options(4096), 0).unwrap();
     assert_eq!(wal.bytes_since_snapshot(), since);
 }
 

@@ -30,7 +30,7 @@ fn a_missing_record_is_detected_while_loading() {
     let dir = home.path().join("state");
     let (store, _) = Store::open(&dir, quick()).unwrap();
     for main in 2..9 {
-        store.enqueue(batch(main as u64, vec![put(main, 0, 4000)])).unwrap();
+        store.enqueue(batch(main as u64, vec![put(main, 0, 600_000)])).unwrap();
         store.drain().unwrap();
     }
     let engine = store.handle.shared.engine();
@@ -121,18 +121,75 @@ fn only_the_newest_damaged_database_is_kept() {
     assert_eq!(names, ["state", "state.bad-3"]);
 }
 
+/// A closed store with one record and three meta rows.
+fn small_store(dir: &Path) -> PathBuf {
+    let (store, _) = Store::open(dir, quick()).unwrap();
+    let row = |key: u8| MetaRow { table: 5, key: vec![key], value: Some(vec![key; 9]) };
+    store
+        .enqueue(Batch { meta_rows: [1, 2, 3].map(row).into(), ..batch(1, vec![put(2, 0, 20)]) })
+        .unwrap();
+    store.handle.shared.engine().dir().to_path_buf()
+}
+
 #[test]
-fn startups_that_end_while_loading_are_counted() {
+fn startups_that_are_killed_while_loading_keep_the_database() {
     let home = tempfile::tempdir().unwrap();
-    let dir = home.path().join("state");
-    let (store, _) = Store::open(&dir, quick()).unwrap();
-    store.enqueue(batch(1, vec![put(2, 0, 20)])).unwrap();
-    drop(store);
-    // Neither of these finishes load_records.
-    for _ in 0..2 {
-        assert!(Store::open(&dir, quick()).unwrap().1.is_some());
+    small_store(home.path());
+    // None of these gets to load_records.
+    for _ in 0..5 {
+        assert!(Store::open(home.path(), quick()).unwrap().1.is_some());
     }
-    assert_eq!(Store::open(&dir, quick()).unwrap().1, None);
+}
+
+#[test]
+fn a_database_is_found_without_the_file_that_names_it() {
+    let home = tempfile::tempdir().unwrap();
+    small_store(home.path());
+    fs::write(home.path().join("CURRENT"), "?").unwrap();
+    assert_eq!(load(&Store::open(home.path(), quick()).unwrap().0).unwrap(), [put(2, 0, 20)]);
+}
+
+#[test]
+fn a_meta_row_that_is_missing_or_out_of_date_is_damage() {
+    let key = cell::row_key(5, &[2]);
+    let mut older = Vec::new();
+    cell::split_value(&key, b"older", &mut older);
+    for cells in [vec![(cell::part_key(&key, 0), None)], older] {
+        let home = tempfile::tempdir().unwrap();
+        let dir = home.path().join("state");
+        Engine::open(&small_store(&dir), 1 << 20).unwrap().write(cells.into(), None).unwrap();
+        assert_eq!(Store::open(&dir, quick()).unwrap().1, None);
+    }
+}
+
+#[test]
+fn format_2_is_read_format_1_is_kept_until_its_rebuild_and_a_later_one_is_refused() {
+    for format in [1, 2, 4] {
+        let home = tempfile::tempdir().unwrap();
+        let dir = home.path().join("state");
+        let generation = small_store(&dir);
+        let engine = Engine::open(&generation, 1 << 20).unwrap();
+        let mut mark = engine.mark().unwrap().unwrap().0.encode();
+        mark[0] = format;
+        let value = cell::seal(cell::MARK_KEY, cell::Kind::Whole, &[&mark[..mark.len() - 8]]);
+        engine.write(vec![(cell::MARK_KEY.to_vec(), Some(value))].into(), None).unwrap();
+        drop(engine);
+        match (format, Store::open(&dir, quick())) {
+            (1, Ok((store, None))) => {
+                assert_eq!(fs::read_dir(home.path()).unwrap().count(), 2);
+                store.remove_leftovers(&HashSet::new()).unwrap();
+            }
+            (2, Ok((store, Some(loaded)))) => {
+                assert_eq!((loaded.meta_rows.len(), load(&store).unwrap().len()), (3, 1));
+                store.enqueue(batch(2, vec![put(3, 0, 20)])).unwrap();
+                drop(store);
+                assert!(Store::open(&dir, quick()).unwrap().1.is_some());
+            }
+            (4, Err(StoreError::OtherFormat(4))) => assert!(generation.is_dir()),
+            (_, other) => panic!("format {format}: {:?}", other.map(|(_, loaded)| loaded)),
+        }
+        assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1, "format {format} left a copy");
+    }
 }
 
 #[test]
@@ -207,7 +264,9 @@ fn a_record_file_without_an_index_is_removed_at_the_start() {
     store.enqueue(batch(1, vec![put(2, 0, 70_000)])).unwrap();
     store.drain().unwrap();
     let used = record_files(home.path());
-    store.handle.shared.engine().files.write(7, b"written before a kill").unwrap();
+    let bytes = b"written before a kill".to_vec();
+    let orphan = record_files::FileWrite { id: 7, offset: 0, bytes, is_last: true };
+    store.handle.shared.engine().files.write(&orphan).unwrap();
     drop(store);
     assert_eq!(load(&Store::open(home.path(), quick()).unwrap().0).unwrap(), [put(2, 0, 70_000)]);
     assert_eq!(record_files(home.path()), used);

@@ -134,6 +134,43 @@ fn a_scan_respects_its_bounds() {
 }
 
 #[test]
+fn slow_writes_share_a_file_and_survive_a_restart_at_any_size() {
+    let home = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(home.path(), quick()).unwrap();
+    let records: Vec<_> =
+        (2..202).map(|main| put(main, 0, if main < 9 { 900 } else { 6000 })).collect();
+    for (count, record) in records.iter().enumerate() {
+        store.enqueue(batch(count as u64 + 1, vec![record.clone()])).unwrap();
+        store.drain().unwrap();
+        assert_eq!(value_at(&store, record.revision.main, 0), kv_of(record));
+    }
+    assert_eq!(record_files(home.path()).len(), 3);
+    assert!(all(&store) == records);
+    drop(store);
+    assert!(load(&Store::open(home.path(), quick()).unwrap().0).unwrap() == records);
+}
+
+#[test]
+fn a_scan_during_or_across_a_replacement_fails() {
+    let home = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(home.path(), quick()).unwrap();
+    store.enqueue(batch(1, vec![put(2, 0, 20)])).unwrap();
+    let is_refused = |scanned| matches!(scanned, Err(StoreError::Replaced));
+    let go_on = &mut |_| ControlFlow::Continue(());
+    let before = store.pause_compaction();
+    let replacement = store.begin_replacement();
+    let during = store.pause_compaction();
+    assert!(is_refused(store.scan(Revision::default(), 9, go_on)));
+    drop(replacement);
+    assert!(is_refused(before.scan(9, go_on)) && is_refused(during.scan(9, go_on)));
+    store.pause_compaction().scan(9, go_on).unwrap();
+    assert!(is_refused(store.scan(Revision::default(), 9, &mut |_| {
+        drop(store.begin_replacement());
+        ControlFlow::Continue(())
+    })));
+}
+
+#[test]
 fn values_of_a_mebibyte_need_no_blob_files() {
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join("state");
@@ -268,7 +305,7 @@ fn compaction_frees_logical_bytes_and_defragment_frees_files() {
 }
 
 #[test]
-fn compaction_rewrites_a_file_only_when_it_is_half_empty_or_has_many_gaps() {
+fn compaction_rewrites_a_file_only_when_it_is_a_fifth_empty_or_has_many_gaps() {
     // The records that stay, and whether their file does.
     let few_gaps: fn(i64) -> bool = |main| main % 100 != 0;
     for (stays, is_kept) in [(few_gaps, true), (|it| it % 3 != 0, false), (|it| it < 800, false)] {
@@ -318,10 +355,8 @@ fn a_paused_compaction_removes_nothing() {
     store.enqueue(batch(3, vec![put(5, 0, 20)])).unwrap();
     store.flush().unwrap();
     assert_eq!(all(&store).len(), 4);
-    assert_eq!(store.compacted_bytes(), None);
     drop(pause);
     store.wait_compacted(3).unwrap();
-    assert_eq!(store.compacted_bytes(), Some(store.logical_bytes()));
     assert_eq!(all(&store), [put(4, 0, 20), put(5, 0, 20)]);
 }
 
