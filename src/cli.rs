@@ -34,11 +34,11 @@ use crate::commands::{
     up::Up,
 };
 use crate::etcd_flags::{self, Kind, Section, proxies::Proxy};
-use crate::settings;
+use crate::{settings, version};
 
 /// Local raft clusters that speak etcd's v3 API, and a terminal UI for any etcd
 #[derive(Debug, Parser)]
-#[command(name = "etcd-tui", version, arg_required_else_help = true)]
+#[command(name = "etcd-tui", version = version::release(), arg_required_else_help = true)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
