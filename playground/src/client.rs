@@ -16,7 +16,7 @@ use std::{
 use credentials::Session;
 use protocol::{
     ClusterEvent, ClusterView, NodeAction, Refusal, Reply, Request,
-    request::{Call, Message, VERSION},
+    request::{self, Call, Message, VERSION},
     view::Measurement,
 };
 use tokio::{
@@ -45,6 +45,8 @@ pub struct Client {
     pub cluster: String,
     /// The supervisor's pid.
     pub supervisor: u32,
+    /// The version of the protocol that both sides speak.
+    version: u32,
     write: tokio::sync::Mutex<OwnedWriteHalf>,
     waiting: Waiting,
     number: AtomicU64,
@@ -85,23 +87,23 @@ impl Client {
         let (read, write) = stream.into_split();
         let mut reader = LineReader::new(read);
         let Some(hello) = reader.next::<Message>().await? else { return Ok(None) };
-        let Message::Hello { version, pid } = hello else {
+        let Message::Hello { version: oldest, newest, pid } = hello else {
             return Err(PlaygroundError::Protocol("it did not send its version".to_owned()));
         };
-        if version != VERSION {
+        let Some(version) = request::negotiate(&(oldest..=newest.unwrap_or(oldest))) else {
             return Err(PlaygroundError::Protocol(format!(
-                "it uses protocol version {version}, and this program version {VERSION}; {} and \
-                 {} replace it and keep the data",
-                advice::down_now(name),
-                advice::up(name)
+                "it uses protocol version {oldest}, and this program version {VERSION}; use the \
+                 release that started it, or end it with {}, which keeps the data",
+                advice::down_now(name)
             )));
-        }
+        };
         let waiting = Waiting::default();
         let (forward, events) = mpsc::channel(EVENTS);
         tokio::spawn(read_all(reader, Arc::clone(&waiting), forward));
         Ok(Some(Self {
             cluster: name.to_owned(),
             supervisor: pid,
+            version,
             write: tokio::sync::Mutex::new(write),
             waiting,
             number: AtomicU64::new(0),
@@ -117,6 +119,15 @@ impl Client {
 
     /// Sends a request and waits for the answer, without a time limit.
     pub async fn call(&self, request: Request) -> Result<Reply, PlaygroundError> {
+        if !request.exists_in(self.version) {
+            return Err(PlaygroundError::Refused(format!(
+                "the supervisor of cluster {} is of an earlier release, which cannot do this: {} \
+                 and {} replace it",
+                self.cluster,
+                advice::down(&self.cluster),
+                advice::up(&self.cluster)
+            )));
+        }
         let gone = || {
             PlaygroundError::Refused(format!(
                 "the supervisor of cluster {} has ended: {} starts it again",
@@ -127,7 +138,8 @@ impl Client {
         let id = self.number.fetch_add(1, Ordering::Relaxed);
         let (answered, answer) = oneshot::channel();
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).insert(id, answered);
-        let sent = write_line(&mut *self.write.lock().await, &Call { id, request }).await;
+        let call = Call { id, version: Some(self.version), request };
+        let sent = write_line(&mut *self.write.lock().await, &call).await;
         if sent.is_err() {
             self.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
             return Err(gone());
@@ -138,6 +150,12 @@ impl Client {
     /// The current state of the cluster.
     pub async fn view(&self) -> Result<ClusterView, PlaygroundError> {
         match self.call(Request::View).await? {
+            Reply::View(view) if view.reason.is_empty() => {
+                let (serving, voters) = (view.serving, view.voters);
+                let quorum = health::quorum(voters);
+                let reason = format!("{serving} of {voters} voters serve, quorum is {quorum}");
+                Ok(ClusterView { reason, ..*view })
+            }
             Reply::View(view) => Ok(*view),
             _ => Err(PlaygroundError::Protocol("a view was expected".to_owned())),
         }

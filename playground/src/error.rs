@@ -69,6 +69,9 @@ pub enum PlaygroundError {
         /// The problem.
         why: String,
     },
+    /// A later release has written `cluster.toml`.
+    #[error(transparent)]
+    LaterFormat(#[from] protocol::LaterFormat),
     /// The supervisor and this client use different versions of the protocol.
     #[error("the supervisor does not match this version of etcd-tui: {0}")]
     Protocol(String),

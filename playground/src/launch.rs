@@ -360,6 +360,9 @@ pub async fn down(
     if !dirs.exists() {
         return Err(PlaygroundError::UnknownCluster(name.to_owned()));
     }
+    if purge && let Err(later @ PlaygroundError::LaterFormat(_)) = ClusterSpec::load(&dirs.spec()) {
+        return Err(later);
+    }
     let mut said = match connect_once_it_listens(home, name).await {
         Ok(client) => client.perform(Request::Down { now }).await?,
         Err(PlaygroundError::NotRunning(_)) => vec![format!("cluster {name} was not running")],
@@ -469,9 +472,12 @@ pub async fn list(home: &Home) -> Result<Vec<Listed>, PlaygroundError> {
                 cluster: name,
                 directory: dirs.path().display().to_string(),
             },
-            Err(_) => Listed {
+            Err(error) => Listed {
                 engine: String::new(),
-                state: "damaged",
+                state: match error {
+                    PlaygroundError::LaterFormat(_) => "later-release",
+                    _ => "damaged",
+                },
                 health: None,
                 reason: None,
                 nodes: 0,
@@ -558,7 +564,7 @@ mod tests {
             // When it is polled, `down` has found no supervisor.
             let listener = tokio::net::UnixListener::bind(dirs.socket().unwrap()).unwrap();
             let (read, mut write) = listener.accept().await.unwrap().0.into_split();
-            let hello = Message::Hello { version: protocol::request::VERSION, pid: 1 };
+            let hello = Message::Hello { version: 4, newest: None, pid: 1 };
             socket::write_line(&mut write, &hello).await.unwrap();
             let call = socket::LineReader::new(read).next::<Call>().await.unwrap().unwrap();
             let result = Ok(Reply::Done(vec!["it is down".to_owned()]));

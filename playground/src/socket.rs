@@ -84,7 +84,9 @@ mod tests {
         let (_, mut write) = client.into_split();
         let mut reader = LineReader::new(read);
         let request = Request::Act { action: NodeAction::Kill, selector: "leader".into() };
-        write_line(&mut write, &Call { id: 7, request: request.clone() }).await.unwrap();
+        write_line(&mut write, &Call { id: 7, version: None, request: request.clone() })
+            .await
+            .unwrap();
         let call: Call = reader.next().await.unwrap().unwrap();
         assert_eq!((call.id, call.request), (7, request));
         write.write_all(b"{\"id\":1}\n").await.unwrap();

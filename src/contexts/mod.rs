@@ -2,6 +2,9 @@
 //!
 //! Each is a file, `contexts/NAME.toml` in the configuration directory. It never holds a password,
 //! only [where it comes from](password::PasswordSource).
+//!
+//! A file without the key `format` has format 1. One of a later format is neither read, replaced nor
+//! removed.
 
 mod connection;
 mod import;
@@ -9,11 +12,13 @@ mod password;
 
 use std::fs;
 use std::io::ErrorKind;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
 use credentials::User;
 use playground::PlaygroundError;
+use protocol::LaterFormat;
 use serde::{Deserialize, Serialize};
 use tui::{ContextColor, ContextFields};
 
@@ -25,11 +30,31 @@ use crate::client_arguments::ClientArguments;
 use crate::{config_dir, settings};
 
 const NAME_LENGTH_MAX: usize = 60;
+const FORMAT: u32 = 1;
+
+/// The field that a context of any format may have.
+#[derive(Deserialize)]
+struct ContextFormat {
+    format: Option<NonZeroU32>,
+}
+
+/// Refuses a file of a later format. Any other mistake in it is for the reader to name.
+fn check_format(file: &Path) -> Result<(), LaterFormat> {
+    match config_dir::read(file) {
+        Ok(Some(ContextFormat { format: Some(format) })) => {
+            LaterFormat::check(file, format.get(), FORMAT)
+        }
+        _ => Ok(()),
+    }
+}
 
 /// How a cluster is connected to. The fields are those of the file, with the names of etcdctl's flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct SavedContext {
+    /// Format 1 is written as a comment, because c834a619 refuses a key that it does not know.
+    #[serde(skip_serializing)]
+    pub format: Option<NonZeroU32>,
     pub endpoints: Vec<String>,
     pub cacert: Option<PathBuf>,
     pub cert: Option<PathBuf>,
@@ -199,8 +224,9 @@ impl Contexts {
 
     pub fn load(&self, name: &str) -> anyhow::Result<SavedContext> {
         let file = self.file(name)?;
-        let context: SavedContext = match config_dir::read(&file)? {
-            Some(context) => context,
+        check_format(&file)?;
+        let context = match config_dir::read(&file)? {
+            Some(context) => SavedContext { format: None, ..context },
             None => return Err(self.unknown(name).into()),
         };
         if context.endpoints.is_empty() {
@@ -227,7 +253,9 @@ impl Contexts {
 
     /// Saves a context in place of the one with this name.
     pub fn save(&self, name: &str, context: &SavedContext) -> anyhow::Result<()> {
-        config_dir::write(&self.file(name)?, &toml::to_string(context)?)
+        let file = self.file(name)?;
+        check_format(&file)?;
+        config_dir::write(&file, &format!("# format = {FORMAT}\n{}", toml::to_string(context)?))
     }
 
     /// Remembers a user and its password for a context. The user is saved if the context has none.
@@ -245,6 +273,7 @@ impl Contexts {
 
     pub fn remove(&self, name: &str) -> anyhow::Result<()> {
         let file = self.file(name)?;
+        check_format(&file)?;
         match fs::remove_file(&file) {
             Err(error) if error.kind() == ErrorKind::NotFound => Err(self.unknown(name).into()),
             removed => removed.with_context(|| format!("cannot remove {}", file.display())),
@@ -338,6 +367,33 @@ mod tests {
     }
 
     #[test]
+    fn contexts_of_every_release_are_read_whole_and_written_with_the_same_keys() {
+        let (_directory, contexts) = contexts();
+        let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/upgrades/releases");
+        let mut compared = 0;
+        for release in fs::read_dir(releases).unwrap() {
+            let old = Contexts { directory: release.unwrap().path().join("contexts") };
+            for name in old.names().unwrap() {
+                contexts.save(&name, &old.load(&name).unwrap()).unwrap();
+                let table = |of: &Contexts| {
+                    config_dir::read::<toml::Table>(&of.file(&name).unwrap()).unwrap()
+                };
+                assert_eq!(table(&contexts), table(&old), "{name}");
+                compared += 1;
+            }
+        }
+        assert!(compared > 0);
+    }
+
+    #[test]
+    fn format_1_may_be_named() {
+        let (_directory, contexts) = contexts();
+        let file = contexts.directory.join("prod.toml");
+        config_dir::write(&file, "format = 1\nendpoints = ['a:1']").unwrap();
+        assert_eq!(contexts.load("prod").unwrap().endpoints, ["a:1"]);
+    }
+
+    #[test]
     fn names_stay_in_the_directory() {
         let (_directory, contexts) = contexts();
         for name in ["", "../x", ".x", "a/b", "-x", "a b", "ä", &"x".repeat(61)] {
@@ -353,6 +409,8 @@ mod tests {
             ("endpoints = ['a:1']\ncolour = 'red'", "prod.toml:2: unknown field `colour`"),
             ("\ncolor = 'pink'", "prod.toml:2: "),
             ("password-from = 'secret'", "prod.toml:1: "),
+            ("format = 0", "prod.toml:1: "),
+            ("format = 'two'", "prod.toml:1: "),
             ("write = true", "there are no endpoints"),
         ] {
             config_dir::write(&file, text).unwrap();

@@ -108,6 +108,7 @@ async fn local(home: anyhow::Result<Home>) -> anyhow::Result<Vec<LocalCluster>> 
             (Some(health), _) => LocalState::Running(health),
             (None, "silent") => LocalState::Silent,
             (None, "damaged") => LocalState::Damaged,
+            (None, "later-release") => LocalState::LaterRelease,
             (None, _) => LocalState::Stopped,
         },
         name: it.cluster,

@@ -24,7 +24,7 @@ pub mod view;
 
 pub use application::{ApplicationKind, ApplicationReport};
 pub use drill::{DrillOutcome, DrillProgress, DrillSummary, Verdict};
-pub use error::UsageError;
+pub use error::{LaterFormat, UsageError};
 pub use event::ClusterEvent;
 pub use link::{LinkFault, LinkView};
 pub use node_fault::NodeFault;

@@ -3,8 +3,17 @@
 //! Every document is one line of JSON. The supervisor begins with [`Message::Hello`]; then each
 //! [`Call`] is followed by an [`Message::Answer`] with the same id. After [`Request::Subscribe`]
 //! events arrive between answers. A client that disconnects does not cancel what it has requested.
+//!
+//! Both sides use the latest version that both speak: the hello names the supervisor's versions, and
+//! each call names the one that the client has chosen.
+//!
+//! | version | first release | adds |
+//! |---|---|---|
+//! | 2 | 57e3135c | |
+//! | 4 | c834a619 | `measurements`, `login`, the reason of the health |
+//! | 5 | 0.2.0 | `newest` in the hello, `version` in a call; an unknown request is refused |
 
-use std::path::PathBuf;
+use std::{ops::RangeInclusive, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -16,8 +25,18 @@ use crate::{
     view::{ClusterView, Measurement},
 };
 
-/// Version of the protocol. Raised when either side could misunderstand an older peer.
-pub const VERSION: u32 = 4;
+/// The latest version of the protocol. Raised when either side could misunderstand an older peer.
+pub const VERSION: u32 = 5;
+/// The versions that a supervisor speaks. Clients of c834a619 accept only a hello that begins at 4.
+pub const SUPERVISOR_VERSIONS: RangeInclusive<u32> = 4..=VERSION;
+/// The versions that a client speaks.
+const CLIENT_VERSIONS: RangeInclusive<u32> = 2..=VERSION;
+
+/// The version that a client uses with a supervisor of these versions; `None` if they share none.
+pub fn negotiate(supervisor: &RangeInclusive<u32>) -> Option<u32> {
+    let version = VERSION.min(*supervisor.end());
+    (supervisor.contains(&version) && CLIENT_VERSIONS.contains(&version)).then_some(version)
+}
 
 /// Actions on the processes and data of nodes.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize, Deserialize)]
@@ -169,6 +188,27 @@ pub enum Request {
 }
 
 impl Request {
+    /// Whether a supervisor that speaks this version knows the request. One before version 5 closes
+    /// the connection at a request that it does not know.
+    pub fn exists_in(&self, version: u32) -> bool {
+        match self {
+            Self::Measurements | Self::Login { .. } => version >= 4,
+            Self::View
+            | Self::Act { .. }
+            | Self::Fault { .. }
+            | Self::Replace { .. }
+            | Self::Grow { .. }
+            | Self::Shrink { .. }
+            | Self::Link { .. }
+            | Self::Heal
+            | Self::Backup
+            | Self::Restore { .. }
+            | Self::Bootstrap { .. }
+            | Self::Down { .. }
+            | Self::Subscribe { .. } => true,
+        }
+    }
+
     /// Whether the members carry it out themselves, which requires the role `root`.
     pub fn needs_root(&self) -> bool {
         matches!(
@@ -178,13 +218,16 @@ impl Request {
     }
 }
 
-/// A request with a number.
+/// A request with a number. A supervisor reads the request as any JSON first, so that it can refuse
+/// one that it does not know.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Call {
+pub struct Call<R = Request> {
     /// Chosen by the client; the answer has the same.
     pub id: u64,
+    /// The version that the client has chosen; `None` for the supervisor's oldest.
+    pub version: Option<u32>,
     /// The request.
-    pub request: Request,
+    pub request: R,
 }
 
 /// The answer to a request that was carried out.
@@ -205,8 +248,10 @@ pub enum Reply {
 pub enum Message {
     /// The first line of a connection.
     Hello {
-        /// The supervisor's [`VERSION`].
+        /// The oldest version that the supervisor speaks.
         version: u32,
+        /// The latest one; `None` if it speaks only one.
+        newest: Option<u32>,
         /// The supervisor's pid.
         pid: u32,
     },
@@ -239,6 +284,16 @@ impl From<UsageError> for Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_latest_common_version_is_used() {
+        assert_eq!(negotiate(&(2..=2)), Some(2));
+        assert_eq!(negotiate(&(4..=4)), Some(4));
+        assert_eq!(negotiate(&SUPERVISOR_VERSIONS), Some(VERSION));
+        assert_eq!(negotiate(&(4..=VERSION + 3)), Some(VERSION));
+        assert_eq!(negotiate(&(1..=1)), None);
+        assert_eq!(negotiate(&(VERSION + 1..=VERSION + 2)), None);
+    }
 
     #[test]
     fn names_agree_with_the_serialised_form() {

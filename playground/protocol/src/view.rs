@@ -196,7 +196,8 @@ pub struct ClusterView {
     pub engine: String,
     /// What clients can do.
     pub health: health::State,
-    /// Why, in one sentence.
+    /// Why, in one sentence. Version 2 of the protocol has none.
+    #[serde(default)]
     pub reason: String,
     /// Number of voters, by the member list of the most recent leader.
     pub voters: usize,

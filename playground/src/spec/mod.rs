@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use protocol::InitialClusterState;
+use protocol::{InitialClusterState, LaterFormat};
 use serde::{Deserialize, Serialize};
 
 use crate::{PlaygroundError, ownership};
@@ -29,6 +29,12 @@ pub const NODES_MAX: usize = 9;
 pub const PORTS_PER_NODE: u16 = 10;
 
 const FORMAT: u32 = 1;
+
+/// The field that every format of a plan has.
+#[derive(Deserialize)]
+struct PlanFormat {
+    format: u32,
+}
 
 /// The plan of a node.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize, Deserialize)]
@@ -279,11 +285,14 @@ impl ClusterSpec {
     pub fn load(path: &Path) -> Result<Self, PlaygroundError> {
         let text = ownership::read_to_string(path)?;
         let damaged = |why: String| PlaygroundError::Damaged { path: path.to_owned(), why };
-        let spec: Self = toml::from_str(&text).map_err(|error| damaged(error.message().into()))?;
-        if spec.format != FORMAT {
-            return Err(damaged(format!("format {} is not supported", spec.format)));
+        let unreadable = |error: toml::de::Error| damaged(error.message().into());
+        // The format is checked first, because a later one may have other fields.
+        let PlanFormat { format } = toml::from_str(&text).map_err(unreadable)?;
+        LaterFormat::check(path, format, FORMAT)?;
+        if format != FORMAT {
+            return Err(damaged(format!("format {format} is not supported")));
         }
-        Ok(spec)
+        toml::from_str(&text).map_err(unreadable)
     }
 
     /// Writes the plan atomically.

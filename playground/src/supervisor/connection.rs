@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use protocol::{
     ClusterEvent, Refusal, Reply, Request,
-    request::{Call, Message, VERSION},
+    request::{Call, Message, SUPERVISOR_VERSIONS},
 };
 use tokio::{
     net::{UnixListener, UnixStream, unix::OwnedWriteHalf},
@@ -54,10 +54,11 @@ async fn serve(stream: UnixStream, inbox: mpsc::Sender<Input>) {
     let (read, write) = stream.into_split();
     let (outbox, messages) = mpsc::channel(OUTBOX);
     let writer = tokio::spawn(write_all(write, messages));
-    let hello = Message::Hello { version: VERSION, pid: std::process::id() };
+    let (version, newest) = SUPERVISOR_VERSIONS.into_inner();
+    let hello = Message::Hello { version, newest: Some(newest), pid: std::process::id() };
     let mut reader = LineReader::new(read);
     if outbox.send(hello).await.is_ok() {
-        while let Ok(Some(call)) = reader.next::<Call>().await {
+        while let Ok(Some(call)) = reader.next::<Call<serde_json::Value>>().await {
             if handle(call, &inbox, &outbox).await.is_none() {
                 break;
             }
@@ -68,14 +69,31 @@ async fn serve(stream: UnixStream, inbox: mpsc::Sender<Input>) {
     let _ = writer.await;
 }
 
+/// The request of a call, if this supervisor knows it and speaks the call's version.
+fn known_request(call: Call<serde_json::Value>) -> Result<Request, Refusal> {
+    let spoken = call.version.is_none_or(|version| SUPERVISOR_VERSIONS.contains(&version));
+    serde_json::from_value(call.request).ok().filter(|_| spoken).ok_or_else(|| Refusal {
+        usage: false,
+        text: "the supervisor is of another release and does not know this request: stop the \
+               cluster and start it again"
+            .to_owned(),
+    })
+}
+
 /// Passes a call to the main task, and sends the answer later. `None` if a channel is closed.
 async fn handle(
-    call: Call,
+    call: Call<serde_json::Value>,
     inbox: &mpsc::Sender<Input>,
     outbox: &mpsc::Sender<Message>,
 ) -> Option<()> {
     let id = call.id;
-    if let Request::Subscribe { since } = call.request {
+    let request = match known_request(call) {
+        Ok(request) => request,
+        Err(refusal) => {
+            return outbox.send(Message::Answer { id, result: Err(refusal) }).await.ok();
+        }
+    };
+    if let Request::Subscribe { since } = request {
         let (reply, subscription) = oneshot::channel();
         inbox.send(Input::Subscribe(since, reply)).await.ok()?;
         let subscription = subscription.await.ok()?;
@@ -85,7 +103,7 @@ async fn handle(
         return Some(());
     }
     let (answered, answer) = oneshot::channel();
-    inbox.send(Input::Call(call.request, answered)).await.ok()?;
+    inbox.send(Input::Call(request, answered)).await.ok()?;
     let outbox = outbox.clone();
     tokio::spawn(async move {
         let ended = |_| Err(Refusal { usage: false, text: "the cluster is going down".to_owned() });

@@ -15,6 +15,7 @@ use drills::run::{rollback, run_lock};
 use drills::{Drill, Report, catalogue, report, run};
 use playground::spec::ClusterSpec;
 use playground::{Client, Home, PlaygroundError, launch};
+use protocol::LaterFormat;
 use protocol::drill::{DrillProgress, Verdict};
 use tokio::sync::watch;
 
@@ -179,7 +180,7 @@ fn write(out: &Path, report: &Report) -> anyhow::Result<()> {
 
 /// The exit code: the worst verdict of all. Skipped drills count only if nothing else ran. Codes 1
 /// and 2 also stand for errors of the command line, so UNSAFE has a code of its own.
-fn status(reports: &[Report]) -> u8 {
+pub fn status(reports: &[Report]) -> u8 {
     let any = |verdict: Verdict| reports.iter().any(|report| report.verdict == verdict);
     if reports.iter().any(|report| report.interrupted) {
         130
@@ -264,6 +265,8 @@ fn read_report(path: &Path) -> anyhow::Result<Report> {
     let not_one = |error| wrong(format!("this is not a report of a drill: {error}"));
     // The version is checked first, because other versions may have other fields.
     let version: Versioned = serde_json::from_str(&text).map_err(not_one)?;
+    LaterFormat::check(path, version.schema_version, report::SCHEMA_VERSION)
+        .map_err(|later| PlaygroundError::Usage(later.to_string()))?;
     if version.schema_version != report::SCHEMA_VERSION {
         let (found, known) = (version.schema_version, report::SCHEMA_VERSION);
         let why = format!(

@@ -46,6 +46,8 @@ pub enum LocalState {
     Silent,
     /// Its files cannot be read.
     Damaged,
+    /// A later release has written its files.
+    LaterRelease,
 }
 
 /// A saved remote cluster.

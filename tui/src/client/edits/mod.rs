@@ -348,7 +348,8 @@ impl EditContext {
     /// The entries of this cluster, oldest first.
     pub async fn entries(self) -> Result<Reply, Failure> {
         let journal = self.journal.as_ref().ok_or_else(no_directory)?;
-        Ok(Reply::Journal(journal.entries(header(&self.pool).await?.cluster_id)))
+        let entries = journal.entries(header(&self.pool).await?.cluster_id);
+        Ok(Reply::Journal(entries.map_err(|error| disk_failure("read", &error))?))
     }
 }
 
@@ -379,7 +380,8 @@ fn find_undone(
     id: Option<&str>,
 ) -> Result<JournalEntry, Failure> {
     let refuse = |text: String| Failure::new(FailureKind::Server, text);
-    let mut entries = journal.entries(header.cluster_id).into_iter().rev();
+    let entries = journal.entries(header.cluster_id);
+    let mut entries = entries.map_err(|error| disk_failure("read", &error))?.into_iter().rev();
     let entry = match id {
         Some(id) => entries.find(|entry| entry.id == id),
         None => entries.find(|it| it.undoes.is_none() && it.undo_refusal().is_none()),
@@ -452,6 +454,9 @@ fn no_directory() -> Failure {
 }
 
 fn disk_failure(what: &str, error: &io::Error) -> Failure {
+    if error.get_ref().is_some_and(|cause| cause.is::<protocol::LaterFormat>()) {
+        return Failure::new(FailureKind::Server, error.to_string());
+    }
     let text = format!(
         "cannot {what} the saved contents: {error}; is there space in the state directory? \
          ETCD_TUI_HOME names another one"

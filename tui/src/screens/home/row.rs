@@ -32,6 +32,10 @@ impl ClusterRow {
                 let reason = "its supervisor does not answer".to_owned();
                 ((Tone::Warn, "? unknown".to_owned()), reason)
             }
+            LocalState::LaterRelease => {
+                let reason = "it needs a later release of etcd-tui".to_owned();
+                ((Tone::Warn, "? unknown".to_owned()), reason)
+            }
             LocalState::Damaged => {
                 let reason = "its files cannot be read".to_owned();
                 ((Tone::Bad, "✗ damaged".to_owned()), reason)
