@@ -19,6 +19,8 @@ mod contexts;
 mod documentation_tests;
 mod download;
 mod etcd_flags;
+#[cfg(test)]
+mod interface_tests;
 mod logging;
 mod metrics_page;
 mod output;

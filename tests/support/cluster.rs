@@ -30,6 +30,8 @@ pub struct Node {
     /// Additional environment variables and flags of this node.
     pub environment: Vec<(String, String)>,
     pub flags: Vec<String>,
+    /// Another release of the engine, from its next start on.
+    pub program: Option<PathBuf>,
     /// The host in its advertised peer URL.
     host: &'static str,
     /// The port in its advertised peer URL, if it differs from the port it listens on.
@@ -62,6 +64,7 @@ impl Node {
             peer_port: ports::reserve(),
             environment: Vec::new(),
             flags: Vec::new(),
+            program: None,
             host: "127.0.0.1",
             advertised_port: None,
             scheme: "http",
@@ -246,7 +249,8 @@ impl Cluster {
     /// The command that runs node `index`.
     pub fn command(&self, index: usize) -> Command {
         let node = &self.nodes[index];
-        let mut command = self.engine.node();
+        let other = node.program.as_ref().map(|program| self.engine.node_of(program));
+        let mut command = other.unwrap_or_else(|| self.engine.node());
         command
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .envs(node.environment.iter().map(|(name, value)| (name, value)))

@@ -16,27 +16,32 @@ use super::eventually;
 /// A state directory, and the program that uses it.
 pub struct Machine {
     pub home: tempfile::TempDir,
+    /// Today's program, unless a test sets another release.
+    pub program: PathBuf,
     _alone: Option<MutexGuard<'static, ()>>,
 }
 
 impl Machine {
     pub fn new() -> Self {
-        Self { home: home(), _alone: None }
+        Self { home: home(), program: env!("CARGO_BIN_EXE_etcd-tui").into(), _alone: None }
     }
 
     /// For tests that measure outages: only one such test runs at a time in its test binary.
     pub fn alone() -> Self {
         static ONE: Mutex<()> = Mutex::new(());
         let alone = ONE.lock().unwrap_or_else(PoisonError::into_inner);
-        Self { home: home(), _alone: Some(alone) }
+        let mut machine = Self::new();
+        machine._alone = Some(alone);
+        machine
     }
 
     pub fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_etcd-tui"));
+        let mut command = Command::new(&self.program);
         command
             .args(arguments)
             .env("ETCD_TUI_HOME", self.home.path())
             .env("XDG_RUNTIME_DIR", self.home.path())
+            .env("XDG_CONFIG_HOME", self.home.path())
             .env_remove("GITHUB_STEP_SUMMARY")
             // Variables of the caller must not reach a node.
             .env("ETCD_NAME", "impostor")

@@ -34,7 +34,8 @@ impl Terminal {
         Self::run(36, 120, variables, &[])
     }
 
-    fn run(rows: u16, cols: u16, variables: &[(&str, &str)], arguments: &[&str]) -> Self {
+    /// The program with these arguments.
+    pub fn run(rows: u16, cols: u16, variables: &[(&str, &str)], arguments: &[&str]) -> Self {
         let size = PtySize { rows, cols, pixel_width: 0, pixel_height: 0 };
         let pair = native_pty_system().openpty(size).expect("a pty");
         let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_etcd-tui"));

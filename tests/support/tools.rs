@@ -50,7 +50,12 @@ impl Engine {
 
     /// The command of a node, without flags and without the caller's variables for etcd.
     pub fn node(self) -> Command {
-        let mut command = Command::new(self.program().expect("checked before"));
+        self.node_of(&self.program().expect("checked before"))
+    }
+
+    /// The same with another release of the engine.
+    pub fn node_of(self, program: &Path) -> Command {
+        let mut command = Command::new(program);
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("ETCD_") {
                 command.env_remove(&name);
@@ -165,7 +170,7 @@ pub fn are_there<const N: usize>(needed: [Result<PathBuf, String>; N]) -> bool {
 }
 
 /// Not with `eprintln`, because the test harness hides the output of tests that pass.
-fn report_skipped(reason: &str) {
+pub fn report_skipped(reason: &str) {
     let test = std::thread::current().name().unwrap_or("a test").to_string();
     let line = format!("SKIPPED: {test}: {reason}\n");
     std::io::stderr().lock().write_all(line.as_bytes()).expect("standard error");

@@ -17,7 +17,7 @@ use crate::{logging, output};
 /// Offline commands for etcd data
 #[derive(Debug, Parser)]
 #[command(name = "etcdutl", disable_version_flag = true, arg_required_else_help = true)]
-struct Etcdutl {
+pub struct Etcdutl {
     #[command(subcommand)]
     command: Command,
 }
