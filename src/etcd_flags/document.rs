@@ -64,8 +64,16 @@ const OF_ETCD: &str = "
 const OWN: [&str; 4] = ["peer-proxy", "die-with-parent", "fault-file", "owner-token-file"];
 
 /// Flags without effect, besides those of [`tuning`].
-const ACCEPTED: &[&str] =
-    &["discovery-fallback", "logger", "socket-reuse-address", "v2-deprecation"];
+const ACCEPTED: &[&str] = &[
+    "client-cert-file",
+    "client-key-file",
+    "discovery-fallback",
+    "experimental-enable-lease-checkpoint-persist",
+    "experimental-txn-mode-write-with-shared-buffer",
+    "logger",
+    "socket-reuse-address",
+    "v2-deprecation",
+];
 
 /// Flags accepted only with their default: the flag, a value that is refused, the reason.
 const REFUSED: &[(&str, &str, &str)] = &[
@@ -81,7 +89,7 @@ const INTRODUCTION: &str = "# The flags of a member
 
 `etcd-tui node` accepts every flag of etcd 3.4 to 3.7, including those that 3.7 removed:
 
-* **works**: the same effect as in etcd;
+* **works**: it has the effect that its row states, which is etcd's unless the row says otherwise;
 * **accepted**: the value is checked but has no effect, because the part of etcd that it tunes does
   not exist here or tunes itself. Command lines written for etcd still work;
 * **refused**: only the default value is accepted.
@@ -89,9 +97,10 @@ const INTRODUCTION: &str = "# The flags of a member
 Each flag `--a-b` also has the variable `ETCD_A_B`, and etcd's key in a `--config-file`.
 ";
 
-/// The column `here` of a flag.
+/// The column `here` of a flag. An earlier name has that of the present one.
 fn effect(flag: &Flag) -> &'static str {
-    let name = flag.name;
+    let renamed = legacy::RENAMED.iter().find(|(old, _)| *old == flag.name);
+    let name = renamed.map_or(flag.name, |(_, new)| *new);
     let is_tuning = tuning::SECTION.flags.iter().any(|other| other.name == name);
     if REFUSED.iter().any(|(refused, _, _)| *refused == name) {
         "refused"
@@ -175,6 +184,44 @@ fn documented_effects_match_the_parser() {
     }
     for flag in table::flags().filter(|flag| effect(flag) == "accepted") {
         let value = if flag.kind == Kind::Boolean { "true" } else { flag.default };
-        options(&[&format!("--{}={value}", flag.name)]).expect(flag.name);
+        options(&[&format!("--{}={value}", flag.name), NEEDED_GATE]).expect(flag.name);
+    }
+}
+
+/// etcd refuses `LeaseCheckpointPersist` without it.
+const NEEDED_GATE: &str = "--feature-gates=LeaseCheckpoint=true";
+
+/// Flags that count only beside another one, which is set in both command lines of the comparison.
+fn companion(name: &str) -> &'static [&'static str] {
+    match name {
+        "discovery-proxy" => &["--discovery=http://127.0.0.1:1/a"],
+        "discovery-srv-name" => &["--discovery-srv=example.com"],
+        "discovery" | "discovery-srv" => &[],
+        "log-rotation-config-json" => &["--enable-log-rotation", "--log-outputs=file"],
+        _ if name.starts_with("discovery-") => {
+            &["--discovery-token=t", "--discovery-endpoints=127.0.0.1:1", "--discovery-user=a:b"]
+        }
+        _ if name.contains("distributed-tracing-") => &["--enable-distributed-tracing"],
+        _ => &[],
+    }
+}
+
+#[test]
+fn every_flag_that_works_changes_the_options_or_refuses_a_value() {
+    let is_setting = |flag: &&Flag| !["config-file", "version"].contains(&flag.name);
+    for flag in table::flags().filter(|flag| effect(flag) == "works").filter(is_setting) {
+        let value = match (flag.kind, flag.default) {
+            (Kind::Boolean, "true") => "false",
+            (Kind::Boolean, _) => "true",
+            (Kind::Number, _) => "17",
+            (Kind::Duration, _) => "17s",
+            (Kind::Text | Kind::List, _) => "other",
+        };
+        let (others, word) = (companion(flag.name), format!("--{}={value}", flag.name));
+        let before = options(others).expect(flag.name);
+        if let Ok(mut after) = options(&[others, &[word.as_str()]].concat()) {
+            after.warnings.clone_from(&before.warnings);
+            assert_ne!(after, before, "{word}");
+        }
     }
 }

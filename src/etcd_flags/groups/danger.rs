@@ -12,7 +12,11 @@ pub const SECTION: Section = Section {
             "false",
             "Make this member a cluster of its own, with its data.",
         ),
-        boolean("unsafe-no-fsync", "false", "Do not sync writes to disk; a crash can lose data."),
+        boolean(
+            "unsafe-no-fsync",
+            "false",
+            "Do not sync the write-ahead log; a power loss can lose data.",
+        ),
     ],
 };
 

@@ -9,7 +9,11 @@ use crate::etcd_flags::table::{Section, boolean, duration, number, text};
 pub const SECTION: Section = Section {
     title: "Connections and HTTP",
     flags: &[
-        number("max-concurrent-streams", "4294967295", "Maximum of open calls of a connection."),
+        number(
+            "max-concurrent-streams",
+            "4294967295",
+            "Maximum of open calls of a connection (the default and 0: 30,000).",
+        ),
         duration(
             "grpc-keepalive-min-time",
             "5s",

@@ -11,7 +11,11 @@ pub const SECTION: Section = Section {
     flags: &[
         text("log-level", "info", "debug, info, warn, error, panic or fatal."),
         text("log-format", "json", "'json' or 'console'."),
-        text("log-outputs", "default", "'default' (stderr), 'stderr', 'stdout' and files."),
+        text(
+            "log-outputs",
+            "default",
+            "'stdout', 'stderr' (also 'default' and 'systemd/journal') and files.",
+        ),
         boolean("enable-log-rotation", "false", "Rotate the log file when it reaches maxsize."),
         text(
             "log-rotation-config-json",

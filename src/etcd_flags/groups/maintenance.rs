@@ -13,8 +13,8 @@ use crate::etcd_flags::syntax::Settings;
 use crate::etcd_flags::table::{Section, boolean, duration, number, text};
 
 const GATES_ABOUT: &str = "Features to turn on or off (Name=true,…): AllAlpha, AllBeta, CompactHashCheck, \
-     FastLeaseKeepAlive, InitialCorruptCheck, LeaseCheckpoint, LeaseCheckpointPersist, \
-     PriorityRequest, SetMemberLocalAddr, StopGRPCServiceOnDefrag, TxnModeWriteWithSharedBuffer.";
+     FastLeaseKeepAlive, InitialCorruptCheck, LeaseCheckpoint, PriorityRequest, StopGRPCServiceOnDefrag. \
+     Without effect: LeaseCheckpointPersist (always on), SetMemberLocalAddr, TxnModeWriteWithSharedBuffer.";
 
 pub const SECTION: Section = Section {
     title: "Maintenance and features",
@@ -62,7 +62,7 @@ pub const SECTION: Section = Section {
         boolean(
             "experimental-enable-lease-checkpoint-persist",
             "false",
-            "Now gate LeaseCheckpointPersist.",
+            "Now gate LeaseCheckpointPersist; checkpoints are always persisted.",
         ),
         boolean(
             "experimental-stop-grpc-service-on-defrag",
@@ -72,7 +72,7 @@ pub const SECTION: Section = Section {
         boolean(
             "experimental-txn-mode-write-with-shared-buffer",
             "true",
-            "Now gate TxnModeWriteWithSharedBuffer.",
+            "Now gate TxnModeWriteWithSharedBuffer, which has no effect.",
         ),
     ],
 };
@@ -101,6 +101,8 @@ const OLD_GATES: [(&str, Feature, &str); 6] = [
 
 /// etcd's shortest interval; less is raised to it.
 const WATCH_PROGRESS_MIN: Duration = Duration::from_millis(100);
+/// As in etcd, 0 means this.
+const WATCH_PROGRESS_DEFAULT: Duration = Duration::from_secs(600);
 
 pub fn build(settings: &Settings) -> Result<Maintenance, FlagError> {
     let positive = |time: Duration| (!time.is_zero()).then_some(time);
@@ -116,7 +118,9 @@ pub fn build(settings: &Settings) -> Result<Maintenance, FlagError> {
         corrupt_check: positive(settings.duration(newer(settings, "corrupt-check-time")?)?),
         compact_hash_check,
         downgrade_check: positive(settings.duration(newer(settings, "downgrade-check-time")?)?),
-        watch_progress: progress.max(WATCH_PROGRESS_MIN),
+        watch_progress: positive(progress)
+            .unwrap_or(WATCH_PROGRESS_DEFAULT)
+            .max(WATCH_PROGRESS_MIN),
         max_learners: settings.number(newer(settings, "max-learners")?)?,
         defragment_at_start: defragment_at_start(settings)?,
         extensive_metrics: match settings.text("metrics") {
@@ -183,6 +187,13 @@ mod tests {
     fn refused(words: &[&str]) -> (u8, String) {
         let error = options(words).unwrap_err();
         (error.exit_code(), error.to_string())
+    }
+
+    #[test]
+    fn a_progress_interval_of_zero_is_the_default() {
+        let interval =
+            |words| crate::etcd_flags::testing::options(words).unwrap().maintenance.watch_progress;
+        assert_eq!(interval(&["--watch-progress-notify-interval=0"]), interval(&[]));
     }
 
     #[test]

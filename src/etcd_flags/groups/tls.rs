@@ -13,7 +13,11 @@ pub const SECTION: Section = Section {
     flags: &[
         text("cert-file", "", "Server certificate for clients."),
         text("key-file", "", "Private key of the certificate above."),
-        text("client-cert-file", "", "Client certificate for requests to its own client URLs."),
+        text(
+            "client-cert-file",
+            "",
+            "Without effect: a member does not dial its own client URLs. The file is checked.",
+        ),
         text("client-key-file", "", "Private key of the certificate above."),
         boolean(
             "client-cert-auth",

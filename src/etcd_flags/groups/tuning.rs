@@ -11,7 +11,11 @@ pub const SECTION: Section = Section {
     flags: &[
         number("max-snapshots", "5", "Only the newest snapshot is kept."),
         number("max-wals", "5", "The log is truncated after each snapshot."),
-        duration("raft-read-timeout", "5s", "Peers are pinged every 2 seconds."),
+        duration(
+            "raft-read-timeout",
+            "5s",
+            "Time limits between members follow from --election-timeout.",
+        ),
         duration("raft-write-timeout", "5s", "As above."),
         text("backend-bbolt-freelist-type", "map", "There is no bbolt database; 'map' or 'array'."),
         duration("backend-batch-interval", "0s", "Changes are written at once."),

@@ -108,7 +108,11 @@ const CONNECTIONS: Section = Section {
         ),
         duration("grpc-keepalive-interval", "2h0m0s", "Interval of pings to clients (0: none)."),
         duration("grpc-keepalive-timeout", "20s", "Timeout for the answer to a ping."),
-        number("max-concurrent-streams", "4294967295", "Maximum of open calls of a connection."),
+        number(
+            "max-concurrent-streams",
+            "4294967295",
+            "Maximum of open calls of a connection (the default and 0: 30,000).",
+        ),
         number("max-send-bytes", "1572864", "Maximum size of a message to a member."),
         number("max-recv-bytes", "2147483647", "Maximum size of a message from a member."),
     ],
