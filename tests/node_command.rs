@@ -51,6 +51,24 @@ fn a_configuration_that_cannot_run_ends_with_1_and_one_line() {
 }
 
 #[test]
+fn a_configuration_file_may_be_a_pipe_and_have_a_byte_order_mark() {
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    // The member ends at once, after it has logged in the format of the first line.
+    let text = "\u{feff}log-format: console\ndie-with-parent: 1\n";
+    let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [text.as_bytes(), &utf16] {
+        let (reader, mut writer) = std::io::pipe().unwrap();
+        std::io::Write::write_all(&mut writer, bytes).unwrap();
+        drop(writer);
+        let mut command = node();
+        command.current_dir(directory.path()).arg("--config-file=/dev/stdin").stdin(reader);
+        let (code, _, log) = run(&mut command);
+        assert!(code == 1 && log.contains("has ended") && !log.starts_with('{'), "{log}");
+    }
+    complains(node().arg("--config-file=/dev/zero"), 1, "larger than 1 MiB");
+}
+
+#[test]
 fn help_names_the_flags() {
     let (code, out, _) = run(node().arg("--help"));
     assert_eq!(code, 0);

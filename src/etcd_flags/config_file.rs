@@ -8,12 +8,11 @@
 //! A number as a duration means nanoseconds, as in etcd; text is like `5s`. Lists are joined by
 //! commas. A key without a value counts as not set.
 
-use yaml_rust2::Yaml;
-
 use super::FlagError;
+use super::groups::legacy;
 use super::syntax::{Origin, Settings};
 use super::table::{self, Kind};
-use super::yaml::{self, Entry};
+use super::yaml::{self, Entry, Value};
 
 /// Keys in maps, and their flags.
 const NESTED: &[(&str, &str)] = &[
@@ -57,23 +56,49 @@ const NESTED: &[(&str, &str)] = &[
     ("experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries"),
 ];
 
+/// Flags for which etcd takes an empty text in a file as not set. Templates write such texts.
+const EMPTY_IS_DEFAULT: &[&str] = &[
+    "advertise-client-urls",
+    "auth-token",
+    "backend-bbolt-freelist-type",
+    "discovery-fallback",
+    "initial-advertise-peer-urls",
+    "initial-cluster-state",
+    "listen-client-urls",
+    "listen-peer-urls",
+    "log-format",
+    "log-level",
+    "metrics",
+];
+/// The search for a similar key is slow, so it is made only for short keys, in the first warnings.
+const HINTS_MAX: usize = 100;
+const HINTED_KEY_BYTES_MAX: usize = 100;
+
 /// Parses the text of the file at `path`.
 pub fn read(path: &str, text: &str) -> Result<Settings, FlagError> {
     let bad = |reason: String| FlagError::ConfigFile { path: path.to_owned(), reason };
-    let documents = yaml::load(text).map_err(bad)?;
+    let document = yaml::load(text).map_err(|error| bad(error.to_string()))?;
     let mut settings = Settings::of_file(path);
-    match documents.as_slice() {
-        [] | [Yaml::Null] => {}
-        [root @ Yaml::Hash(_)] => walk("", root, &mut settings).map_err(bad)?,
+    match (&*document.root, document.ignored_from) {
+        (Value::Null, None) => {}
+        // etcd would start an empty member in the default directory.
+        (Value::Null, Some(line)) => {
+            let why = "only the first document counts, and it is empty; remove the second ---";
+            return Err(bad(format!("{why} above line {line}")));
+        }
+        (root @ Value::Map(_), _) => walk("", root, &mut settings).map_err(bad)?,
         _ => return Err(bad("it is not a map of keys and values".into())),
+    }
+    if let Some(line) = document.ignored_from {
+        warn(&mut settings, line, "the rest is ignored, because only the first document counts");
     }
     Ok(settings)
 }
 
-fn walk(prefix: &str, map: &Yaml, settings: &mut Settings) -> Result<(), String> {
-    let entries = yaml::entries(map).ok_or_else(|| format!("invalid {prefix}"))?;
-    for Entry { line, key, value, is_overridden } in entries {
-        let path = if prefix.is_empty() { key.to_owned() } else { format!("{prefix}.{key}") };
+fn walk(prefix: &str, map: &Value, settings: &mut Settings) -> Result<(), String> {
+    let Value::Map(entries) = map else { return Err(format!("invalid {prefix}")) };
+    for &Entry { line, ref key, ref value, is_overridden } in entries {
+        let path = if prefix.is_empty() { key.to_string() } else { format!("{prefix}.{key}") };
         if is_overridden {
             let text = format!("{path:?} is overridden by the same key below");
             warn(settings, line, &text);
@@ -82,11 +107,11 @@ fn walk(prefix: &str, map: &Yaml, settings: &mut Settings) -> Result<(), String>
         // Go matches keys in any letter case.
         let known = path.to_ascii_lowercase();
         // The entries below it are probably not indented; etcd does not start, either.
-        if *value == Yaml::Null && known == "peer-transport-security" {
+        if **value == Value::Null && known == "peer-transport-security" {
             return Err(format!("invalid {path}"));
         }
         // Any other key without a value is ignored, known or not.
-        if *value == Yaml::Null {
+        if **value == Value::Null {
             continue;
         }
         let begins = format!("{known}.");
@@ -95,13 +120,22 @@ fn walk(prefix: &str, map: &Yaml, settings: &mut Settings) -> Result<(), String>
             continue;
         }
         let Some(flag) = find(&known) else {
-            let meant = meant(&known).map(|key| format!(" (did you mean {key:?}?)"));
+            let is_cheap =
+                settings.warnings.len() < HINTS_MAX && known.len() <= HINTED_KEY_BYTES_MAX;
+            let meant = is_cheap
+                .then(|| meant(&known))
+                .flatten()
+                .map(|key| format!(" (did you mean {key:?}?)"));
             let text = format!("{path:?} is unknown and ignored{}", meant.unwrap_or_default());
             warn(settings, line, &text);
             continue;
         };
-        let text = text(value, flag.kind).ok_or_else(|| format!("invalid value for {path:?}"))?;
-        settings.give(flag.name, Origin::File, text);
+        let text =
+            text(value, flag.kind).or_else(|| legacy::is_ignored(flag.name).then(String::new));
+        let text = text.ok_or_else(|| format!("invalid value for {path:?} in line {line}"))?;
+        if !(text.is_empty() && EMPTY_IS_DEFAULT.contains(&flag.name)) {
+            settings.give(flag.name, Origin::File, text);
+        }
     }
     Ok(())
 }
@@ -116,6 +150,8 @@ fn warn(settings: &mut Settings, line: usize, text: &str) {
 fn find(path: &str) -> Option<&'static table::Flag> {
     match NESTED.iter().find(|(nested, _)| *nested == path) {
         Some((_, flag)) => table::find(flag),
+        // A request to the program, and no setting.
+        None if path == "version" => None,
         None if NESTED.iter().any(|(nested, flag)| *flag == path && nested.contains('.')) => None,
         None => table::find(path),
     }
@@ -144,24 +180,28 @@ fn meant(path: &str) -> Option<&'static str> {
 }
 
 /// A value as the text of a flag.
-fn text(value: &Yaml, kind: Kind) -> Option<String> {
-    match (value, kind) {
-        (Yaml::Integer(number), Kind::Duration) => Some(format!("{number}ns")),
-        (Yaml::Integer(number), _) => Some(number.to_string()),
-        (Yaml::Boolean(value), _) => Some(value.to_string()),
+fn text(value: &Value, kind: Kind) -> Option<String> {
+    let scalar = match (value, kind) {
+        (Value::Scalar(scalar), _) => scalar,
+        (Value::List(parts), Kind::Text | Kind::List) => {
+            let parts = parts.iter().filter(|part| ***part != Value::Null);
+            let parts: Option<Vec<String>> = parts.map(|part| text(part, kind)).collect();
+            return Some(parts?.join(","));
+        }
+        _ => return None,
+    };
+    Some(match (kind, scalar.integer()) {
+        (Kind::Number, Some(number)) => number.to_string(),
+        // etcd treats negative durations like 0.
+        (Kind::Duration, Some(number)) => format!("{}ns", number.max(0)),
         // etcd parses YAML 1.1, which has more words for booleans.
-        (Yaml::String(text), Kind::Boolean) => Some(match text.to_ascii_lowercase().as_str() {
+        (Kind::Boolean, _) => match scalar.text().to_ascii_lowercase().as_str() {
             "yes" | "on" | "y" => "true".to_owned(),
             "no" | "off" | "n" => "false".to_owned(),
-            _ => text.clone(),
-        }),
-        (Yaml::String(text), _) | (Yaml::Real(text), Kind::Text) => Some(text.clone()),
-        (Yaml::Array(parts), Kind::Text | Kind::List) => {
-            let parts: Option<Vec<String>> = parts.iter().map(|part| text(part, kind)).collect();
-            Some(parts?.join(","))
-        }
-        _ => None,
-    }
+            _ => scalar.normal_text(),
+        },
+        _ => scalar.normal_text(),
+    })
 }
 
 #[cfg(test)]
@@ -275,16 +315,62 @@ mod tests {
     #[test]
     fn durations_are_nanoseconds_or_text_and_lists_are_joined() {
         for (kind, value, expected) in [
-            (Kind::Duration, Yaml::Integer(5_000_000_000), "5000000000ns"),
-            (Kind::Duration, Yaml::String("5s".into()), "5s"),
-            (Kind::Number, Yaml::Integer(-1), "-1"),
-            (Kind::Text, Yaml::Integer(1), "1"),
+            (Kind::Duration, "5000000000", Some("5000000000ns")),
+            (Kind::Duration, "5e9", Some("5000000000ns")),
+            (Kind::Duration, "-1", Some("0ns")),
+            (Kind::Duration, "5s", Some("5s")),
+            (Kind::Number, "-1", Some("-1")),
+            (Kind::Text, "1", Some("1")),
+            (Kind::Text, "1e3", Some("1e3")),
+            (Kind::Text, "[a, b]", Some("a,b")),
+            (Kind::Number, "[a, b]", None),
         ] {
-            assert_eq!(text(&value, kind).as_deref(), Some(expected));
+            assert_eq!(
+                text(&yaml::load(value).unwrap().root, kind).as_deref(),
+                expected,
+                "{value}"
+            );
         }
-        let list = Yaml::Array(vec![Yaml::String("a".into()), Yaml::String("b".into())]);
-        assert_eq!(text(&list, Kind::Text).as_deref(), Some("a,b"));
-        assert_eq!(text(&list, Kind::Number), None);
+    }
+
+    /// etcd 3.7 reads each of these files in this way.
+    #[test]
+    fn other_notations_of_the_same_settings_have_the_same_result() {
+        let quota = "quota-backend-bytes: 8589934592\n";
+        let plain = from_file(&format!("name: a\n{quota}")).unwrap();
+        for text in [
+            "\u{feff}name: a\nQUOTA",
+            "\u{feff}# comment\nname: a\nQUOTA",
+            "\u{feff}---\r\nname: a\r\nQUOTA",
+            "%YAML 1.1\n---\nname: a\nQUOTA...\n",
+            "name: a\nQUOTA---\n",
+            "name: a\nQUOTA---\nname: b\n",
+            "name: a\nQUOTA---\n[[[\n",
+            "name: a\nquota-backend-bytes: 8.589934592e+09",
+            "name: a\nquota-backend-bytes: 8_589_934_592",
+            "name: a\nquota-backend-bytes: !!float 8589934592",
+            "{\n\t\"name\":\t\"a\",\n\t\"quota-backend-bytes\": 8589934592\n}",
+            "name:\ta # it's [\nQUOTA",
+            "name: !!binary YQ==\nQUOTA",
+            "name: a\nx: [1,\n2]\ny: \"one\ntwo\"\nz: 'it''s\n['\nQUOTA",
+            "name: a\ncipher-suites: [\n]\nQUOTA",
+            "x: &x {name: a}\ny: &y {name: b, quota-backend-bytes: 8589934592}\n<<: [*x, *y]",
+            "<<: {name: b}\nname: a\nQUOTA",
+            "x: &x name\n*x : a\nQUOTA",
+            "name: a\nwal-dir: NULL\nlog-level: ''\ninitial-cluster-state: \"\"\nQUOTA",
+            "name: a\nversion: 3.5\nconfig: {a: 1}\nQUOTA",
+        ] {
+            let options = from_file(&text.replace("QUOTA", quota)).expect(text);
+            assert_eq!(NodeOptions { warnings: Vec::new(), ..options }, plain, "{text}");
+        }
+    }
+
+    #[test]
+    fn settings_in_later_documents_are_not_dropped_in_silence() {
+        assert!(warnings("name: a\n---\n# nothing\n").is_empty());
+        assert!(warnings("name: a\n---\ndata-dir: d\n")[0].starts_with("line 3: the rest is"));
+        let error = from_file("---\n---\ndata-dir: d\n").unwrap_err().to_string();
+        assert!(error.contains("remove the second --- above line 3"), "{error}");
     }
 
     proptest::proptest! {

@@ -28,6 +28,8 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     if let Some(named) = proxy::named(&arguments) {
         return proxy::run(named, &arguments[1..]);
     }
+    // First, because it starts the program again, and a pipe as configuration file is read once.
+    allocator::configure();
     match read(arguments) {
         Ok(Request::Help) => print(&etcd_flags::help()),
         Ok(Request::Version) => print(&version::version_lines()),
@@ -43,7 +45,7 @@ fn read(arguments: Vec<OsString>) -> Result<Request, FlagError> {
         arguments.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let environment = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    etcd_flags::parse(&words, environment, |path| std::fs::read_to_string(path))
+    etcd_flags::parse(&words, environment, |path| etcd_flags::read_text(std::fs::File::open(path)?))
 }
 
 /// Prints to standard output; a closed pipe (`--help | head`) is not an error.
@@ -58,7 +60,6 @@ fn exit_with(error: &FlagError) -> ExitCode {
 }
 
 fn run_node(options: NodeOptions) -> ExitCode {
-    allocator::configure();
     if let Err(error) = logging::start(&options.logging) {
         return exit_with(&FlagError::Configuration(error));
     }
