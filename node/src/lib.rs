@@ -23,6 +23,7 @@ pub mod watch;
 
 pub use bootstrap::Error;
 pub use config::Config;
+pub use maintenance::memory::{StartOverLimit, watch_start};
 pub use server::Server;
 pub use state;
 

@@ -27,6 +27,7 @@ mod large;
 mod lease;
 mod maintenance;
 mod members;
+mod memory_limit;
 mod metrics;
 mod process;
 mod profiles;

@@ -285,13 +285,17 @@ impl Cluster {
 
     /// Starts the process of node `index` without waiting for it.
     pub fn spawn(&mut self, index: usize) {
+        self.spawn_as(index, self.command(index));
+    }
+
+    /// Like [`Cluster::spawn`], with a command that executes [`Cluster::command`].
+    pub fn spawn_as(&mut self, index: usize, mut command: Command) {
         let log = File::options()
             .create(true)
             .append(true)
             .open(self.nodes[index].log_path())
             .expect("a log file");
-        let child = self
-            .command(index)
+        let child = command
             .stdout(log.try_clone().expect("a second handle"))
             .stderr(log)
             .spawn()

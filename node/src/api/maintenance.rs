@@ -40,6 +40,7 @@ impl Service {
                 alarm.alarm().as_str_name()
             ));
         }
+        errors.extend(self.memory_error());
         errors
     }
 }

@@ -32,6 +32,7 @@ pub mod kv;
 pub mod lease;
 pub mod listen;
 pub mod maintenance;
+pub mod memory_pressure;
 mod message_count;
 mod metrics_page;
 pub mod offload;
@@ -47,6 +48,7 @@ mod response_stream;
 pub mod route;
 mod rpc_call;
 mod snapshot;
+mod space;
 mod split_body;
 pub mod v2;
 pub mod watch;
@@ -56,8 +58,7 @@ use std::sync::atomic::{AtomicI64, AtomicUsize};
 
 use prost::Message as _;
 use proto::command::{Command, command::Kind};
-use proto::etcdserverpb::alarm_request::AlarmAction;
-use proto::etcdserverpb::{AlarmRequest, AlarmType, ResponseHeader};
+use proto::etcdserverpb::ResponseHeader;
 use tokio::sync::Semaphore;
 use tonic::Status;
 
@@ -68,7 +69,6 @@ use crate::metrics::{Metrics, request_type};
 use crate::rpc_errors::{self, to_status};
 use crate::state::apply::{ApplyError, Reply, State, permissions};
 use crate::state::auth::{AuthError, Caller, PermissionCheck};
-use crate::util::turns;
 
 pub use request_extensions::{ClientCertificate, FromGateway};
 
@@ -85,6 +85,7 @@ pub struct Service {
     /// random number, which keeps members and restarts apart.
     next_lease_id: Arc<AtomicI64>,
     stop: Arc<graceful_stop::GracefulStop>,
+    memory: Arc<space::MemoryGauge>,
 }
 
 impl Service {
@@ -93,7 +94,8 @@ impl Service {
         let gateway_calls = Arc::new(gateway::permits(member.config.http.streams_max));
         let open_calls = Arc::default();
         let next_lease_id = Arc::new(AtomicI64::new(rand::random()));
-        Self { member, handle, gateway_calls, open_calls, next_lease_id, stop: Arc::default() }
+        let (stop, memory) = Default::default();
+        Self { member, handle, gateway_calls, open_calls, next_lease_id, stop, memory }
     }
 
     /// A response header at `revision`.
@@ -207,33 +209,6 @@ impl Service {
     pub fn is_learner(&self) -> bool {
         let state = self.member.state.read();
         state.members.get(self.member.id()).is_some_and(|member| member.is_learner)
-    }
-
-    /// Refuses a write that would exceed the storage quota, and raises the NOSPACE alarm.
-    pub async fn check_quota(&self, cost: u64) -> Result<(), Status> {
-        if cost == 0 || self.member.has_room_for(cost) {
-            return Ok(());
-        }
-        let raised = self
-            .member
-            .state
-            .read()
-            .alarms
-            .list(AlarmType::Nospace)
-            .iter()
-            .any(|alarm| alarm.member_id == self.member.id());
-        if !raised {
-            let alarm = AlarmRequest {
-                action: AlarmAction::Activate as i32,
-                member_id: self.member.id(),
-                alarm: AlarmType::Nospace as i32,
-            };
-            let service = self.clone();
-            // Not awaited: the request is refused in any case.
-            let raising = async move { service.propose_by_member(Kind::Alarm(alarm)).await };
-            turns::spawn("alarm", raising);
-        }
-        Err(rpc_errors::no_space())
     }
 }
 

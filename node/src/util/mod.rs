@@ -4,6 +4,7 @@ pub mod bytes_codec;
 pub mod faults;
 pub mod go_format;
 pub mod mailbox;
+pub mod memory_limit;
 pub mod planted;
 pub mod poll_times;
 pub mod prometheus;

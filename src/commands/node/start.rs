@@ -36,6 +36,7 @@ async fn run(options: NodeOptions) -> anyhow::Result<()> {
         Some(path) => Some(faults::start(path).context("cannot use the fault file")?),
         None => None,
     };
+    let memory = node::watch_start(report_memory);
     // A start may wait long for other members, so signals must end it, too.
     let started = tokio::select! {
         started = Server::start(config(options, faults)) => Some(started?),
@@ -48,6 +49,8 @@ async fn run(options: NodeOptions) -> anyhow::Result<()> {
     };
     if let Some(ready) = server.take_ready() {
         tokio::spawn(async move {
+            // The log is replayed until then.
+            let _memory = memory;
             if ready.await.is_ok() {
                 service_manager::notify_ready();
             }
@@ -62,6 +65,15 @@ async fn run(options: NodeOptions) -> anyhow::Result<()> {
         tracing::warn!("stopping took too long");
     }
     Ok(())
+}
+
+/// Ends a start that must fail. That is as safe as the failed allocation that would follow.
+fn report_memory(problem: node::StartOverLimit) {
+    if !problem.is_certain {
+        return tracing::error!("{problem}");
+    }
+    tracing::error!(target: crate::logging::FATAL, "{problem}");
+    std::process::exit(1);
 }
 
 /// Whether to log the `:authority` of requests: Go's `GODEBUG=http2debug=2`, which etcd's tests set.

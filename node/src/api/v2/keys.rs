@@ -179,6 +179,10 @@ async fn write(service: &Service, caller: Caller, request: V2Request) -> Result<
     if grows {
         let room = service.check_quota(cost as u64).await;
         room.map_err(|status| raft_error(status.message()))?;
+        // Applying checks the alarm of other members for v3 only.
+        if service.member.state.read().alarms.any(proto::etcdserverpb::AlarmType::Nospace) {
+            return Err(raft_error(ApplyError::NoSpace));
+        }
     }
     let data = permissions::on_behalf(caller, CommandKind::V2(request)).encode_to_vec();
     if data.len() > service.member.config.limits.max_request_bytes {
