@@ -76,7 +76,13 @@ const HINTED_KEY_BYTES_MAX: usize = 100;
 
 /// Parses the text of the file at `path`.
 pub fn read(path: &str, text: &str) -> Result<Settings, FlagError> {
-    let bad = |reason: String| FlagError::ConfigFile { path: path.to_owned(), reason };
+    let bad = |mut reason: String| {
+        // It looks like a space, and comes with text that was copied from a web page.
+        if let Some(at) = text.lines().position(|line| line.contains('\u{a0}')) {
+            reason += &format!("; replace the no-break space in line {} by a space", at + 1);
+        }
+        FlagError::ConfigFile { path: path.to_owned(), reason }
+    };
     let document = yaml::load(text).map_err(|error| bad(error.to_string()))?;
     let mut settings = Settings::of_file(path);
     match (&*document.root, document.ignored_from) {
@@ -244,6 +250,7 @@ mod tests {
             ("client-transport-security: 1", "invalid client-transport-security"),
             ("peer-transport-security:\ncert-file: /x", "invalid peer-transport-security"),
             ("- a\n- b", "not a map"),
+            ("name:\u{a0}a", "no-break space in line 1"),
             ("name: [a", "/etc/etcd.yml"),
             ("heartbeat-interval: fast", "\"fast\" for heartbeat-interval in /etc/etcd.yml"),
             ("heartbeat-interval: {a: 1}", "invalid value for \"heartbeat-interval\""),
