@@ -27,7 +27,7 @@ use crate::util::planted::{Bug, is_planted};
 
 /// How long a confirmation of leadership serves renewals, from the moment it was requested. All
 /// members must agree on it, so it is no flag.
-pub const CONFIRMATION_LIFE: Duration = Duration::from_millis(100);
+pub const CONFIRMATION_LIFE: Duration = Duration::from_millis(250);
 
 /// The lessor and its rules; see the module's documentation.
 pub struct LeaseKeeper {
@@ -41,6 +41,8 @@ pub struct LeaseKeeper {
     since: Duration,
     /// The last confirmation of `leadership` serves renewals until this time.
     confirmed_until: Duration,
+    /// Whether a renewal is getting the next confirmation while the last one still serves.
+    is_refreshing: bool,
 }
 
 /// A renewal in progress.
@@ -85,6 +87,7 @@ impl LeaseKeeper {
             leadership: Leadership::default(),
             since: Duration::ZERO,
             confirmed_until: Duration::ZERO,
+            is_refreshing: false,
         }
     }
 
@@ -145,6 +148,11 @@ impl LeaseKeeper {
         if !is_confirmed && !is_recent && !is_planted(Bug::RenewalUnconfirmed) {
             return RenewalStep::Confirm;
         }
+        // One renewal fetches the next confirmation early, so that the others need not wait.
+        let is_ageing = is_recent && self.confirmed_until < now + CONFIRMATION_LIFE / 2;
+        if is_ageing && !is_confirmed && !std::mem::replace(&mut self.is_refreshing, true) {
+            return RenewalStep::Confirm;
+        }
         if applied < renewal.commit && !is_planted(Bug::LessorPromotedEarly) {
             return RenewalStep::AwaitApplied(renewal.commit);
         }
@@ -165,6 +173,7 @@ impl LeaseKeeper {
         renewal.is_confirmed = true;
         // In a later term, the read index may have come from another leader.
         if self.leads(renewal.term) {
+            self.is_refreshing = false;
             self.confirmed_until = self.confirmed_until.max(renewal.began + CONFIRMATION_LIFE);
         }
     }
@@ -237,7 +246,9 @@ mod tests {
         assert_eq!(first_step(&mut keeper, LEASE, 0, ms(99)), Renewed(5));
         assert_eq!(first_step(&mut keeper, LEASE, 3, ms(99)), AwaitApplied(3));
         assert_eq!(first_step(&mut keeper, LEASE + 1, 0, ms(99)), Confirm);
-        assert_eq!(first_step(&mut keeper, LEASE, 0, ms(100)), Confirm);
+        let ageing = [200, 201, 249].map(|now| first_step(&mut keeper, LEASE, 0, ms(now)));
+        assert_eq!(ageing, [Confirm, Renewed(5), Renewed(5)]);
+        assert_eq!(first_step(&mut keeper, LEASE, 0, ms(250)), Confirm);
         let mut old = keeper.begin(LEASE, 0, ms(10));
         keeper.follow(leading(4), ms(20));
         keeper.promote_if_due(&state(4), ms(20));
@@ -272,8 +283,8 @@ mod tests {
         ];
         let mut keeper = confirmed_leader(true);
         keeper.follow(Leadership { leader: 2, term: 3, is_leader: false }, ms(500));
-        assert_eq!(keeper.apply_delay(&entries, ms(530)), ms(70));
+        assert_eq!(keeper.apply_delay(&entries, ms(530)), ms(220));
         assert_eq!(keeper.apply_delay(&entries[..1], ms(530)), ms(0));
-        assert_eq!(keeper.apply_delay(&entries, ms(600)), ms(0));
+        assert_eq!(keeper.apply_delay(&entries, ms(750)), ms(0));
     }
 }
