@@ -348,6 +348,19 @@ fn a_member_follows_a_leader_that_was_added_while_it_was_down() {
     assert_eq!(cluster.leader(), added);
 }
 
+#[test]
+fn members_dial_the_peer_url_of_an_update_without_a_restart() {
+    let cluster = Cluster::start(Engine::Ours, 3, &[]);
+    let (id, _) = cluster.client(cluster.follower()).leader().unwrap();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let client = cluster.client(cluster.leader());
+    let mut members = pb::cluster_client::ClusterClient::new(client.channel());
+    let peer_ur_ls = vec![format!("http://{}", listener.local_addr().unwrap())];
+    client.wait(members.member_update(pb::MemberUpdateRequest { id, peer_ur_ls })).unwrap();
+    eventually("a connection to the new URL", || listener.accept().map_err(|it| it.to_string()));
+}
+
 /// The directory of the applied state is a cache and may be deleted while a node is down.
 #[test]
 fn a_wiped_state_directory_is_rebuilt() {

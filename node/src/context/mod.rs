@@ -142,10 +142,16 @@ impl ServerContext {
         std::thread::sleep(delay);
     }
 
-    /// Called by the apply thread after entries: starts lease expiry on a new leader.
+    /// Called by the apply thread after entries: starts lease expiry on a new leader, and tells
+    /// the transport of peer URLs and data directories, which ordinary commands change.
     pub fn after_entries(&self) {
         let state = self.state.read();
         self.leases().promote_if_due(&state, self.now());
+        let have_changed = state.members != *self.transport.members();
+        drop(state);
+        if have_changed {
+            self.members_changed();
+        }
     }
 
     /// Passes applied changes on to tokens, watchers and the lessor. Auth changes come first: a

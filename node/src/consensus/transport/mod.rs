@@ -237,12 +237,16 @@ impl Transport {
         let mut links = self.links.write();
         let mut introduced = self.introduced.write();
         introduced.retain(|id, _| !members.is_removed(*id));
+        // Peers learn this member's new URLs from a new connection.
+        let own = self.identity.member_id;
+        let has_moved = (self.members().get(own).zip(members.get(own)))
+            .is_some_and(|(before, now)| before.peer_urls != now.peer_urls);
         links.retain(|id, link| match members.get(*id) {
-            Some(member) => member.peer_urls == link.urls,
+            Some(member) => member.peer_urls == link.urls && !has_moved,
             None => introduced.contains_key(id),
         });
         for member in members.iter() {
-            if member.id != self.identity.member_id && !links.contains_key(&member.id) {
+            if member.id != own && !links.contains_key(&member.id) {
                 links.insert(member.id, self.link(member.id, member.peer_urls.clone()));
             }
         }

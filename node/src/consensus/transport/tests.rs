@@ -150,6 +150,16 @@ async fn a_member_with_an_old_list_reaches_a_peer_that_was_added_or_has_moved() 
         }
         old.transport.set_members(&list);
         assert_eq!(old.transport.protocol_of(2), 2);
+        if has_moved {
+            // The peer itself learns of its move after it has connected.
+            new.transport.set_members(&list);
+            in_time(async {
+                while !old.transport.introduced.read().contains_key(&2) {
+                    tokio::task::yield_now().await;
+                }
+            })
+            .await;
+        }
         new.transport.set_members(&members(&[&old, &new]));
         in_time(async {
             while old.transport.connected_for(2).is_none() {
