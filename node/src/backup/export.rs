@@ -5,8 +5,7 @@
 //! compaction is paused. So the member keeps applying entries while the file is written.
 
 use std::collections::{BTreeMap, HashSet};
-use std::fs::File;
-use std::io::BufWriter;
+use std::io::{BufWriter, Seek, Write};
 use std::ops::ControlFlow;
 
 use super::buckets::{self, Rows};
@@ -42,7 +41,7 @@ pub fn begin(state: &State, pause: CompactionPause) -> BackupJob {
 
 impl BackupJob {
     /// Writes the backup to the empty `file`, and returns the file with its size in bytes. Blocks.
-    pub fn write(self, file: File) -> Result<(File, u64), Error> {
+    pub fn write<F: Write + Seek>(self, file: F) -> Result<(F, u64), Error> {
         let file = BufWriter::with_capacity(BUFFER_BYTES, file);
         let mut writer = bbolt::Writer::new(file)?;
         let mut keys = writer.begin(buckets::KEY.as_bytes());

@@ -60,6 +60,19 @@ pub(super) async fn join(
         .iter()
         .find(|member| member.peer_urls.iter().any(|url| own_urls.contains(url)))
         .ok_or_else(|| Error::NotAMember(own_urls.join(",")))?;
+    begin(members.clone(), own, directories, wal, options, directory_id, store_options)
+}
+
+/// Creates the empty log and store of `own`, which is one of `members`.
+pub(crate) fn begin(
+    members: Members,
+    own: &Member,
+    directories: &Directories,
+    wal: Option<(Wal, Recovered)>,
+    options: WalOptions,
+    directory_id: [u8; 16],
+    store_options: StoreOptions,
+) -> Result<Bootstrapped, Error> {
     let resumes = wal.as_ref().is_some_and(|(_, recovered)| {
         let found = &recovered.identity;
         (found.cluster_id, found.member_id) == (members.cluster_id, own.id)

@@ -14,10 +14,10 @@
 pub mod discovery;
 mod force_new_cluster;
 pub mod initial_cluster;
-mod join;
-mod new_cluster;
+pub(crate) mod join;
+pub(crate) mod new_cluster;
 pub(crate) mod recover;
-mod repair;
+pub(crate) mod repair;
 pub(crate) mod restart;
 
 use std::path::PathBuf;
@@ -132,25 +132,46 @@ pub async fn boot(
     store_options: StoreOptions,
     dialer: &Dialer,
 ) -> Result<Bootstrapped, Error> {
+    match examine(directories, wal_options(config), &store_options)? {
+        Start::Again(log) => {
+            restart_or_repair(config, directories, log, store_options, dialer).await
+        }
+        Start::First(log) => {
+            first_start(config, directories, log, directory_id, store_options, dialer).await
+        }
+    }
+}
+
+/// How a member starts, with its open log.
+pub(crate) enum Start {
+    Again((Wal, Recovered)),
+    /// It has a log if it was stopped during its first start, before it had any state. It has
+    /// acknowledged no write, but a joining member may have voted, so that log is kept.
+    First(Option<(Wal, Recovered)>),
+}
+
+/// Decides by a member's files how it starts, and removes unfinished ones.
+pub(crate) fn examine(
+    directories: &Directories,
+    wal_options: WalOptions,
+    store_options: &StoreOptions,
+) -> Result<Start, Error> {
     snapshot_file::sweep(directories.snapshots.dir())?;
+    let mut log = None;
     if Wal::exists(&directories.wal)? {
-        let (wal, recovered) = Wal::open(&directories.wal, wal_options(config))?;
+        let (wal, recovered) = Wal::open(&directories.wal, wal_options)?;
         if let Some(repaired) = &recovered.repaired {
             tracing::warn!("{repaired}");
         }
-        if !recovered.markers.is_empty() || has_applied_entries(directories, &store_options)? {
-            return restart_or_repair(config, directories, (wal, recovered), store_options, dialer)
-                .await;
+        if !recovered.markers.is_empty() || has_applied_entries(directories, store_options)? {
+            return Ok(Start::Again((wal, recovered)));
         }
-        // Stopped during its first start, before it had any state. It has acknowledged no write,
-        // but a joining member may have voted, so its WAL is kept.
-        let wal = Some((wal, recovered));
-        return first_start(config, directories, wal, directory_id, store_options, dialer).await;
-    }
-    if has_data_without_wal(directories)? {
+        log = Some((wal, recovered));
+    } else if has_data_without_wal(directories)? {
         return Err(Error::LogLost(directories.wal.clone()));
     }
-    first_start(config, directories, None, directory_id, store_options, dialer).await
+    directories.snapshots.remove_unnamed_files()?;
+    Ok(Start::First(log))
 }
 
 /// Whether the directory of a member without a WAL holds applied state, or a snapshot later than
@@ -211,7 +232,6 @@ async fn first_start(
     dialer: &Dialer,
 ) -> Result<Bootstrapped, Error> {
     let options = wal_options(config);
-    directories.snapshots.remove_unnamed_files()?;
     let config = &discovery::resolved(config).await?;
     if config.bootstrap.existing {
         InitialCluster::of(config).check_joining()?;
@@ -234,7 +254,7 @@ fn wal_options(config: &Config) -> WalOptions {
 
 /// The WAL of a new member: the one of an interrupted first start if it has the same identity, or a
 /// new one.
-fn open_new(
+pub(crate) fn open_new(
     existing: Option<(Wal, Identity)>,
     directories: &Directories,
     cluster_id: u64,
@@ -249,8 +269,8 @@ fn open_new(
         }
         other => {
             drop(other);
-            if directories.wal.exists() && Wal::exists(&directories.wal)? {
-                std::fs::remove_dir_all(&directories.wal).map_err(|source| WalError::Io {
+            if Wal::exists(&directories.wal)? {
+                disk::remove_dir_all(&directories.wal).map_err(|source| WalError::Io {
                     op: "remove",
                     path: directories.wal.clone(),
                     source,

@@ -27,6 +27,7 @@ use crate::state::MetaRow;
 use crate::state::apply::{self, Position, State, meta_rows};
 use crate::storage::snapshots::{self, Place, Snapshots};
 use crate::storage::store::{Batch, Compaction, Loaded, Store, StoreError, StoreOptions};
+use crate::util::planted::{Bug, is_planted};
 
 /// Size of the entries that are read from the log at once.
 const REPLAY_BYTES: u64 = 1 << 20;
@@ -86,6 +87,8 @@ pub(crate) fn recover(
     if adopt_snapshot_ahead(wal, log, snapshots, stored)? {
         base = base_snapshot(snapshots, log)?;
     }
+    let loaded =
+        loaded.filter(|_| !is_planted(Bug::LogBehindState) || fit(stored, log) != Fit::Ahead);
     let is_ahead = loaded.is_some() && fit(stored, log) == Fit::Ahead;
     if is_ahead && ahead == StateAhead::Refuse {
         return Err(Error::LogBehindState { log: log.last_index, state: stored.0 });
@@ -131,7 +134,7 @@ fn base_snapshot(snapshots: &Snapshots, log: &Recovered) -> Result<(BaseSnapshot
     let lost = (BaseSnapshot { is_to_replace: true, ..BaseSnapshot::default() }, 0);
     let Some(place) = log.markers.last().map(|it| (it.index, it.term)) else { return Ok(lost) };
     let Some(snapshot) = unless_damaged(snapshots.open(place))? else { return Ok(lost) };
-    if fit(place, log) == Fit::Behind {
+    if fit(place, log) == Fit::Behind && !is_planted(Bug::GapInLogUnnoticed) {
         tracing::warn!(
             snapshot_index = place.0,
             first_log_index = log.first_index,

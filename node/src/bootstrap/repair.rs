@@ -69,6 +69,12 @@ fn known_peers(config: &Config, snapshots: &Snapshots) -> Result<Vec<String>, Er
     Ok(urls.into_iter().filter(|url| !config.listen.advertise_peer.contains(url)).collect())
 }
 
+/// The lowest index of a snapshot that `log` can adopt.
+pub(crate) fn index_min(log: &Recovered) -> u64 {
+    let marked = log.markers.last().map_or(0, |marker| marker.index);
+    marked.max(log.first_index - 1).max(1)
+}
+
 async fn fetch_from(
     member: &Member,
     snapshots: &Snapshots,
@@ -76,8 +82,7 @@ async fn fetch_from(
     dialer: &Dialer,
     timeout: Duration,
 ) -> Result<SnapshotMetadata, TransferError> {
-    let marked = log.markers.last().map_or(0, |marker| marker.index);
-    let index_min = marked.max(log.first_index - 1).max(1);
+    let index_min = index_min(log);
     let request = FetchSnapshotRequest { hello: Some(log.identity.hello(member.id)), index_min };
     let channel = dial::connect(dialer, &member.peer_urls, timeout, 4 * STALL).await;
     let mut client = dial::client(channel.map_err(TransferError::Connect)?);

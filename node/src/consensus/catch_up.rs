@@ -15,6 +15,7 @@ use raft::eraftpb::{Entry, SnapshotMetadata};
 use super::core::RaftCore;
 use super::flow::WINDOW_BYTES;
 use super::router::Effect;
+use crate::util::planted::{Bug, is_planted};
 
 /// The entries after a new snapshot are kept this many ticks for the follower that it was made for.
 const OFFER_TICKS: u64 = 20;
@@ -139,7 +140,9 @@ impl CatchUp {
 
     /// Raft sends the snapshot at `index` to `member`.
     pub fn sending(&mut self, member: u64, index: u64) {
-        self.receivers.insert(member, Receiver { index, heard_at: self.now });
+        if !is_planted(Bug::SnapshotLoop) {
+            self.receivers.insert(member, Receiver { index, heard_at: self.now });
+        }
     }
 
     pub fn sent(&mut self, core: &mut RaftCore, member: u64, ok: bool) {

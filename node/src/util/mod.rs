@@ -9,6 +9,7 @@ pub mod planted;
 pub mod poll_times;
 pub mod prometheus;
 pub mod signal;
+pub mod simulated;
 pub mod tally;
 pub mod task;
 pub mod turns;

@@ -18,6 +18,14 @@ pub enum Bug {
     LessorPromotedEarly,
     /// A member refuses every peer that is not in its member list.
     UnknownLeaderRefused,
+    /// Readers of the store do not notice that a snapshot replaces it.
+    BackupDuringInstall,
+    /// An applied state that is ahead of the log is rebuilt.
+    LogBehindState,
+    /// Segments that are missing between the snapshot and the log are not noticed.
+    GapInLogUnnoticed,
+    /// The log is not held for the receiver of a snapshot.
+    SnapshotLoop,
 }
 
 #[cfg(test)]

@@ -156,7 +156,7 @@ impl Watchers {
 }
 
 /// Reads the changes for a job, up to a bounded number of bytes.
-fn read(
+pub(crate) fn read(
     job: &mut CatchUp,
     store: &Store,
     state: &RwLock<State>,

@@ -37,6 +37,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 pub(super) struct Spares {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
+    /// On a simulated disk, the worker has no thread.
+    #[cfg(test)]
+    stepped: Option<Mutex<Worker>>,
 }
 
 #[derive(Debug, Default)]
@@ -74,11 +77,31 @@ impl Spares {
             reusable: Vec::new(),
             made: 0,
         };
+        #[cfg(test)]
+        if disk::is_simulated(dir) {
+            return Ok(Self { shared, thread: None, stepped: Some(Mutex::new(worker)) });
+        }
         let thread = std::thread::Builder::new()
             .name("wal-spare".into())
             .spawn(|| worker.run())
             .map_err(WalError::io("start the thread that prepares segments in", dir))?;
-        Ok(Self { shared, thread: Some(thread) })
+        Ok(Self {
+            shared,
+            thread: Some(thread),
+            #[cfg(test)]
+            stepped: None,
+        })
+    }
+
+    /// Does the next task of a worker without a thread. Returns false if there is none.
+    #[cfg(test)]
+    pub(super) fn step(&self) -> bool {
+        let Some(worker) = &self.stepped else { return false };
+        let mut state = self.shared.state.lock();
+        let prepares = state.wanted && !matches!(state.ready, Some(Ok(_)));
+        let task = state.retired.pop_front().map(Task::Retire);
+        drop(state);
+        task.or(prepares.then_some(Task::Prepare)).is_some_and(|it| worker.lock().perform(it))
     }
 
     /// Starts the preparation of the first file.
@@ -90,6 +113,8 @@ impl Spares {
     /// Returns the prepared file; waits for it if necessary. `next` applies to the file after it.
     pub(super) fn take(&self, next: Zeros) -> Result<ZeroedFile, WalError> {
         self.start_preparing();
+        #[cfg(test)]
+        while self.shared.state.lock().ready.is_none() && self.step() {}
         let mut state = self.shared.state.lock();
         loop {
             if let Some(ready) = state.ready.take() {
@@ -136,6 +161,10 @@ impl Drop for Spares {
             self.shared.stop.store(true, Ordering::Relaxed);
         }
         self.shared.changed.notify_all();
+        #[cfg(test)]
+        if let Some(worker) = self.stepped.take() {
+            worker.into_inner().run();
+        }
         if let Some(thread) = self.thread.take() {
             // The thread does not panic, and there would be no remedy if it did.
             let _ = thread.join();
@@ -143,6 +172,7 @@ impl Drop for Spares {
     }
 }
 
+#[derive(Debug)]
 struct Worker {
     dir: PathBuf,
     options: WalOptions,
@@ -155,19 +185,23 @@ struct Worker {
 
 impl Worker {
     fn run(mut self) {
-        loop {
-            match self.next_task() {
-                Task::Retire(path) => {
-                    if let Err(error) = self.retire(&path) {
-                        self.shared.state.lock().failure = Some(error);
-                        self.shared.failed.store(true, Ordering::Release);
-                    }
-                }
-                Task::Prepare => self.prepare(),
-                Task::Stop => break,
-            }
-        }
+        while self.perform(self.next_task()) {}
         self.remove_leftovers();
+    }
+
+    /// Returns whether to go on.
+    fn perform(&mut self, task: Task) -> bool {
+        match task {
+            Task::Retire(path) => {
+                if let Err(error) = self.retire(&path) {
+                    self.shared.state.lock().failure = Some(error);
+                    self.shared.failed.store(true, Ordering::Release);
+                }
+            }
+            Task::Prepare => self.prepare(),
+            Task::Stop => return false,
+        }
+        true
     }
 
     fn next_task(&self) -> Task {

@@ -17,6 +17,7 @@ use super::spare::Spares;
 use super::state::LogState;
 use super::{Identity, Recovered, SnapshotMarker, WalError, WalOptions, batch};
 use crate::storage::files;
+use crate::util::simulated;
 
 /// A buffer that has grown beyond this is freed after its sync.
 const BUFFER_BYTES_KEPT: usize = 4 << 20;
@@ -339,6 +340,12 @@ impl Wal {
         self.segments.spares.preparation_error()
     }
 
+    /// On a simulated disk: retires one segment, or prepares the next one.
+    #[cfg(test)]
+    pub fn step_spares(&self) {
+        self.segments.spares.step();
+    }
+
     fn roll(&mut self, record_bytes: usize) -> Result<(), WalError> {
         let old = &self.segments.active;
         let header = Header {
@@ -381,5 +388,5 @@ impl Wal {
 
 /// Random, so that a recycled file never gets the same epoch again. Never 0, the epoch of headers.
 fn new_epoch() -> u64 {
-    rand::random::<u64>() | 1
+    simulated::random_number() | 1
 }

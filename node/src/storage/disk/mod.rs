@@ -114,9 +114,3 @@ pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
 pub(crate) fn is_simulated(path: &Path) -> bool {
     simulated::disk_of(path).is_some()
 }
-
-/// Whether `path` is on a simulated disk, where only the functions of this module can reach it.
-#[cfg(not(test))]
-pub(crate) const fn is_simulated(_path: &Path) -> bool {
-    false
-}

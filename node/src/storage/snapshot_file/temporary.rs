@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::SnapshotError;
 use crate::storage::disk::{self, File};
+use crate::util::simulated;
 
 /// The file is synced in steps of this size. A sync of the log waits for the data that the disk has
 /// queued, and one sync at the end would queue the whole file.
@@ -22,7 +23,7 @@ pub struct Temporary {
 
 impl Temporary {
     pub(super) fn create(dir: &Path) -> Result<Self, SnapshotError> {
-        let path = dir.join(format!("{:016x}.snap.tmp", rand::random::<u64>()));
+        let path = dir.join(format!("{:016x}.snap.tmp", simulated::random_number()));
         let file = File::create_new(&path).map_err(SnapshotError::io("create", &path))?;
         Ok(Self { file, unsynced: 0, path, dir: dir.to_owned(), published: false })
     }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::state::mvcc::Revision;
+use crate::util::simulated;
 
 use super::cell::Checksums;
 use super::engine::Engine;
@@ -22,7 +23,7 @@ use super::run::{Blocks, Changes, Packer, Run, Stored};
 use super::{Compaction, StoreError};
 
 /// Encoded size of the records that a step reads.
-const STEP_BYTES: u64 = 1 << 20;
+const STEP_BYTES: usize = 1 << 20;
 /// A run of less than this size is joined with small neighbours.
 const SMALL_BYTES: usize = 64 << 10;
 /// A file is written again when less than this percentage of it is in use. So the files take at most
@@ -73,7 +74,7 @@ impl CompactionScan {
 
     /// Processes the next runs.
     pub(super) fn step(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
-        let mut read = engine.read_runs(self.next, STEP_BYTES)?;
+        let mut read = engine.read_runs(self.next, simulated::size(STEP_BYTES, 800) as u64)?;
         let older = read.runs.partition_point(|run| run.last.main <= self.revision());
         let done = read.next.is_none() || older < read.runs.len();
         // The run after the older ones may begin before the revision.
@@ -121,7 +122,8 @@ impl Remainder<'_> {
     /// an index.
     fn needs_packing(&self) -> bool {
         let has_too_many_gaps = self.has_changed && self.blocks.is_full();
-        let used_min = SMALL_BYTES.max(self.run.bytes.len() / 100 * USED_PERCENT_MIN);
+        let small = simulated::size(SMALL_BYTES, 150);
+        let used_min = small.max(self.run.bytes.len() / 100 * USED_PERCENT_MIN);
         has_too_many_gaps || self.blocks.bytes() < used_min
     }
 

@@ -20,6 +20,8 @@ use std::thread;
 use std::time::Duration;
 
 use parking_lot::RwLock;
+#[cfg(not(test))]
+use sled::{Batch, Db, Iter};
 
 use crate::state::MetaRow;
 use crate::state::mvcc::{Record, Revision};
@@ -31,6 +33,8 @@ use super::applied_index::StoredMark;
 use super::cell::{self, Kind, Reassembly, Write};
 use super::record_files::RecordFiles;
 use super::run::{Changes, Run, RunCell};
+#[cfg(test)]
+use super::simulated_db::{Batch, Db, Iter, open};
 
 /// Number of attempts and pause while waiting for the lock of a database that this process is about
 /// to close.
@@ -70,7 +74,7 @@ pub(super) struct Rows {
 
 /// An open database.
 pub(super) struct Engine {
-    db: sled::Db,
+    db: Db,
     pub(super) files: RecordFiles,
     dir: PathBuf,
     /// Held for reading by a read, for writing by a write.
@@ -86,7 +90,7 @@ impl Engine {
         let config = sled::Config::new().path(dir).cache_capacity(cache_bytes).flush_every_ms(None);
         let mut tries = 0;
         let db = loop {
-            match guarded(|| config.open().map_err(damaged)) {
+            match guarded(|| open(&config, dir).map_err(damaged)) {
                 Ok(db) => break db,
                 Err(StoreError::Damaged(why)) if why.contains("could not acquire lock") => {
                     tries += 1;
@@ -129,7 +133,7 @@ impl Engine {
         #[cfg(test)]
         self.largest_write.fetch_max(cells.len(), std::sync::atomic::Ordering::Relaxed);
         let count = cells.len();
-        let mut batch = sled::Batch::default();
+        let mut batch = Batch::default();
         file_writes.into_iter().try_for_each(|write| self.files.write(&write))?;
         for (key, value) in cells {
             match value {
@@ -266,7 +270,7 @@ impl Engine {
         })
     }
 
-    fn cells_from(&self, from: Revision) -> sled::Iter {
+    fn cells_from(&self, from: Revision) -> Iter {
         self.db.range(&cell::record_key(from)[..]..&[cell::RECORDS + 1])
     }
 
@@ -290,6 +294,11 @@ impl Engine {
     pub(super) fn size_on_disk(&self) -> u64 {
         directory_size(&self.dir)
     }
+}
+
+#[cfg(not(test))]
+fn open(config: &sled::Config, _dir: &Path) -> sled::Result<Db> {
+    config.open()
 }
 
 /// Frees the pages that a write of `cells` cells has replaced.

@@ -41,6 +41,10 @@ mod record_files;
 mod run;
 mod sealed;
 #[cfg(test)]
+mod simulated_db;
+#[cfg(test)]
+mod stepped;
+#[cfg(test)]
 mod tests;
 mod writer;
 
@@ -57,6 +61,7 @@ use crate::metrics::{CompactionCounts, Histogram};
 use crate::state::MetaRow;
 use crate::state::mvcc::{History, HistoryError, KeyValue, Kv, Record, RecordKind, Revision};
 use crate::storage::codec::CodecError;
+use crate::util::planted::{Bug, is_planted};
 
 pub use applied_index::AppliedMark;
 pub(super) use cell::Checksums;
@@ -191,6 +196,8 @@ struct Handle {
 impl Drop for Handle {
     fn drop(&mut self) {
         self.shared.stop();
+        #[cfg(test)]
+        while self.shared.step() {}
         if let Some(writer) = self.writer.take() {
             // If the writer has panicked, there is nothing left to write.
             let _ = writer.join();
@@ -246,9 +253,9 @@ impl Store {
     }
 
     /// Makes scans fail until the guard is dropped, and those that run now for good.
-    pub fn begin_replacement(&self) -> Replacement<'_> {
+    pub fn begin_replacement(&self) -> Replacement {
         self.shared().epoch.fetch_add(1, Ordering::SeqCst);
-        Replacement { store: self }
+        Replacement { store: self.clone() }
     }
 
     /// The moment at which a reader begins; see [`Store::check_epoch`].
@@ -260,7 +267,11 @@ impl Store {
     /// time must be discarded then.
     pub fn check_epoch(&self, epoch: Epoch) -> Result<(), StoreError> {
         let is_same = epoch.0.is_multiple_of(2) && epoch == self.epoch();
-        if is_same { Ok(()) } else { Err(StoreError::Replaced) }
+        if is_same || is_planted(Bug::BackupDuringInstall) {
+            Ok(())
+        } else {
+            Err(StoreError::Replaced)
+        }
     }
 
     /// Adds the effects of applied entries. Returns at once, unless too much is unwritten.
@@ -440,11 +451,11 @@ impl History for Store {
 pub struct Epoch(u64);
 
 /// Ends the replacement of a store's contents when it is dropped.
-pub struct Replacement<'a> {
-    store: &'a Store,
+pub struct Replacement {
+    store: Store,
 }
 
-impl Drop for Replacement<'_> {
+impl Drop for Replacement {
     fn drop(&mut self) {
         self.store.shared().epoch.fetch_add(1, Ordering::SeqCst);
     }

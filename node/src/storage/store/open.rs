@@ -160,6 +160,11 @@ fn start(
         compact_at: Instant::now(),
         unflushed: 0,
     };
+    #[cfg(test)]
+    if crate::storage::disk::is_simulated(&dir) {
+        *shared.stepped.lock() = Some(writer);
+        return Ok(Store { handle: Arc::new(Handle { shared, writer: None }) });
+    }
     let thread = thread::Builder::new()
         .name("store-writer".into())
         .spawn(move || writer.work())

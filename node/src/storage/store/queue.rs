@@ -14,7 +14,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::state::mvcc::{Record, RecordKind, Revision};
 
@@ -117,6 +117,9 @@ pub(super) struct Shared {
     work: Condvar,
     /// Notified when the writer has made progress.
     progress: Condvar,
+    /// The writer, if it has no thread.
+    #[cfg(test)]
+    pub(super) stepped: Mutex<Option<super::writer::Writer>>,
 }
 
 impl Shared {
@@ -146,7 +149,33 @@ impl Shared {
         };
         let (work, progress) = (Condvar::new(), Condvar::new());
         let (corruption, epoch) = Default::default();
-        Self { directory, options, corruption, epoch, state: Mutex::new(state), work, progress }
+        Self {
+            directory,
+            options,
+            corruption,
+            epoch,
+            state: Mutex::new(state),
+            work,
+            progress,
+            #[cfg(test)]
+            stepped: Mutex::new(None),
+        }
+    }
+
+    fn await_progress(&self, state: &mut MutexGuard<'_, QueueState>) {
+        #[cfg(test)]
+        if crate::storage::disk::is_simulated(state.engine.dir()) {
+            return assert!(MutexGuard::unlocked(state, || self.step()), "the wait would not end");
+        }
+        self.progress.wait(state);
+    }
+
+    /// Whether [`Shared::next_work`] returns at once, if batches do not linger.
+    #[cfg(test)]
+    pub(super) fn has_work(&self, is_compacting: bool) -> bool {
+        let state = self.state.lock();
+        let is_idle = state.commands.is_empty() && state.pending.is_empty() && !state.stopping;
+        !is_idle || (is_compacting && state.pauses == 0)
     }
 
     /// Reads or changes the state, and wakes everyone who waits for progress.
@@ -181,7 +210,7 @@ impl Shared {
     pub(super) fn enqueue(&self, batch: Batch) -> Result<(), StoreError> {
         let mut state = self.state.lock();
         while state.pending_bytes > self.options.pending_limit && state.failed.is_none() {
-            self.progress.wait(&mut state);
+            self.await_progress(&mut state);
         }
         state.check()?;
         let mut last = state.last;
@@ -219,7 +248,7 @@ impl Shared {
         state.awaited = state.awaited.max(target);
         self.work.notify_one();
         while state.written < target.min(state.enqueued) && state.failed.is_none() {
-            self.progress.wait(&mut state);
+            self.await_progress(&mut state);
         }
         state.check()
     }
@@ -231,7 +260,7 @@ impl Shared {
         state.awaited = state.enqueued;
         self.work.notify_one();
         while state.compacted < revision.min(state.scheduled) && state.failed.is_none() {
-            self.progress.wait(&mut state);
+            self.await_progress(&mut state);
         }
         state.check()
     }
@@ -241,7 +270,7 @@ impl Shared {
         let mut state = self.state.lock();
         state.pauses += 1;
         while state.stepping && state.failed.is_none() {
-            self.progress.wait(&mut state);
+            self.await_progress(&mut state);
         }
     }
 
@@ -267,6 +296,8 @@ impl Shared {
             state.commands.push_back((after, command));
             self.work.notify_one();
         }
+        #[cfg(test)]
+        self.step_until_answered(&done);
         // If the writer fails, it drops the sender of the reply.
         done.recv().unwrap_or_else(|_| self.state.lock().check())
     }

@@ -18,6 +18,7 @@ use super::record_files::{FileWrite, RecordFiles};
 use crate::state::mvcc::{Record, Revision};
 use crate::storage::codec::{CodecError, Decoder, put_number, put_signed};
 use crate::storage::record_codec::{self, RecordView};
+use crate::util::simulated;
 
 /// A run of this size will probably fill a file.
 const RESERVE_FROM_BYTES: usize = 16 << 10;
@@ -25,6 +26,14 @@ const RESERVE_FROM_BYTES: usize = 16 << 10;
 const FILE_BYTES_MAX: usize = 512 << 10;
 /// Limit of blocks in one file, so that its index always fits into a cell.
 const BLOCKS_MAX: usize = 200;
+
+fn block_bytes_max() -> usize {
+    simulated::size(BODY_LIMIT, 100)
+}
+
+fn file_bytes_max() -> usize {
+    simulated::size(FILE_BYTES_MAX, 600)
+}
 
 /// The contents of one write.
 #[derive(Default)]
@@ -152,7 +161,7 @@ impl Blocks {
     /// Adds the record at `range`. A gap before it starts a new block.
     pub(super) fn push(&mut self, last: Revision, mut range: Range<usize>) {
         let has_room = |block: &mut Block| {
-            block.range.end == range.start && range.end - block.range.start <= BODY_LIMIT
+            block.range.end == range.start && range.end - block.range.start <= block_bytes_max()
         };
         if let Some(block) = self.0.pop_if(has_room) {
             range.start = block.range.start;
@@ -248,7 +257,7 @@ impl Run {
     /// Whether the run is large, and compaction has left no gap in it.
     pub(super) fn is_dense(&self) -> bool {
         let used: usize = self.blocks.iter().map(Range::len).sum();
-        used == self.bytes.len() && used >= FILE_BYTES_MAX / 2
+        used == self.bytes.len() && used >= file_bytes_max() / 2
     }
 
     /// Size of its file.
@@ -320,7 +329,7 @@ impl Packer {
         let end = self.bytes.len();
         self.sums.add(Checksums::of(revision, end - start));
         self.blocks.push(revision, start..end);
-        if end >= FILE_BYTES_MAX || self.blocks.is_full() {
+        if end >= file_bytes_max() || self.blocks.is_full() {
             self.end_run();
         }
     }
@@ -359,12 +368,12 @@ impl Packer {
             Some(stored) => self.changes.remove_cell(stored.last),
             None => {}
         }
-        let file = if size <= BODY_LIMIT {
+        let file = if size <= block_bytes_max() {
             self.changes.put(last, Kind::Block, &self.bytes);
             None
         } else {
             let begun = self.stored.and_then(|stored| Some((stored.file?, stored.bytes)));
-            let (id, offset) = begun.unwrap_or_else(|| (rand::random(), 0));
+            let (id, offset) = begun.unwrap_or_else(|| (simulated::random_number(), 0));
             self.changes.put_index(id, &self.bytes, &self.blocks);
             let bytes = match is_last && offset == 0 {
                 true => std::mem::take(&mut self.bytes),

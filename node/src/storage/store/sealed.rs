@@ -41,6 +41,8 @@ impl SealedRuns {
         let shared = files.ids()?;
         let store = &self.pause.store;
         let ended = |_| StoreError::Failed(store.is_failed().unwrap_or_default());
+        #[cfg(test)]
+        store.shared().step_until_answered(&self.sealed);
         let Sealed { engine, last, sums } = self.sealed.recv().map_err(ended)?;
         let mut next = Revision::default();
         loop {

@@ -70,25 +70,27 @@ impl Drop for Writer {
 impl Writer {
     /// Runs until the store is dropped or a write fails.
     pub(super) fn work(mut self) {
-        if let Err(error) = self.work_until_stopped() {
+        while self.work_once(self.compaction_scan.as_ref().map(|_| self.compact_at)) {}
+    }
+
+    /// Waits for the next task and does it. Returns whether to go on.
+    pub(super) fn work_once(&mut self, compact_at: Option<Instant>) -> bool {
+        let work = self.shared.next_work(compact_at);
+        let is_last = matches!(work, Work::Stop);
+        let done = match work {
+            Work::Write(batches) => self.write(&batches),
+            Work::Run(command) => self.run(command),
+            Work::CompactionStep => self.compaction_step(),
+            Work::Stop => self.engine.flush(),
+        };
+        if let Err(error) = &done {
             if matches!(error, StoreError::Damaged(_)) {
                 self.shared.directory.mark_corrupt(&error.to_string());
             }
             tracing::error!(%error, "the applied state cannot be written");
             self.shared.fail(error.to_string());
         }
-    }
-
-    fn work_until_stopped(&mut self) -> Result<(), StoreError> {
-        loop {
-            let compact_at = self.compaction_scan.as_ref().map(|_| self.compact_at);
-            match self.shared.next_work(compact_at) {
-                Work::Write(batches) => self.write(&batches)?,
-                Work::Run(command) => self.run(command)?,
-                Work::CompactionStep => self.compaction_step()?,
-                Work::Stop => return self.engine.flush(),
-            }
-        }
+        done.is_ok() && !is_last
     }
 
     fn write(&mut self, batches: &[Arc<PendingBatch>]) -> Result<(), StoreError> {
@@ -387,6 +389,8 @@ fn cost(cells: &[Write]) -> u64 {
 fn remove(engine: &Arc<Engine>) {
     // A read takes milliseconds, and would report a missing file of a record as damage.
     while Arc::strong_count(engine) > 1 {
+        #[cfg(test)]
+        assert!(!disk::is_simulated(engine.dir()), "the wait would not end");
         std::thread::sleep(Duration::from_millis(1));
     }
     if let Err(error) = disk::remove_dir_all(engine.dir()) {

@@ -56,7 +56,8 @@ impl SimulatedDisk {
     /// An empty disk without a limit. Its root exists, durably.
     pub(crate) fn new() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        let name = NEXT.fetch_add(1, Ordering::Relaxed).to_string();
+        // Of one length, because messages with a path are written to files.
+        let name = format!("{:010}", NEXT.fetch_add(1, Ordering::Relaxed));
         let root = Path::new(MOUNTS).join(&name);
         let file_system = Arc::new(Mutex::new(FileSystem::new(root.clone())));
         DISKS.lock().insert(name.clone(), file_system.clone());

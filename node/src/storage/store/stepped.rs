@@ -1,0 +1,44 @@
+//! The writer of a store on a simulated disk. It has no thread: its owner calls [`Store::step`].
+//!
+//! # Invariant
+//! Whoever would wait for the writer does its work instead, so the same calls give the same writes.
+
+use std::time::Instant;
+
+use crossbeam_channel::Receiver;
+
+use super::Store;
+use super::queue::Shared;
+
+impl Store {
+    /// Does one write, command or step of compaction. Returns false if there is none to do.
+    pub(crate) fn step(&self) -> bool {
+        self.shared().step()
+    }
+
+    /// Whether a read has found damage.
+    pub(crate) fn has_found_damage(&self) -> bool {
+        futures::FutureExt::now_or_never(self.corruption()).is_some()
+    }
+}
+
+impl Shared {
+    /// Does nothing if the writer has a thread.
+    pub(super) fn step(&self) -> bool {
+        let mut slot = self.stepped.lock();
+        let Some(writer) = slot.as_mut() else { return false };
+        assert!(self.options.linger.is_zero(), "a writer without a thread cannot linger");
+        let compact_at = writer.compaction_scan.as_ref().map(|_| Instant::now());
+        if !self.has_work(compact_at.is_some()) {
+            return false;
+        }
+        if !writer.work_once(compact_at) {
+            *slot = None;
+        }
+        true
+    }
+
+    pub(super) fn step_until_answered<T>(&self, answer: &Receiver<T>) {
+        while answer.is_empty() && self.step() {}
+    }
+}
