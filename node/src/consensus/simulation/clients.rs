@@ -40,6 +40,7 @@ impl SimulatedCluster {
             94..97 => self.compact(node),
             _ => self.change_members(node),
         }
+        self.back_up_sometimes(node, 5);
         self.hold_lease(node);
         self.watch(node)
     }
@@ -142,7 +143,7 @@ impl SimulatedCluster {
     }
 
     fn compact(&mut self, node: u64) {
-        let revision = self.running(node).applied.state.kv.revision();
+        let revision = self.running(node).state.kv.revision();
         let revision = revision - self.random.between(0, 10) as i64;
         if revision > 0 {
             let request = CompactionRequest { revision, physical: false };
@@ -152,6 +153,10 @@ impl SimulatedCluster {
 
     /// The operator adds, promotes or removes a member.
     fn change_members(&mut self, node: u64) {
+        if self.damaged.is_some() {
+            // The others must stay a quorum.
+            return self.remove_lost(node);
+        }
         let members = self.running(node).links.clone();
         let (voters_min, pause) =
             if self.settings.shrinks { (1, 20 * TICK) } else { (2, 2 * CLIENT_WAIT) };
@@ -179,11 +184,20 @@ impl SimulatedCluster {
         self.change(node, change);
     }
 
+    /// The operator removes the member that has lost its data.
+    pub fn remove_lost(&mut self, node: u64) {
+        if let Some(member_id) = self.lost.filter(|id| self.running(node).links.get(*id).is_some())
+        {
+            let kind = member_change::Kind::Remove as i32;
+            self.change(node, MemberChange { kind, member_id, ..Default::default() });
+        }
+    }
+
     /// Promotes a learner that has caught up. Only the leader knows whether one has.
     fn promote(&mut self, node: u64) {
         let run = self.running(node);
-        let own = run.applied.state.applied.index;
-        let learners = run.applied.state.applied.learners.clone();
+        let own = run.state.applied.index;
+        let learners = run.state.applied.learners.clone();
         let progress = run.router.progress();
         let ready = progress
             .iter()

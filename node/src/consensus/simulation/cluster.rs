@@ -10,20 +10,19 @@ use std::rc::Rc;
 use proto::peer::{self, frame};
 
 use super::PlantedBug;
-use super::applied::{Applied, Saved};
 use super::checker::{Checked, Checker};
-use super::disk::Disk;
+use super::damage::LogCopy;
 use super::lease_checker::{LeaseChecker, RenewalRequest};
 use super::leases::Holder;
 use super::network::identity;
 use super::node::{Node, Running};
 use super::random::{Random, mix};
 use super::settings::Settings;
+use super::snapshots::Transfer;
 use super::watches::Watches;
 use crate::consensus::inputs::Input;
-use crate::state::apply::{Position, State};
 use crate::state::membership::{Member, Members};
-use crate::util::planted;
+use crate::util::{planted, simulated};
 
 /// Virtual time between two ticks of a member.
 pub const TICK: u64 = 10;
@@ -35,7 +34,7 @@ const EVENTS_MAX: u64 = 500_000;
 pub enum Packet {
     Raft(peer::RaftMessage),
     Frame(frame::Kind),
-    Snapshot { message: peer::RaftMessage, saved: Rc<Saved> },
+    Snapshot(Rc<Transfer>),
 }
 
 /// An event at a moment of virtual time.
@@ -45,7 +44,10 @@ pub enum Event {
     Deliver { from: u64, to: u64, packet: Packet },
     Synced { node: u64, incarnation: u64 },
     Apply { node: u64, incarnation: u64 },
-    SnapshotWritten { node: u64, incarnation: u64, saved: Rc<Saved> },
+    WriteSnapshot { node: u64, incarnation: u64 },
+    WriteBackup { node: u64, incarnation: u64 },
+    RoomOnDisk(u64),
+    RestoreLog { node: u64, copy: LogCopy },
     SnapshotReported { node: u64, incarnation: u64, member: u64, ok: bool },
     ReadTimeout { node: u64, incarnation: u64, id: u64 },
     AskAgain { node: u64, incarnation: u64, id: u64 },
@@ -69,7 +71,10 @@ impl Event {
             Self::Deliver { to, .. } => (*to, 0, 3),
             Self::Synced { node, incarnation } => (*node, *incarnation, 4),
             Self::Apply { node, incarnation } => (*node, *incarnation, 6),
-            Self::SnapshotWritten { node, incarnation, .. } => (*node, *incarnation, 7),
+            Self::WriteSnapshot { node, incarnation } => (*node, *incarnation, 7),
+            Self::WriteBackup { node, incarnation } => (*node, *incarnation, 19),
+            Self::RoomOnDisk(_) => (0, 0, 20),
+            Self::RestoreLog { node, .. } => (*node, 0, 21),
             Self::SnapshotReported { node, incarnation, .. } => (*node, *incarnation, 8),
             Self::ReadTimeout { node, incarnation, .. } => (*node, *incarnation, 9),
             Self::AskAgain { node, incarnation, .. } => (*node, *incarnation, 10),
@@ -94,6 +99,19 @@ pub struct NetworkFaults {
     pub delayed: u64,
 }
 
+/// How often things have happened, to show that they were tested.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    /// Processes that have ended at a file operation.
+    pub failures: u64,
+    pub installs: u64,
+    pub repairs: u64,
+    pub backups: u64,
+    pub catch_ups: u64,
+    /// Histories that end without a quorum, because the data of a voter was destroyed.
+    pub destroyed: u64,
+}
+
 /// The state of the whole simulation; see the module's documentation.
 pub struct SimulatedCluster {
     pub settings: Settings,
@@ -112,6 +130,13 @@ pub struct SimulatedCluster {
     pub watches: Watches,
     /// A member that stays down until the faults are healed.
     pub absent: Option<u64>,
+    /// The member whose snapshots or log were damaged.
+    pub damaged: Option<u64>,
+    /// The same member if it never runs again. The operator removes it.
+    pub lost: Option<u64>,
+    /// What a slow network adds to the transfer of a snapshot.
+    pub transfer_time: u64,
+    pub counts: Counts,
     /// Raft messages that were sent earlier, for replays.
     pub past: Vec<(u64, u64, Packet)>,
     pub healed: bool,
@@ -127,7 +152,7 @@ fn initial_member(id: u64) -> Member {
 }
 
 impl SimulatedCluster {
-    /// A cluster that has just been bootstrapped.
+    /// A cluster that is about to start for the first time.
     pub fn new(settings: Settings) -> Self {
         planted::plant(match settings.bug {
             Some(PlantedBug::InProduction(bug)) => Some(bug),
@@ -135,11 +160,7 @@ impl SimulatedCluster {
         });
         let ids: Vec<u64> = (1..=settings.initial_members).collect();
         let members = Members::new(1, ids.iter().map(|id| initial_member(*id)));
-        let mut state = State { members: members.clone(), ..State::default() };
-        state.applied = Position { index: 1, term: 1, voters: ids.clone(), learners: Vec::new() };
-        let mut first = Applied::default();
-        first.state = state;
-        let saved = first.save();
+        simulated::begin();
         let frequent = NetworkFaults { loss: 30, duplicated: 100, delayed: 200 };
         let mut cluster = Self {
             network_faults: if settings.rapid_faults { frequent } else { NetworkFaults::default() },
@@ -156,6 +177,10 @@ impl SimulatedCluster {
             holders: Default::default(),
             watches: Watches::default(),
             absent: None,
+            damaged: None,
+            lost: None,
+            transfer_time: 0,
+            counts: Counts::default(),
             past: Vec::new(),
             healed: false,
             writes: 0,
@@ -163,9 +188,7 @@ impl SimulatedCluster {
             trace: 0,
         };
         for id in ids {
-            cluster
-                .nodes
-                .insert(id, Node::new(id, Disk::bootstrapped(saved.clone()), members.clone()));
+            cluster.nodes.insert(id, Node::new(id, members.clone()));
             cluster.after(0, Event::Start(id));
         }
         cluster.after(5, Event::Clients);
@@ -207,6 +230,7 @@ impl SimulatedCluster {
                 }
             }
             self.handle_event(event)?;
+            self.end_if_failed(node)?;
         }
         self.now = end;
         Ok(())
@@ -222,12 +246,17 @@ impl SimulatedCluster {
                 if self.running(node).ticks.is_multiple_of(5) {
                     self.expire_leases(node);
                 }
+                self.check_gap(node)?;
+                return self.work_in_background(node);
             }
             Event::Wake { node, .. } => return self.run_raft(node),
-            Event::Deliver { from, to, packet } => self.deliver(from, to, packet),
+            Event::Deliver { from, to, packet } => return self.deliver(from, to, packet),
             Event::Synced { node, .. } => return self.synced(node),
             Event::Apply { node, .. } => return self.apply(node),
-            Event::SnapshotWritten { node, saved, .. } => self.snapshot_written(node, saved),
+            Event::WriteSnapshot { node, .. } => return self.write_snapshot(node),
+            Event::WriteBackup { node, .. } => return self.write_backup(node),
+            Event::RoomOnDisk(node) => self.make_room(node),
+            Event::RestoreLog { node, copy } => return self.restore_log(node, copy),
             Event::SnapshotReported { node, member, ok, .. } => {
                 self.input(node, Input::SnapshotSent { member, ok });
             }
@@ -262,37 +291,6 @@ impl SimulatedCluster {
     /// The process of a running member.
     pub fn running(&mut self, node: u64) -> &mut Running {
         self.member(node).run.as_mut().expect("events of a process that does not run are void")
-    }
-
-    fn start(&mut self, node: u64) -> Checked {
-        let settings = self.settings.clone();
-        let is_absent = self.absent == Some(node) && !self.healed;
-        let member = self.member(node);
-        if member.removed || member.runs() || is_absent {
-            return Ok(());
-        }
-        member.disk.loses_votes = settings.has_bug(PlantedBug::VoteNotWritten);
-        member.start(&settings)?;
-        if !member.runs() {
-            return Ok(());
-        }
-        let incarnation = member.incarnation;
-        let applied = &self.running(node).applied;
-        let (index, digest) = (applied.state.applied.index, applied.digest());
-        self.checker.digest(node, index, digest)?;
-        let first = self.random.between(1, TICK + 1);
-        self.after(first, Event::Tick { node, incarnation });
-        self.wake(node, 0);
-        Ok(())
-    }
-
-    /// Ends a process as `kill -9` does.
-    pub fn kill(&mut self, node: u64) {
-        let random = &mut self.random;
-        let Some(member) = self.nodes.get_mut(&node).filter(|member| member.runs()) else { return };
-        member.run = None;
-        member.paused_until = 0;
-        member.disk.crash(random);
     }
 
     /// Sends an input to a member's raft thread.

@@ -7,10 +7,9 @@ use raft::eraftpb::Entry;
 use super::PlantedBug;
 use super::checker::Checked;
 use super::cluster::SimulatedCluster;
-use super::disk::Job;
 use super::node::Work;
 use super::random::mix;
-use crate::consensus::inputs::Input;
+use crate::consensus::inputs::{Input, LogJob};
 use crate::consensus::raft_loop::handle_input;
 use crate::consensus::router::Effect;
 
@@ -73,7 +72,7 @@ impl SimulatedCluster {
 
     pub fn perform(&mut self, node: u64, effect: Effect) -> Checked {
         match effect {
-            Effect::Send(messages) => self.send(node, messages),
+            Effect::Send(messages) => return self.send(node, messages),
             Effect::Forward { to, proposal } => {
                 let (id, term) = (proposal.id, proposal.term);
                 if !self.send_frame(node, to, frame::Kind::Proposal(proposal)) {
@@ -94,12 +93,17 @@ impl SimulatedCluster {
                     Some(first) => log.term(first.index - 1).map_err(|error| error.to_string())?,
                     None => 0,
                 };
+                self.checker.appended(node, before, &persist.entries)?;
                 if self.settings.has_bug(PlantedBug::AckBeforePersist) {
-                    self.send(node, std::mem::take(&mut persist.after));
+                    self.send(node, std::mem::take(&mut persist.after))?;
                     self.input(node, Input::Persisted(persist.number));
                 }
-                self.member(node).disk.queue.push_back(Job::Persist(persist, before));
-                self.begin_sync(node);
+                if let Some(hard_state) = &mut persist.hard_state
+                    && self.settings.has_bug(PlantedBug::VoteNotWritten)
+                {
+                    hard_state.vote = 0;
+                }
+                self.log_job(node, LogJob::Persist(persist));
             }
             Effect::Install(meta) => self.work(node, Work::Install(meta)),
             Effect::Apply(entries) => {
@@ -108,15 +112,9 @@ impl SimulatedCluster {
                 }
             }
             Effect::BuildSnapshot => self.work(node, Work::Snapshot),
-            Effect::Fetch { from, .. } => {
-                let entries = self.member(node).disk.read(from, 5);
-                if entries.is_empty() {
-                    self.input(node, Input::LogReleased(from));
-                }
-                self.input(node, Input::Fetched(entries));
-            }
-            Effect::Trim(_) => {}
-            // Simulated disks never lose synced data.
+            Effect::Fetch { from, bytes } => self.log_job(node, LogJob::Fetch { from, bytes }),
+            Effect::Trim(holds) => self.log_job(node, LogJob::Trim(holds)),
+            // A member whose log was replaced by an older one never runs again.
             Effect::LostEntries(lost) => {
                 return Err(format!("member {node} lost entries: {lost:?}"));
             }
@@ -141,14 +139,22 @@ impl SimulatedCluster {
         }
     }
 
+    /// A member has learned that `entry` is committed.
+    pub fn observe_commit(&mut self, node: u64, entry: &Entry) -> Checked {
+        if entry.index > self.checker.last_committed() {
+            self.watches.committed(entry);
+        }
+        self.checker.committed(node, entry)
+    }
+
     pub fn committed(&mut self, node: u64, entry: Entry) -> Checked {
-        self.checker.committed(node, &entry)?;
+        self.observe_commit(node, &entry)?;
         let early = self.settings.has_bug(PlantedBug::AckBeforePersist);
         let (index, term) = (entry.index, entry.term);
-        if !early && !self.member(node).disk.holds(index, term) {
+        let run = self.running(node);
+        if !early && (index > run.keeper.wal.durable_index() || run.log.has(index, term)) {
             return Err(format!("member {node} applies entry {index} that it could still lose"));
         }
-        let run = self.running(node);
         if std::mem::take(&mut run.skip_next) {
             return Ok(());
         }

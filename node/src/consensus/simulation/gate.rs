@@ -50,7 +50,10 @@ impl SimulatedCluster {
         let now = self.now;
         let member = self.nodes.get_mut(&node).and_then(|member| member.run.as_mut());
         let Some(run) = member else { return Ok(()) };
-        let at = run.applied.state.applied.index;
+        if run.installing.is_some() {
+            return Ok(());
+        }
+        let at = run.state.applied.index;
         let (mut rest, mut confirmed) = (Vec::new(), Vec::new());
         for (index, read) in std::mem::take(&mut run.ready) {
             if index > at {
@@ -58,7 +61,7 @@ impl SimulatedCluster {
             } else if let Some(renewing) = read.renewing {
                 confirmed.push(renewing);
             } else if read.deadline > now {
-                let value = run.applied.state.kv.get(&read.key);
+                let value = run.state.kv.get(&read.key);
                 let value = value.map(|value| value.fields().value);
                 self.checker.read(node, read.floor, at, &read.key, value)?;
             }

@@ -114,7 +114,7 @@ impl SimulatedCluster {
     }
 
     fn continue_renewal(&mut self, node: u64, renewing: Renewing) -> Checked {
-        let (now, applied) = (clock(self.now), self.running(node).applied.state.applied.index);
+        let (now, applied) = (clock(self.now), self.running(node).state.applied.index);
         match self.keeper(node).renew(&renewing.renewal, applied, now) {
             RenewalStep::Renewed(ttl) => {
                 return self.lease_checker.renewed(node, renewing.request, ttl as u64 * SECOND);
@@ -160,7 +160,9 @@ impl SimulatedCluster {
         let now = clock(self.now);
         self.keeper(node);
         let run = self.running(node);
-        run.leases.promote_if_due(&run.applied.state, now);
+        if run.installing.is_none() {
+            run.leases.promote_if_due(&run.state, now);
+        }
     }
 
     /// The leader proposes the revocation of expired leases.

@@ -1,13 +1,14 @@
 //! Deterministic simulation of a whole cluster in one thread with virtual time.
 //!
-//! The members run the production code of the pure parts: [`super::router`] and everything below
-//! it, message validation, admission of peers, the state machine, watch hub, lessor, and recovery
-//! of log and snapshot at startup. Disks, network, apply threads and clients are simulated. A seed
-//! determines everything: message loss, duplication, delay and replay, one-way partitions, pauses,
-//! crashes that lose unsynced writes, slow disks and slow applying, membership changes, snapshots
-//! for lagging followers, leadership transfers. [`checker`], [`lease_checker`] and [`watches`]
-//! verify the guarantees at every step. At the end all faults are healed, and the cluster must
-//! settle and serve requests again.
+//! The members run production code: [`super::router`] and everything below it, message validation,
+//! admission of peers, state machine, watch hub and lessor, and on a simulated disk the log, the
+//! store, snapshots, backups and the start. Threads, network and clients are simulated. A seed
+//! determines everything: the faults of network and processes ([`nemesis`]), those of disks and
+//! files ([`damage`]), and what clients and the operator do.
+//!
+//! [`checker`], [`lease_checker`], [`watches`], [`backups`] and [`machine`] verify the guarantees at
+//! every step. At the end all faults are healed. The cluster must settle and serve requests again,
+//! and keep within the [`bounds`] of catch-up and disk space.
 //!
 //! A failing seed prints one line that reproduces it. `SIM_SEEDS` is the number of seeds to run,
 //! `SIM_SEED` runs a single one, `SIM_LENGTH` is how long faults are injected, in ticks.
@@ -15,27 +16,31 @@
 //! `mutants` tests the simulation itself: bugs that are planted in the simulated threads or in
 //! the production code, each one a known kind of mistake, must be detected within a few seeds.
 
-mod applied;
+mod backups;
+mod bounds;
 mod checker;
 mod clients;
 mod cluster;
 mod consensus;
-mod disk;
+mod damage;
 mod gate;
 mod lease_checker;
 mod leases;
+mod log_thread;
+mod machine;
 mod nemesis;
 mod network;
 mod node;
 mod random;
 mod settings;
+mod snapshots;
 mod threads;
 mod watches;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use checker::Checked;
-use cluster::{SimulatedCluster, TICK};
+use cluster::{Counts, SimulatedCluster, TICK};
 use settings::Settings;
 
 use crate::util::planted::Bug;
@@ -100,6 +105,7 @@ fn try_seeds(first: u64) {
     }
     let (mut writes, mut reads, mut terms) = (0, 0, 0);
     let (mut renewals, mut events) = (0, 0);
+    let mut counts = Vec::new();
     let seeds = number("SIM_SEEDS", 60);
     for seed in first..first + seeds {
         let (outcome, cluster) = run_seed(seed, None);
@@ -115,7 +121,21 @@ fn try_seeds(first: u64) {
         terms += cluster.checker.terms();
         renewals += cluster.lease_checker.renewals;
         events += cluster.watches.events;
+        counts.push(cluster.counts);
     }
+    let sum = |count: fn(&Counts) -> u64| counts.iter().map(count).sum::<u64>();
+    let tested = [
+        ("processes ended at a file operation", sum(|it| it.failures)),
+        ("snapshots installed", sum(|it| it.installs)),
+        ("backups", sum(|it| it.backups)),
+        ("catch-ups", sum(|it| it.catch_ups)),
+    ];
+    println!(
+        "{tested:?}, {} repairs, {} ended without a quorum",
+        sum(|it| it.repairs),
+        sum(|it| it.destroyed)
+    );
+    assert!(tested.iter().all(|(_, count)| *count > 0), "something was not tested: {tested:?}");
     println!("{seeds} seeds: {writes} writes and {reads} reads answered, {terms} leaders");
     println!("{renewals} leases renewed, {events} events watched");
     assert!(renewals > 0 && events > 0, "leases or watches were not tested");
@@ -172,7 +192,7 @@ mod mutants {
 
     #[test]
     fn ack_before_persist() {
-        found(PlantedBug::AckBeforePersist, 40, "without the committed entry");
+        found(PlantedBug::AckBeforePersist, 40, "lost entries");
     }
 
     /// A handwritten scenario, because random runs need thousands of seeds for it: a voter restarts
@@ -218,7 +238,7 @@ mod mutants {
 
     #[test]
     fn same_read_id_on_retry() {
-        found(PlantedBug::SameReadIdOnRetry, 40, "stale read");
+        found_from(17, PlantedBug::SameReadIdOnRetry, 40, "stale read");
     }
 
     /// A handwritten scenario, because random runs need a few hundred seeds for it: the answer to
@@ -262,7 +282,7 @@ mod mutants {
 
     #[test]
     fn refused_in_later_term() {
-        found(PlantedBug::RefusedInLaterTerm, 200, "in the log twice");
+        found_from(54, PlantedBug::RefusedInLaterTerm, 200, "in the log twice");
     }
 
     #[test]
@@ -272,7 +292,7 @@ mod mutants {
 
     #[test]
     fn applied_index_ahead_of_state() {
-        found(PlantedBug::AppliedIndexAheadOfState, 40, "differently");
+        found(PlantedBug::AppliedIndexAheadOfState, 40, "another state");
     }
 
     #[test]
@@ -282,18 +302,18 @@ mod mutants {
 
     #[test]
     fn change_not_saved() {
-        found_from(38, PlantedBug::InProduction(Bug::ChangeNotSaved), 400, "there is no leader");
+        found_from(67, PlantedBug::InProduction(Bug::ChangeNotSaved), 400, "there is no leader");
     }
 
     #[test]
     fn removed_leader_reads() {
-        found_from(67, PlantedBug::InProduction(Bug::RemovedLeaderReads), 400, "stale read");
+        found_from(4, PlantedBug::InProduction(Bug::RemovedLeaderReads), 400, "stale read");
     }
 
     #[test]
     fn renewal_unconfirmed() {
         found_from(
-            50,
+            48,
             PlantedBug::InProduction(Bug::RenewalUnconfirmed),
             400,
             "after its revocation",
@@ -302,11 +322,31 @@ mod mutants {
 
     #[test]
     fn lessor_promoted_early() {
-        found_from(19, PlantedBug::InProduction(Bug::LessorPromotedEarly), 400, "lease ");
+        found_from(23, PlantedBug::InProduction(Bug::LessorPromotedEarly), 400, "lease ");
     }
 
     #[test]
     fn unknown_leader_refused() {
-        found_from(54, PlantedBug::InProduction(Bug::UnknownLeaderRefused), 400, "leader: 0");
+        found_from(13, PlantedBug::InProduction(Bug::UnknownLeaderRefused), 400, "leader: 0");
+    }
+
+    #[test]
+    fn backup_during_install() {
+        found_from(0, PlantedBug::InProduction(Bug::BackupDuringInstall), 400, "a backup");
+    }
+
+    #[test]
+    fn log_behind_state() {
+        found_from(12, PlantedBug::InProduction(Bug::LogBehindState), 400, "starts with less");
+    }
+
+    #[test]
+    fn gap_in_log_unnoticed() {
+        found_from(11, PlantedBug::InProduction(Bug::GapInLogUnnoticed), 400, "keeps a gap");
+    }
+
+    #[test]
+    fn snapshot_loop() {
+        found_from(0, PlantedBug::InProduction(Bug::SnapshotLoop), 400, "to catch up");
     }
 }

@@ -9,6 +9,8 @@ use crate::consensus::inputs::Input;
 
 /// The cluster must settle within this many ticks after the faults are healed.
 const RECOVERY_TICKS: u64 = 600;
+/// A member that is down after this many ticks finds nobody to repair its data.
+const REPAIR_TICKS: u64 = 150;
 /// How often the simulation checks whether the cluster has settled.
 const POLL_INTERVAL: u64 = 5 * TICK;
 
@@ -27,7 +29,8 @@ impl SimulatedCluster {
         }
         let node = self.random.pick(&running);
         let length = self.random.between(1, 40 * TICK);
-        match self.random.between(0, 100) {
+        let kinds = if self.settings.disk_faults { 130 } else { 100 };
+        match self.random.between(0, kinds) {
             0..3 if running.len() > 2 && self.absent.is_none() => {
                 self.absent = Some(node);
                 self.crash(node);
@@ -43,16 +46,22 @@ impl SimulatedCluster {
             84..90 => self.change_network_faults(),
             // A false report: its process runs.
             90..93 => self.report_end(node),
-            _ => self.replay(),
+            93..100 => self.replay(),
+            _ => self.inject_disk_fault(node, length),
         }
     }
 
-    fn crash(&mut self, node: u64) {
+    /// Kills a member, sometimes with its machine, and starts it again later.
+    pub fn crash(&mut self, node: u64) {
         self.kill(node);
         self.report_end(node);
-        if self.random.chance(150) {
+        let draw = if self.healed { 1000 } else { self.random.between(0, 1000) };
+        if draw < 400 {
+            let seed = self.random.next();
+            self.machine(node).lose_power(seed);
+        } else if draw < 500 {
             // The applied state is only a cache of snapshot and log.
-            self.member(node).disk.saved = None;
+            self.delete_state(node);
         }
         let longest = if self.settings.rapid_faults { 3 * TICK } else { 60 * TICK };
         let delay = self.random.between(1, longest);
@@ -78,7 +87,7 @@ impl SimulatedCluster {
     /// Sometimes leadership moves to a member that applies slowly, while a revocation of expired
     /// leases is on its way.
     pub fn disturb_expiry(&mut self, leader: u64) {
-        let voters = self.running(leader).applied.state.applied.voters.clone();
+        let voters = self.running(leader).state.applied.voters.clone();
         if self.healed || voters.is_empty() || !self.random.chance(300) {
             return;
         }
@@ -130,7 +139,7 @@ impl SimulatedCluster {
 
     fn transfer_leadership(&mut self) {
         let Some(leader) = self.leader() else { return };
-        let voters = self.running(leader).applied.state.applied.voters.clone();
+        let voters = self.running(leader).state.applied.voters.clone();
         if !voters.is_empty() {
             // The newest voter is the one that a member with an old list does not know.
             let newest = voters.iter().copied().max().filter(|_| self.random.chance(300));
@@ -161,7 +170,7 @@ impl SimulatedCluster {
     /// Heals all faults and starts all members. The cluster must elect a leader, settle every
     /// proposal, and end in the same state on all members. Then it must still serve requests.
     pub fn recover(&mut self) -> Checked {
-        self.healed = true;
+        (self.healed, self.absent) = (true, None);
         self.blocked.clear();
         self.network_faults = NetworkFaults::default();
         let now = self.now;
@@ -171,9 +180,26 @@ impl SimulatedCluster {
             member.paused_until = member.paused_until.min(now);
             member.slow_disk_until = 0;
             member.slow_apply_until = 0;
+            member.machine.full_until = 0;
+            member.machine.disk.set_capacity(None);
+            if member.machine.disk.has_stopped() {
+                self.kill(node);
+            }
+            self.machine(node).disk.resume();
             self.after(0, Event::Start(node));
         }
+        match self.settle_and_serve() {
+            Err(_) if self.counts.destroyed > 0 => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    fn settle_and_serve(&mut self) -> Checked {
         self.until_settled("after all faults were removed")?;
+        if self.settings.seed.is_multiple_of(2) {
+            self.check_catch_up()?;
+            self.until_settled("after a follower has caught up")?;
+        }
         // A member that falls behind in the meantime gets a snapshot, and then no reply to its own
         // write. Hence several attempts.
         let mut served = false;
@@ -185,8 +211,11 @@ impl SimulatedCluster {
             return Err("a member did not answer five times".to_owned());
         }
         let members = self.serving();
-        self.drain_watchers(&members)?;
-        self.compare_all()
+        self.check_disks(&members)?;
+        self.compare_all()?;
+        members.iter().try_for_each(|node| self.end_if_failed(*node))?;
+        self.until_settled("after the states were compared")?;
+        self.drain_watchers(&members)
     }
 
     /// Whether every member answers a write and a read.
@@ -212,8 +241,29 @@ impl SimulatedCluster {
                 Some(reason) => why = reason,
                 None => return Ok(()),
             }
+            if let Some(leader) = self.leader() {
+                self.remove_lost(leader);
+            }
+            if self.now + (RECOVERY_TICKS - REPAIR_TICKS) * TICK >= end && self.needs_damaged() {
+                self.counts.destroyed = 1;
+                break;
+            }
         }
         Err(format!("no rest within {RECOVERY_TICKS} ticks {when}: {why}"))
+    }
+
+    /// Whether the member with damaged data is down, and some member has no quorum without it.
+    fn needs_damaged(&self) -> bool {
+        let Some(damaged) = self.damaged.map(|id| &self.nodes[&id]) else { return false };
+        let runs = |id: &u64| self.nodes.get(id).is_some_and(|node| node.runs());
+        let mut lists =
+            self.nodes.values().filter_map(|node| Some(&node.run.as_ref()?.state.applied.voters));
+        let has_quorum =
+            |voters: &Vec<u64>| 2 * voters.iter().filter(|id| runs(id)).count() > voters.len();
+        let is_down = !damaged.runs() && (!damaged.removed || self.lost.is_some());
+        is_down
+            && (lists.clone().all(Vec::is_empty)
+                || lists.any(|it| !it.is_empty() && !has_quorum(it)))
     }
 
     /// The state of every member, one per line.
@@ -223,7 +273,7 @@ impl SimulatedCluster {
             let (id, removed) = (node.id, node.removed);
             text += &match &mut node.run {
                 Some(run) => {
-                    let position = &run.applied.state.applied;
+                    let position = &run.state.applied;
                     let (status, links) = (run.router.status(), &run.links);
                     let known: Vec<u64> = links.iter().map(|member| member.id).collect();
                     format!(
@@ -250,7 +300,7 @@ impl SimulatedCluster {
         if end.last_index != last {
             return Some(format!("{last} is committed of {}", end.last_index));
         }
-        let members = self.running(leader).applied.state.members.clone();
+        let members = self.running(leader).state.members.clone();
         for member in members.iter().map(|member| member.id) {
             let Some(node) = self.nodes.get_mut(&member) else {
                 return Some(format!("member {member} is not there"));
@@ -259,7 +309,7 @@ impl SimulatedCluster {
                 return Some(format!("member {member} does not run"));
             };
             let (status, open) = (run.router.status(), run.router.pending_proposals());
-            let applied = run.applied.state.applied.index;
+            let applied = run.state.applied.index;
             if status.leader != leader || applied != last || open > 0 || run.gate.is_busy() {
                 return Some(format!(
                     "member {member}: {status:?}, applied {applied} of {last}, {open} proposals open"
@@ -284,14 +334,13 @@ impl SimulatedCluster {
     fn compare_all(&mut self) -> Checked {
         for node in self.serving() {
             let run = self.running(node);
-            let index = run.applied.state.applied.index;
-            let digest = run.applied.digest();
+            let index = run.state.applied.index;
             let log = run.router.core().log();
             let last = log.last_index().map_err(|error| error.to_string())?;
             if last != index {
                 return Err(format!("member {node} has a log up to {last}, applied up to {index}"));
             }
-            self.checker.digest(node, index, digest)?;
+            self.compare_state(node)?;
         }
         Ok(())
     }

@@ -3,9 +3,10 @@
 //! Raft messages may be lost, delayed, duplicated, and replayed much later. Other frames and
 //! snapshots may be lost or delayed, but arrive at most once, as on the real streams.
 
-use proto::peer::{self, frame};
-use raft::eraftpb::{Message, MessageType, Snapshot};
+use proto::peer::frame;
+use raft::eraftpb::{Message, MessageType};
 
+use super::checker::Checked;
 use super::cluster::{Event, NetworkFaults, Packet, SimulatedCluster, TICK};
 use crate::consensus::inputs::Input;
 use crate::consensus::message;
@@ -21,12 +22,12 @@ pub fn identity(member_id: u64) -> Identity {
 }
 
 impl SimulatedCluster {
-    pub fn send(&mut self, from: u64, messages: Vec<Message>) {
+    pub fn send(&mut self, from: u64, messages: Vec<Message>) -> Checked {
         for mut message in messages {
             let to = message.to;
             if message.get_msg_type() == MessageType::MsgSnapshot {
                 let meta = message.take_snapshot().take_metadata();
-                self.send_snapshot(from, message::to_wire(message), (meta.index, meta.term));
+                self.send_snapshot(from, message::to_wire(message), meta)?;
                 continue;
             }
             self.crash_voter(from, &message);
@@ -43,6 +44,7 @@ impl SimulatedCluster {
                 self.past.push((from, to, packet));
             }
         }
+        Ok(())
     }
 
     /// With rapid faults, members crash right after they have voted and restart before there is a
@@ -84,53 +86,21 @@ impl SimulatedCluster {
         true
     }
 
-    pub fn send_snapshot(&mut self, from: u64, message: peer::RaftMessage, place: (u64, u64)) {
-        let (incarnation, to) = (self.member(from).incarnation, message.to);
-        let saved = self.member(from).disk.snapshots.get(&place).cloned();
-        let lost =
-            self.blocked.contains(&(from, to)) || self.random.chance(self.network_faults.loss);
-        let delay = self.random.between(2, 60);
-        match saved {
-            Some(saved) if !lost => {
-                let packet = Packet::Snapshot { message, saved };
-                self.after(delay, Event::Deliver { from, to, packet });
-            }
-            _ => {
-                let failed =
-                    Event::SnapshotReported { node: from, incarnation, member: to, ok: false };
-                self.after(delay, failed);
-            }
-        }
-    }
-
-    pub fn deliver(&mut self, from: u64, to: u64, packet: Packet) {
-        let heard = self.accepts_sender(from, to);
-        if let Packet::Snapshot { .. } = &packet
-            && let Some(sender) = self.nodes.get(&from)
-        {
-            let incarnation = sender.incarnation;
-            let told = Event::SnapshotReported { node: from, incarnation, member: to, ok: heard };
-            self.after(1, told);
-        }
-        if !heard {
-            return;
-        }
+    pub fn deliver(&mut self, from: u64, to: u64, packet: Packet) -> Checked {
+        let is_heard = self.accepts_sender(from, to);
         match packet {
+            Packet::Snapshot(transfer) => {
+                return self.receive_snapshot(from, to, &transfer, is_heard);
+            }
+            _ if !is_heard => {}
             Packet::Frame(frame) => self.input(to, Input::Frame { from, frame }),
             Packet::Raft(wire) => {
                 if let Ok(message) = message::check(wire, from, to) {
                     self.input(to, Input::Message(message));
                 }
             }
-            Packet::Snapshot { message, saved } => {
-                let Ok(mut message) = message::check(message, from, to) else { return };
-                let mut snapshot = Snapshot::default();
-                snapshot.set_metadata(saved.meta());
-                message.set_snapshot(snapshot);
-                self.member(to).disk.publish(saved);
-                self.input(to, Input::Message(message));
-            }
         }
+        Ok(())
     }
 
     /// Connects to all other members from time to time. This is how a member learns that it was

@@ -1,5 +1,4 @@
-//! One simulated member: the production [`Router`] with a simulated disk, network, apply thread and
-//! clients.
+//! One simulated member: the memory of its process, with the production [`Router`], log and store.
 //!
 //! Models the threads of a real member. Inputs collect while the raft thread sleeps, and are
 //! processed as one batch. The thread of the write-ahead log syncs all waiting records at once. The
@@ -7,24 +6,31 @@
 //! to this member's clients. Reads share one ReadIndex request at a time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::rc::Rc;
 
 use proto::command::MemberChange;
 use raft::eraftpb::{ConfState, Entry, SnapshotMetadata};
 
-use super::applied::{Applied, Saved};
-use super::disk::Disk;
+use super::PlantedBug;
+use super::backups::Backup;
+use super::checker::Checked;
+use super::cluster::{Event, SimulatedCluster, TICK};
 use super::leases::{self, Renewing};
-use super::settings::Settings;
+use super::log_thread::LogQueue;
+use super::machine::Machine;
 use super::watches::MemberHub;
-use crate::bootstrap;
+use crate::bootstrap::Bootstrapped;
 use crate::consensus::core::RaftCore;
 use crate::consensus::inputs::Input;
+use crate::consensus::log_keeper::LogKeeper;
 use crate::consensus::proposals::Proposal;
 use crate::consensus::read_gate::ReadGate;
 use crate::consensus::router::Router;
 use crate::context::lease_keeper::LeaseKeeper;
+use crate::state::MetaRow;
+use crate::state::apply::State;
 use crate::state::membership::Members;
+use crate::storage::snapshots::SnapshotJob;
+use crate::storage::store::{Replacement, Store};
 
 /// A job for the apply thread.
 pub enum Work {
@@ -39,6 +45,7 @@ pub struct PendingChange {
     pub origin: (u64, u64),
     /// `None` if it was refused.
     pub change: Option<MemberChange>,
+    pub meta_rows: Vec<MetaRow>,
     /// Raft's answer.
     pub conf_state: crossbeam_channel::Receiver<Option<ConfState>>,
 }
@@ -59,7 +66,7 @@ pub struct Node {
     pub id: u64,
     /// Number of starts. Events of an earlier incarnation are ignored.
     pub incarnation: u64,
-    pub disk: Disk,
+    pub machine: Machine,
     /// The member was removed from the cluster and has stopped.
     pub removed: bool,
     /// `None` while the process does not run.
@@ -78,12 +85,24 @@ pub struct Running {
     pub wakes: bool,
     pub ticks: u64,
     pub tick_due: bool,
-    pub applied: Applied,
+    pub keeper: LogKeeper,
+    pub log: LogQueue,
+    pub store: Store,
+    pub state: State,
+    /// An error ends the process after this event.
+    pub has_failed: bool,
     pub work: VecDeque<Work>,
     pub applier_busy: bool,
     /// Set while the apply thread waits for raft's answer to a configuration change.
     pub at_change: Option<PendingChange>,
-    pub building: bool,
+    pub snapshot_job: Option<SnapshotJob>,
+    /// A snapshot could not be made, so the next one waits.
+    pub has_missed_snapshot: bool,
+    pub snapshots_received: u64,
+    pub installing: Option<(SnapshotMetadata, Replacement)>,
+    /// For how many ticks the log has not continued the newest snapshot.
+    pub gap_ticks: u64,
+    pub backup: Option<Backup>,
     pub links: Members,
     /// The peers that it has accepted, and can answer even if `links` lacks them.
     pub introduced: BTreeSet<u64>,
@@ -104,11 +123,11 @@ pub struct Running {
 }
 
 impl Node {
-    pub fn new(id: u64, disk: Disk, contacts: Members) -> Self {
+    pub fn new(id: u64, contacts: Members) -> Self {
         Self {
             id,
             incarnation: 0,
-            disk,
+            machine: Machine::new(),
             removed: false,
             run: None,
             paused_until: 0,
@@ -118,69 +137,70 @@ impl Node {
         }
     }
 
-    /// Starts the process from the contents of the disk.
-    pub fn start(&mut self, settings: &Settings) -> Result<(), String> {
-        let recovered = self.disk.recover();
-        let snapshot = self.disk.newest_snapshot();
-        let (applied, meta) = match snapshot {
-            None if !self.disk.is_blank() => {
-                return Err(format!("member {}: its snapshot file is lost", self.id));
-            }
-            None => (Applied::default(), SnapshotMetadata::default()),
-            Some(snapshot) => {
-                let meta = snapshot.meta();
-                let fits = |saved: &&Rc<Saved>| {
-                    let (index, term) = (saved.position.index, saved.position.term);
-                    index >= meta.index
-                        && index <= recovered.last_index
-                        && recovered.term_at(index).is_none_or(|found| found == term)
-                };
-                let ground = self.disk.saved.as_ref().filter(fits).unwrap_or(&snapshot);
-                (Applied::load(ground), meta)
-            }
-        };
-        if applied.state.members.is_removed(self.id) {
-            self.removed = true;
-            return Ok(());
+    /// Whether the process runs.
+    pub fn runs(&self) -> bool {
+        self.run.is_some()
+    }
+}
+
+impl Running {
+    /// Whether a snapshot has replaced the log, or is about to, and is not installed.
+    pub fn will_install(&mut self) -> bool {
+        self.router.core().log().start() > self.state.applied.index
+    }
+}
+
+impl SimulatedCluster {
+    /// Starts the threads of a member that has opened its files.
+    pub fn begin_process(&mut self, node: u64, booted: Bootstrapped) -> Checked {
+        let Bootstrapped { wal, store, state, log, members, base, alone, .. } = booted;
+        let (settings, index) = (self.settings.clone(), state.applied.index);
+        // A start may apply entries that no member has reported as committed.
+        let unseen = self.checker.last_committed().max(1) + 1;
+        if unseen <= index {
+            let entries = wal.read(unseen, u64::MAX).map_err(|error| error.to_string())?;
+            let mut replayed = entries.iter().take_while(|entry| entry.index <= index);
+            replayed.try_for_each(|entry| self.observe_commit(node, entry))?;
         }
-        let index = applied.state.applied.index;
-        let unapplied = self.disk.read(index + 1, usize::MAX);
-        let log = bootstrap::restart::log_view(&recovered, unapplied, &applied.state, &meta);
-        let config = settings.raft_config(self.id, index);
+        let config = settings.raft_config(node, index);
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let mut core = RaftCore::new(&config, log, &logger).map_err(|error| error.to_string())?;
-        self.incarnation += 1;
-        if applied.state.applied.voters == [self.id] {
+        if alone {
             core.campaign();
         } else {
             core.advance_election(config.election_tick - 1);
         }
-        let router =
-            Router::new(self.id, core, index, settings.proposal_ticks, settings.log_limits());
-        let links = if self.disk.is_blank() {
-            self.contacts.clone()
-        } else {
-            applied.state.members.clone()
-        };
-        let first_id = self.incarnation << 32;
+        let router = Router::new(node, core, index, settings.proposal_ticks, settings.log_limits());
+        let member = self.member(node);
+        member.incarnation += 1;
+        let (incarnation, first_id) = (member.incarnation, member.incarnation << 32);
         let first_read =
-            if settings.has_bug(super::PlantedBug::SameReadIdsAfterRestart) { 0 } else { first_id };
-        self.run = Some(Running {
+            if settings.has_bug(PlantedBug::SameReadIdsAfterRestart) { 0 } else { first_id };
+        member.run = Some(Running {
             router,
             inbox: VecDeque::new(),
             wakes: false,
             ticks: 0,
             tick_due: false,
             introduced: BTreeSet::new(),
-            watch: MemberHub::new(&applied.state),
+            watch: MemberHub::new(&state),
             leases: leases::new_keeper(),
             renewals: Vec::new(),
-            applied,
+            keeper: LogKeeper::new(wal, store.clone(), &base, settings.log_sizes),
+            log: LogQueue::default(),
+            store,
+            state,
+            has_failed: false,
             work: VecDeque::new(),
             applier_busy: false,
             at_change: None,
-            building: false,
-            links,
+            snapshot_job: None,
+            has_missed_snapshot: false,
+            snapshots_received: 0,
+            installing: None,
+            gap_ticks: 0,
+            backup: None,
+            links: members,
             gate: ReadGate::new(first_read),
             ready: Vec::new(),
             clients: BTreeMap::new(),
@@ -189,11 +209,10 @@ impl Node {
             seen_term: 0,
             skip_next: false,
         });
-        Ok(())
-    }
-
-    /// Whether the process runs.
-    pub fn runs(&self) -> bool {
-        self.run.is_some()
+        let first = self.random.between(1, TICK + 1);
+        self.after(first, Event::Tick { node, incarnation });
+        self.wake(node, 0);
+        self.start_new_members(node);
+        self.compare_state(node)
     }
 }

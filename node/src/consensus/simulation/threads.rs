@@ -1,66 +1,30 @@
-//! The threads of a simulated member that write the write-ahead log and apply entries.
+//! The apply thread of a simulated member: the production [`apply`] on the production store.
 
-use std::rc::Rc;
+use std::ops::ControlFlow;
 
-use proto::command::member_change;
-use raft::eraftpb::{Entry, SnapshotMetadata};
+use prost::Message as _;
+use proto::command::{Command, member_change};
+use raft::eraftpb::Entry;
 
 use super::PlantedBug;
-use super::applied::{Applied, Saved};
 use super::checker::Checked;
 use super::cluster::{Event, SimulatedCluster, TICK};
-use super::disk::{Disk, Job};
 use super::node::{Node, PendingChange, Work};
-use crate::consensus::entry::{entry_origin, is_change};
+use super::random::{hash, mix};
+use crate::consensus::entry::{decode_change, entry_origin, is_change};
 use crate::consensus::inputs::Input;
+use crate::state::apply::{self, State, meta_rows};
+use crate::state::mvcc::{Record, RecordKind, Revision};
+use crate::storage::record_codec;
+use crate::storage::snapshots;
+use crate::storage::store::{Batch, Compaction, Store, StoreError};
 
 /// A removed member stops after this time.
 const REMOVED_GRACE: u64 = 10 * TICK;
+/// The whole states of the members are compared after this many entries.
+const COMPARE_ENTRIES: u64 = 32;
 
 impl SimulatedCluster {
-    pub fn begin_sync(&mut self, node: u64) {
-        let (now, incarnation) = (self.now, self.member(node).incarnation);
-        if !self.member(node).disk.begin_sync() {
-            return;
-        }
-        let slow = self.member(node).slow_disk_until > now;
-        let took = if slow {
-            self.random.between(5, 200)
-        } else if self.settings.rapid_faults && !self.healed {
-            self.random.between(0, 20)
-        } else {
-            self.random.between(0, 3)
-        };
-        self.after(took, Event::Synced { node, incarnation });
-    }
-
-    pub fn synced(&mut self, node: u64) -> Checked {
-        let early = self.settings.has_bug(PlantedBug::AckBeforePersist);
-        let random = &mut self.random;
-        let jobs = match self.nodes.get_mut(&node) {
-            Some(member) => member.disk.end_sync(random),
-            None => Vec::new(),
-        };
-        for job in jobs {
-            let Job::Persist(persist, before) = job else {
-                self.member(node).disk.prune();
-                continue;
-            };
-            self.checker.appended(node, before, &persist.entries)?;
-            if !early {
-                self.input(node, Input::Persisted(persist.number));
-            }
-            self.send(node, persist.after);
-        }
-        if self.random.chance(10) {
-            self.work(node, Work::Snapshot);
-        }
-        self.begin_sync(node);
-        Ok(())
-    }
-
-    // The apply thread.
-
     pub fn work(&mut self, node: u64, work: Work) {
         self.running(node).work.push_back(work);
         self.begin_work(node);
@@ -70,49 +34,61 @@ impl SimulatedCluster {
         let (now, incarnation) = (self.now, self.member(node).incarnation);
         let slow = self.member(node).slow_apply_until > now;
         let run = self.running(node);
-        if run.applier_busy || run.at_change.is_some() || run.work.is_empty() {
+        let installs = run.installing.is_some();
+        if run.applier_busy || run.at_change.is_some() || (run.work.is_empty() && !installs) {
             return;
         }
         run.applier_busy = true;
-        let took = if slow { self.random.between(5, 100) } else { self.random.between(0, 2) };
+        let (low, high) = if slow { (5, 100) } else { (0, if installs { 3 * TICK } else { 2 }) };
+        let took = self.random.between(low, high);
         self.after(took, Event::Apply { node, incarnation });
     }
 
     pub fn apply(&mut self, node: u64) -> Checked {
         self.running(node).applier_busy = false;
+        self.finish_install(node)?;
         let batch = self.random.between(1, 30);
         let mut applied = None;
         for _ in 0..batch {
+            if self.running(node).has_failed {
+                break;
+            }
             match self.running(node).work.pop_front() {
-                Some(Work::Entry(entry)) => {
-                    if self.waits_before(node, &entry) {
-                        break;
-                    }
+                Some(Work::Entry(entry)) if self.waits_before(node, &entry) => break,
+                Some(Work::Entry(entry)) if is_change(&entry) => {
                     // Raft must know the applied index before it gets a configuration change.
-                    if is_change(&entry)
-                        && let Some(index) = applied.take()
-                    {
-                        self.input(node, Input::Applied(index));
-                    }
-                    self.apply_entry(node, &entry)?;
-                    if is_change(&entry) {
-                        break;
-                    }
+                    applied.take().into_iter().for_each(|index| self.report_applied(node, index));
+                    self.apply_change(node, &entry)?;
+                    break;
+                }
+                Some(Work::Entry(entry)) => {
+                    self.apply_command(node, &entry)?;
                     applied = Some(entry.index);
                 }
-                Some(Work::Install(meta)) => applied = Some(self.install(node, &meta)?),
-                Some(Work::Snapshot) => self.begin_snapshot(node),
+                Some(Work::Install(meta)) => {
+                    self.begin_install(node, meta);
+                    break;
+                }
+                Some(Work::Snapshot) => self.begin_snapshot(node)?,
                 None => break,
             }
         }
-        if let Some(index) = applied {
-            self.input(node, Input::Applied(index));
-            self.save_sometimes(node);
+        if self.running(node).has_failed {
+            return Ok(());
         }
+        applied.into_iter().for_each(|index| self.report_applied(node, index));
         self.promote_lessor(node);
         self.finish_reads(node)?;
         self.begin_work(node);
         Ok(())
+    }
+
+    pub fn report_applied(&mut self, node: u64, index: u64) {
+        // With that bug, entries are applied before they are on disk.
+        if !self.settings.has_bug(PlantedBug::AckBeforePersist) {
+            self.machine(node).applied = index;
+        }
+        self.input(node, Input::Applied(index));
     }
 
     /// Puts `entry` back if the apply thread has to sleep before it.
@@ -128,30 +104,73 @@ impl SimulatedCluster {
         delay > 0
     }
 
-    pub fn apply_entry(&mut self, node: u64, entry: &Entry) -> Checked {
-        let run = self.running(node);
-        let at = run.applied.state.applied.index;
-        if entry.index != at + 1 && !self.settings.has_bug(PlantedBug::SkipAfterSnapshot) {
-            return Err(format!("member {node} applies entry {} after {at}", entry.index));
+    fn advance(&mut self, node: u64, entry: &Entry) -> Checked {
+        let may_skip = self.settings.has_bug(PlantedBug::SkipAfterSnapshot);
+        let position = &mut self.running(node).state.applied;
+        if entry.index != position.index + 1 && !may_skip {
+            return Err(format!(
+                "member {node} applies entry {} after {}",
+                entry.index, position.index
+            ));
         }
+        (position.index, position.term) = (entry.index, entry.term);
+        Ok(())
+    }
+
+    /// All members must give the same reply to the entry that was just applied.
+    fn compare_reply(&mut self, node: u64, reply: &dyn std::fmt::Debug) -> Checked {
+        let State { kv, applied, .. } = &self.running(node).state;
+        let marks = mix(kv.revision().unsigned_abs()) ^ kv.compacted().unsigned_abs();
+        let index = applied.index;
+        self.checker.applied(node, index, hash(format!("{reply:?}").as_bytes()) ^ marks)
+    }
+
+    fn apply_command(&mut self, node: u64, entry: &Entry) -> Checked {
+        self.advance(node, entry)?;
+        let Some(command) = command_of(entry) else { return self.enqueue(node, Batch::default()) };
         let run = self.running(node);
-        let outcome = run.applied.apply(entry, is_change(entry));
-        self.checker.applied(node, entry.index, outcome.reply)?;
-        self.notify_watchers(node, &outcome.changes, outcome.compacted);
-        self.track_leases(node, &outcome.leases)?;
-        if is_change(entry) {
-            let (conf_change, change) = outcome.change.unzip();
-            let (done, conf_state) = crossbeam_channel::bounded(1);
-            let origin = entry_origin(entry);
-            self.running(node).at_change = Some(PendingChange { origin, change, conf_state });
-            self.input(node, Input::Change { change: conf_change, done });
-            return Ok(());
-        }
-        if entry.index.is_multiple_of(8) {
-            let digest = self.running(node).applied.digest();
-            self.checker.digest(node, entry.index, digest)?;
+        let done = apply::apply(&mut run.state, &run.store, command);
+        let batch = Batch {
+            records: done.changes.iter().flatten().map(|it| it.record.clone()).collect(),
+            meta_rows: done.meta_rows,
+            compaction: done.compacted.map(|_| Compaction::of(&run.state.kv)),
+            ..Batch::default()
+        };
+        run.watch.notify(&done.changes, done.compacted);
+        self.compare_reply(node, &done.reply)?;
+        self.enqueue(node, batch)?;
+        self.track_leases(node, &done.leases)?;
+        if entry.index.is_multiple_of(COMPARE_ENTRIES) {
+            self.compare_state(node)?;
         }
         self.reply(node, entry_origin(entry), entry.index)
+    }
+
+    /// Passes `batch` to the store, with the position of the state.
+    fn enqueue(&mut self, node: u64, batch: Batch) -> Checked {
+        let is_ahead = self.settings.has_bug(PlantedBug::AppliedIndexAheadOfState);
+        let run = self.running(node);
+        let mark = snapshots::mark(&run.state);
+        if is_ahead {
+            let early = run.store.enqueue(Batch { mark: mark.clone(), ..Batch::default() });
+            let _ = early.and_then(|()| run.store.flush());
+        }
+        let enqueued = run.store.enqueue(Batch { mark, ..batch });
+        enqueued.or_else(|error| self.fail(node, &error, false))
+    }
+
+    fn apply_change(&mut self, node: u64, entry: &Entry) -> Checked {
+        self.advance(node, entry)?;
+        let (conf_change, change) = decode_change(entry).ok_or("a change cannot be decoded")?;
+        let outcome = apply::change_members(&mut self.running(node).state, &change);
+        self.compare_reply(node, &outcome.as_ref().err())?;
+        let (conf_change, change) = outcome.is_ok().then_some((conf_change, change)).unzip();
+        let (done, conf_state) = crossbeam_channel::bounded(1);
+        let (origin, meta_rows) = (entry_origin(entry), outcome.unwrap_or_default());
+        self.running(node).at_change =
+            Some(PendingChange { origin, change, meta_rows, conf_state });
+        self.input(node, Input::Change { change: conf_change, done });
+        Ok(())
     }
 
     pub fn reply(&mut self, node: u64, origin: (u64, u64), index: u64) -> Checked {
@@ -169,15 +188,16 @@ impl SimulatedCluster {
     /// Raft has answered to the configuration change that the apply thread waits at.
     pub fn changed(&mut self, node: u64) -> Checked {
         let run = self.running(node);
-        let Some(PendingChange { origin, change, conf_state }) = run.at_change.take() else {
+        let Some(PendingChange { origin, change, meta_rows, conf_state }) = run.at_change.take()
+        else {
             return Err(format!(
                 "member {node}: raft answered a change that the apply thread does not wait for"
             ));
         };
         match conf_state.try_recv().ok().flatten() {
             Some(conf_state) => {
-                run.applied.state.applied.voters = conf_state.get_voters().to_vec();
-                run.applied.state.applied.learners = conf_state.get_learners().to_vec();
+                run.state.applied.voters = conf_state.get_voters().to_vec();
+                run.state.applied.learners = conf_state.get_learners().to_vec();
             }
             None if change.is_some() => {
                 return Err(format!(
@@ -186,89 +206,74 @@ impl SimulatedCluster {
             }
             None => {}
         }
-        run.links = run.applied.state.members.clone();
-        let links = run.links.clone();
-        let index = run.applied.state.applied.index;
-        if let Some(change) = change {
-            match change.kind() {
-                member_change::Kind::Remove if change.member_id == node => {
-                    let pause = self.pause_removed(node);
-                    self.after(pause + REMOVED_GRACE, Event::Leave(node));
-                }
-                member_change::Kind::Remove => self.crash_after_removal(node),
-                member_change::Kind::Add if !self.nodes.contains_key(&change.member_id) => {
-                    let joiner = Node::new(change.member_id, Disk::default(), links);
-                    self.nodes.insert(change.member_id, joiner);
-                    let delay = self.random.between(0, 20 * TICK);
-                    self.after(delay, Event::Start(change.member_id));
-                }
-                _ => {}
+        run.links = run.state.members.clone();
+        let index = run.state.applied.index;
+        self.enqueue(node, Batch { meta_rows, ..Batch::default() })?;
+        self.start_new_members(node);
+        match change.filter(|it| it.kind() == member_change::Kind::Remove) {
+            Some(change) if change.member_id == node => {
+                let pause = self.pause_removed(node);
+                self.after(pause + REMOVED_GRACE, Event::Leave(node));
             }
+            Some(_) => self.crash_after_removal(node),
+            None => {}
         }
         self.reply(node, origin, index)?;
-        self.input(node, Input::Applied(index));
+        self.report_applied(node, index);
         self.finish_reads(node)?;
         self.begin_work(node);
         Ok(())
     }
 
-    pub fn save_sometimes(&mut self, node: u64) {
-        // A configuration change is saved together with raft's resulting configuration, or not at
-        // all.
-        let in_between = self.running(node).at_change.is_some();
-        if in_between || !self.random.chance(150) {
-            return;
+    /// The operator starts the members that `node` is the first to know.
+    pub fn start_new_members(&mut self, node: u64) {
+        let members = self.running(node).links.clone();
+        for id in members.iter().map(|member| member.id) {
+            if !self.nodes.contains_key(&id) {
+                self.nodes.insert(id, Node::new(id, members.clone()));
+                let delay = self.random.between(0, 20 * TICK);
+                self.after(delay, Event::Start(id));
+            }
         }
-        let ahead = self.settings.has_bug(PlantedBug::AppliedIndexAheadOfState);
-        let saved = self.running(node).applied.save();
-        let disk = &mut self.member(node).disk;
-        disk.saved = match disk.saved.take() {
-            Some(before) if ahead => Some(Rc::new(before.with_position(saved.position.clone()))),
-            _ => Some(saved),
-        };
     }
 
-    pub fn install(&mut self, node: u64, meta: &SnapshotMetadata) -> Result<u64, String> {
-        let skip = self.settings.has_bug(PlantedBug::SkipAfterSnapshot);
-        let hub_is_forgotten = self.settings.has_bug(PlantedBug::HubNotRestored);
-        let place = (meta.index, meta.term);
-        let member = self.member(node);
-        let saved = member.disk.snapshots.get(&place).cloned();
-        let saved =
-            saved.ok_or_else(|| format!("member {node}: snapshot {place:?} is not there"))?;
-        member.disk.saved = None;
-        member.disk.queue.push_back(Job::Snapshot { meta: meta.clone(), release: meta.index });
+    /// Compares the state in memory and in the store with that of the others at the same index.
+    pub fn compare_state(&mut self, node: u64) -> Checked {
         let run = self.running(node);
-        run.applied = Applied::load(&saved);
-        run.links = run.applied.state.members.clone();
-        if !hub_is_forgotten {
-            run.watch.restored(&run.applied.state);
+        let index = run.state.applied.index;
+        match digest(&run.state, &run.store) {
+            Ok(digest) => self.checker.digest(node, index, digest),
+            Err(error) => self.fail(node, &error, true),
         }
-        run.skip_next = skip;
-        let digest = run.applied.digest();
-        self.checker.digest(node, meta.index, digest)?;
-        self.begin_sync(node);
-        Ok(meta.index)
     }
+}
 
-    pub fn begin_snapshot(&mut self, node: u64) {
-        let incarnation = self.member(node).incarnation;
-        let run = self.running(node);
-        if std::mem::replace(&mut run.building, true) {
-            return;
+/// The command of an entry, if it has one.
+pub fn command_of(entry: &Entry) -> Option<Command> {
+    Command::decode(entry.data.clone()).ok().filter(|_| !is_change(entry) && !entry.data.is_empty())
+}
+
+/// A hash of the whole state, with the history that compaction keeps.
+fn digest(state: &State, store: &Store) -> Result<u64, StoreError> {
+    let mut bytes = meta_rows::encode_rows(meta_rows::dump(state));
+    for value in state.kv.current() {
+        let revision = Revision::new(value.fields().mod_revision, 0);
+        record_codec::encode(
+            &Record { revision, kind: RecordKind::Put(value.clone()) },
+            &mut bytes,
+        );
+    }
+    let Compaction { revision, keep } = Compaction::of(&state.kv);
+    store.scan(Revision::default(), i64::MAX, &mut |record| {
+        if record.revision.main > revision || keep.contains(&record.revision) {
+            record_codec::encode(&record, &mut bytes);
         }
-        let saved = run.applied.save();
-        let took = self.random.between(1, 50);
-        self.after(took, Event::SnapshotWritten { node, incarnation, saved });
-    }
-
-    pub fn snapshot_written(&mut self, node: u64, saved: Rc<Saved>) {
-        let meta = saved.meta();
-        let disk = &mut self.member(node).disk;
-        disk.publish(saved);
-        disk.queue.push_back(Job::Snapshot { meta: meta.clone(), release: meta.index });
-        self.running(node).building = false;
-        self.begin_sync(node);
-        self.input(node, Input::SnapshotBuilt(meta));
-    }
+        ControlFlow::Continue(())
+    })?;
+    // Raft returns the members in no particular order.
+    let mut position = state.applied.clone();
+    position.voters.sort_unstable();
+    position.learners.sort_unstable();
+    let conf = format!("{:?} {:?}", position.voters, position.learners);
+    Ok(hash(&bytes) ^ hash(conf.as_bytes()) ^ mix(position.term))
 }

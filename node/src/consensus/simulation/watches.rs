@@ -5,17 +5,21 @@
 
 use std::collections::BTreeMap;
 
+use parking_lot::RwLock;
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
+use raft::eraftpb::Entry;
 
 use super::checker::Checked;
 use super::cluster::SimulatedCluster;
-use crate::state::apply::State;
-use crate::state::mvcc::{Change, RecordKind};
-use crate::watch::{CatchUp, Hub, Limits, StreamId, WatchSpec};
+use super::threads::command_of;
+use crate::state::apply::{self, State};
+use crate::state::mvcc::{Change, History, HistoryError, KeyValue, RecordKind, Revision};
+use crate::storage::store::StoreError;
+use crate::watch::{CatchUp, Hub, Limits, StreamId, WatchSpec, service};
 
 /// Revision, key, and the value unless it is a deletion.
-type KeyEvent = (i64, Vec<u8>, Option<Vec<u8>>);
+pub type KeyEvent = (i64, Vec<u8>, Option<Vec<u8>>);
 
 /// The ranges that the clients watch: all keys, and some.
 const RANGES: [(&str, &str); 2] = [("a", "z"), ("plain0", "plain2")];
@@ -46,6 +50,25 @@ impl MemberHub {
     pub fn restored(&mut self, state: &State) {
         self.hub.restore(state.kv.revision(), state.kv.compacted(), &mut Vec::new());
     }
+
+    /// The member has applied an entry with these changes, or this compaction.
+    pub fn notify(&mut self, changes: &[Vec<Change>], compacted: Option<i64>) {
+        if let Some(revision) = compacted {
+            self.hub.compacted(revision, &mut Vec::new());
+        }
+        for changes in changes.iter().filter(|changes| !changes.is_empty()) {
+            self.hub.notify(changes[0].record.revision.main, changes, &mut Vec::new());
+        }
+    }
+}
+
+/// No command of the simulation reads a past revision.
+struct NoHistory;
+
+impl History for NoHistory {
+    fn put_at(&self, _: Revision) -> Result<Option<KeyValue>, HistoryError> {
+        Ok(None)
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -60,13 +83,36 @@ struct WatchClient {
 #[derive(Default)]
 pub struct Watches {
     clients: [WatchClient; RANGES.len()],
-    /// The events of each revision, from the first member that applied it.
+    /// A state of its own that has applied all committed entries, and its events by revision.
+    state: State,
     history: BTreeMap<i64, Vec<KeyEvent>>,
-    compacted: i64,
     pub events: usize,
 }
 
 impl Watches {
+    /// The next entry is committed.
+    pub fn committed(&mut self, entry: &Entry) {
+        let Some(command) = command_of(entry) else { return };
+        let changes = apply::apply(&mut self.state, &NoHistory, command).changes;
+        for Change { record, .. } in changes.iter().flatten() {
+            let value = match &record.kind {
+                RecordKind::Put(version) => Some(version.fields().value.to_vec()),
+                RecordKind::Tombstone(_) => None,
+            };
+            let revision = record.revision.main;
+            self.history.entry(revision).or_default().push((
+                revision,
+                record.key().to_vec(),
+                value,
+            ));
+        }
+    }
+
+    /// All events up to and including `revision`.
+    pub fn events_through(&self, revision: i64) -> impl Iterator<Item = &KeyEvent> {
+        self.history.range(..=revision).flat_map(|(_, events)| events)
+    }
+
     /// The events that `client` lacks, up to `revision`.
     fn missing(&self, client: usize, revision: i64) -> Vec<KeyEvent> {
         let (start, end) = RANGES[client];
@@ -81,7 +127,7 @@ impl Watches {
         let seen = self.clients[client].seen;
         if response.canceled {
             let compacted = response.compact_revision;
-            if compacted <= seen + 1 || compacted > self.compacted {
+            if compacted <= seen + 1 || compacted > self.state.kv.compacted() {
                 return Err(format!("a watcher at {seen} was canceled: {response:?}"));
             }
             self.clients[client] = WatchClient { connection: None, seen: compacted - 1 };
@@ -109,31 +155,6 @@ impl Watches {
 }
 
 impl SimulatedCluster {
-    /// A member has applied an entry with these changes, or this compaction.
-    pub fn notify_watchers(&mut self, node: u64, changes: &[Vec<Change>], compacted: Option<i64>) {
-        if let Some(revision) = compacted {
-            self.watches.compacted = self.watches.compacted.max(revision);
-            self.running(node).watch.hub.compacted(revision, &mut Vec::new());
-        }
-        for changes in changes {
-            let Some(revision) = changes.first().map(|it| it.record.revision.main) else {
-                continue;
-            };
-            let event = |Change { record, .. }: &Change| {
-                let value = match &record.kind {
-                    RecordKind::Put(version) => Some(version.fields().value.to_vec()),
-                    RecordKind::Tombstone(_) => None,
-                };
-                (revision, record.key().to_vec(), value)
-            };
-            self.watches
-                .history
-                .entry(revision)
-                .or_insert_with(|| changes.iter().map(event).collect());
-            self.running(node).watch.hub.notify(revision, changes, &mut Vec::new());
-        }
-    }
-
     /// One step of a random client. If it needs a member, it takes `node`.
     pub fn watch(&mut self, node: u64) -> Checked {
         let client = self.random.between(0, RANGES.len() as u64) as usize;
@@ -156,9 +177,18 @@ impl SimulatedCluster {
         let run = self.running(node);
         let MemberHub { hub, job } = &mut run.watch;
         // A job lasts until the next step, so entries and snapshots are applied meanwhile.
-        if let Some(job) = job.take() {
-            let changes = job.read().map(|(from, to)| run.applied.changes(from, to));
-            hub.finish_catch_up(job, &changes.unwrap_or_default(), &mut Vec::new());
+        if let Some(mut job) = job.take() {
+            let state = RwLock::new(std::mem::take(&mut run.state));
+            let read = service::read(&mut job, &run.store, &state);
+            run.state = state.into_inner();
+            match read {
+                Ok(changes) => hub.finish_catch_up(job, &changes, &mut Vec::new()),
+                Err(StoreError::Replaced) => hub.abandon_catch_up(job),
+                Err(error) => {
+                    hub.abandon_catch_up(job);
+                    return self.explain(node, &error, true);
+                }
+            }
         }
         *job = hub.next_catch_up();
         if asks_progress {

@@ -17,6 +17,11 @@ impl CorruptionNotice {
         self.reported.notify_one();
     }
 
+    #[cfg(test)]
+    pub(super) fn is_reported(&self) -> bool {
+        self.why.lock().is_some()
+    }
+
     /// Waits for a report.
     pub(super) async fn wait(&self) -> String {
         loop {

@@ -1,4 +1,4 @@
-//! Access to one sled database: takes cells and returns records. The only file that uses sled.
+//! Access to one sled database: takes cells and returns records. Outside tests, nothing else uses sled.
 //!
 //! # Invariants
 //! - A write is one sled batch, so after a crash it is there completely or not at all. The same

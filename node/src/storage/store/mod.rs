@@ -25,7 +25,7 @@
 //! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`: physical
 //! compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
 //! `run`, `record_files`: format and files of records · `sealed`: the runs for a snapshot ·
-//! `open`, `load`, `panics`: the startup.
+//! `open`, `load`, `panics`: the startup · `simulated_db`, `stepped`: on a simulated disk.
 
 mod applied_index;
 mod cell;

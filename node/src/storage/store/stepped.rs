@@ -18,7 +18,7 @@ impl Store {
 
     /// Whether a read has found damage.
     pub(crate) fn has_found_damage(&self) -> bool {
-        futures::FutureExt::now_or_never(self.corruption()).is_some()
+        self.shared().corruption.is_reported()
     }
 }
 
