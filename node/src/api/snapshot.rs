@@ -19,8 +19,8 @@ use tonic::Status;
 
 use crate::backup;
 use crate::context::ServerContext;
-use crate::storage::files;
 use crate::storage::store::StoreError;
+use crate::storage::{disk, files};
 use crate::util::task;
 use crate::util::turns;
 
@@ -28,6 +28,8 @@ use crate::util::turns;
 const CHUNK_BYTES: usize = 32 << 10;
 /// Chunks that are buffered for a slow client.
 const CHUNKS_AHEAD: usize = 4;
+/// A backup is refused if it would leave less on the disk: the member ends when it cannot write.
+const FREE_BYTES_MIN: u64 = 16 << 20;
 
 /// The response stream.
 pub type Stream = ReceiverStream<Result<SnapshotResponse, Status>>;
@@ -84,9 +86,15 @@ fn chunk(remaining_bytes: u64, blob: Bytes, version: &str) -> SnapshotResponse {
 }
 
 fn write(member: &ServerContext) -> Result<(File, u64), backup::Error> {
+    let directory = member.directories.snapshots.dir();
+    if disk::free_bytes(directory).is_ok_and(|free| free < member.db_size_in_use() + FREE_BYTES_MIN)
+    {
+        let (op, source) = ("find room for a backup in", std::io::ErrorKind::StorageFull.into());
+        return Err(backup::Error::Io { op, path: directory.to_owned(), source });
+    }
     let pause = member.store.pause_compaction();
     let job = backup::export::begin(&member.state.read(), pause);
-    job.write(unnamed_file(member.directories.snapshots.dir())?)
+    job.write(unnamed_file(directory)?)
 }
 
 /// Creates a file in `directory` and deletes its name.
