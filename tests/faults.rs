@@ -444,38 +444,3 @@ fn the_peer_service_is_not_served_over_http1() {
         support::cluster::http_get(cluster.nodes[0].peer_port(), "/etcdtuipeer.Peer/Members");
     assert_eq!(answer.unwrap().0, 404);
 }
-
-/// The log has three segments, of which a restart at first keeps the last two in memory.
-#[test]
-fn a_long_log_rebuilds_a_damaged_store_and_is_cut_after_a_compaction() {
-    let mut cluster = Cluster::start(Engine::Ours, 1, &[]);
-    // A test build takes seconds to hash so many bytes.
-    let url = cluster.nodes[0].client_url();
-    let connect = || Client::with_timeout(&url, support::TIMEOUT);
-    let (client, value) = (connect(), "v".repeat(1 << 20));
-    client.put("first", &value).unwrap();
-    let revision = (0..135).map(|_| client.put("k", &value).unwrap()).max().unwrap();
-    let before = client.hash_kv(0).unwrap();
-    assert!(cluster.nodes[0].stop().success());
-    let member = cluster.nodes[0].directory.join("member");
-    let list = |dir| std::fs::read_dir(dir).into_iter().flatten().map(|it| it.unwrap().path());
-    let mut files = list(member.join("state")).flat_map(|dir| list(dir.join("records")));
-    std::fs::write(files.next().unwrap(), "").unwrap();
-    cluster.restart(0);
-    assert!(cluster.nodes[0].log().contains("rebuilding the applied state"));
-    let client = connect();
-    assert!(client.get("first", false) == Ok(Some(value)));
-    assert_eq!(client.hash_kv(0).unwrap(), before);
-
-    let is_segment = |file: &std::path::PathBuf| file.extension().is_some_and(|it| it == "wal");
-    let segments = || list(member.join("wal")).filter(is_segment).count();
-    assert_eq!(segments(), 3);
-    let compact = pb::CompactionRequest { revision, physical: false };
-    client.wait(KvClient::new(client.channel()).compact(compact)).unwrap();
-    eventually("a short log, without a further write", || match segments() {
-        1 => Ok(()),
-        count => Err(format!("{count} segments")),
-    });
-    let snapshots: u64 = list(member.join("snap")).map(|it| it.metadata().unwrap().len()).sum();
-    assert!(snapshots < 3 << 20, "{snapshots} bytes: compacted records were copied");
-}

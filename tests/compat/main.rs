@@ -33,6 +33,7 @@ mod process;
 mod profiles;
 mod range_stream;
 mod recipes;
+mod recovery;
 mod refusals;
 mod regressions;
 mod stale_data;

@@ -26,16 +26,11 @@ const ROWS: &[Row] = &[
     ("a log that is a file", a_file_for_a_log, Some("wal is not a directory")),
     ("no log", |d| fs::remove_dir_all(d.join("wal")).unwrap(), Some(LOG_LOST)),
     ("no log and no state", leave_a_later_snapshot, Some(LOG_LOST)),
-    (
-        "no snapshot",
-        |d| fs::remove_dir_all(d.join("snap")).unwrap(),
-        Some("the log's snapshot at index 1 is gone"),
-    ),
-    (
-        "a changed snapshot",
-        |d| write_at(&only_file(&d.join("snap")), 90, b"?"),
-        Some("the log's snapshot at index 1 is gone"),
-    ),
+    ("no snapshot", |d| fs::remove_dir_all(d.join("snap")).unwrap(), None),
+    ("a changed snapshot", |d| write_at(&only_file(&d.join("snap")), 90, b"?"), None),
+    ("no snapshot and no state", remove_snapshot_and_state, Some("neither the applied state nor")),
+    ("a log without its end", |d| zero_from(&log(d), b"value-2"), Some("has lost its end")),
+    ("a log without records", |d| write_at(&log(d), 96, &[0; 1 << 16]), Some("write-ahead log")),
     (
         "open to everybody",
         |d| fs::set_permissions(d.parent().unwrap(), Permissions::from_mode(0o755)).unwrap(),
@@ -72,6 +67,17 @@ fn flip(file: &Path, text: &[u8]) {
 
 fn zero(file: &Path, text: &[u8]) {
     write_at(file, place(file, text), &vec![0; text.len()]);
+}
+
+/// Erases the record with `text`, and all after it. Records end with 0xff, at a multiple of 16.
+fn zero_from(file: &Path, text: &[u8]) {
+    let bytes = fs::read(file).unwrap();
+    let begins_record = |at: &usize| at.is_multiple_of(16) && bytes[at - 2..*at] == [0xff; 2];
+    write_at(file, (0..place(file, text)).rfind(begins_record).unwrap(), &[0; 1 << 16]);
+}
+
+fn remove_snapshot_and_state(member: &Path) {
+    ["snap", "state"].iter().for_each(|name| fs::remove_dir_all(member.join(name)).unwrap());
 }
 
 fn overwrite_the_state(member: &Path) {
