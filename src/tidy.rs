@@ -20,7 +20,6 @@ const FUNCTION_LINES_MAX: usize = 70;
 /// Where sources are.
 const SOURCES: &[&str] = &[
     "src",
-    "commit/src",
     "node/credentials/src",
     "node/src",
     "node/proto/src",
