@@ -36,13 +36,14 @@ use crate::consensus::catch_up::{LogLimits, Retention};
 use crate::consensus::core::RaftCore;
 use crate::consensus::handle::{Handle, HandleParts, RunRaft};
 use crate::consensus::inputs::{ApplyJob, Input, Leadership, LogJob, Progress, StopReason};
-use crate::consensus::log_keeper::{LogKeeper, LogSizes};
+use crate::consensus::log_keeper::{BaseSnapshot, LogKeeper, LogSizes};
 use crate::consensus::log_view::LogView;
 use crate::consensus::logger;
 use crate::consensus::proposals;
 use crate::consensus::raft_loop::{RaftLoop, SharedRaft};
 use crate::consensus::router::Router;
 use crate::consensus::transport::Transport;
+use crate::consensus::wal::Wal;
 use crate::consensus::wal_thread::LogThread;
 use crate::context::apply_thread::Applier;
 use crate::context::lease_keeper::LeaseKeeper;
@@ -370,7 +371,6 @@ fn lease_keeper(config: &Config) -> LeaseKeeper {
 fn start_threads(open: Open) -> Result<Server, Error> {
     let Open { config, directories, directory, bootstrapped, transport, .. } = open;
     let Bootstrapped { identity, wal, store, state, log, base, alone, .. } = bootstrapped;
-    let keeper = LogKeeper::new(wal, store.clone(), &base, LogSizes::default());
     let replayed = log.last();
     let core = raft_core(&config, identity.member_id, &state, log, alone)?;
     let (queues, progress) = (Queues::new(), Arc::<Progress>::default());
@@ -414,7 +414,7 @@ fn start_threads(open: Open) -> Result<Server, Error> {
         clients: open.runtimes.clients.handle.clone(),
     };
     let (handle, replies) = Handle::new(parts, proposals::first_id(rand::random()));
-    let wal = log_thread(&member, keeper, queues.log_jobs, &raft);
+    let wal = log_thread(&member, wal, &base, queues.log_jobs, &raft);
     let apply_thread = Arc::new(Applier {
         member: member.clone(),
         jobs: queues.apply_jobs,
@@ -459,10 +459,12 @@ fn run_raft(raft: Arc<SharedRaft>) -> RunRaft {
 
 fn log_thread(
     member: &ServerContext,
-    keeper: LogKeeper,
+    wal: Wal,
+    base: &BaseSnapshot,
     jobs: Receiver<LogJob>,
     raft: &Arc<SharedRaft>,
 ) -> LogThread {
+    let keeper = LogKeeper::new(wal, member.store.clone(), base, LogSizes::default());
     let (transport, counts) = (member.transport.clone(), member.metrics.wal.clone());
     LogThread { keeper, jobs, raft: raft.clone(), transport, counts, pruning: None }
 }
