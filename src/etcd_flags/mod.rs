@@ -15,6 +15,8 @@
 mod config_file;
 #[cfg(test)]
 mod document;
+#[cfg(test)]
+mod fuzz;
 pub mod groups;
 mod options;
 pub mod proxies;

@@ -53,6 +53,9 @@ mod split_body;
 pub mod v2;
 pub mod watch;
 
+#[cfg(feature = "fuzz")]
+pub use gateway::fuzz::gateway_request;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize};
 

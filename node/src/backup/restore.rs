@@ -138,7 +138,10 @@ fn initial_members(options: &RestoreOptions) -> Members {
 }
 
 /// Reads and validates the whole file. Returns its state without the mvcc records.
-fn examine(options: &RestoreOptions, members: Members) -> Result<(State, Extent), Error> {
+pub(super) fn examine(
+    options: &RestoreOptions,
+    members: Members,
+) -> Result<(State, Extent), Error> {
     let mut backup = Backup::open(&options.file, options.hash, &options.progress)?;
     let mut state = State::default();
     let compacted = buckets::compacted(&backup.rows(buckets::META)?)?;

@@ -32,6 +32,8 @@ use super::disk;
 use crate::state::mvcc::Revision;
 
 mod block;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 mod meta;
 mod reader;
 mod temporary;

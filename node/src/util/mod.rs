@@ -2,6 +2,8 @@
 
 pub mod bytes_codec;
 pub mod faults;
+#[cfg(any(test, feature = "fuzz"))]
+pub(crate) mod fuzz;
 pub mod go_format;
 pub mod mailbox;
 pub mod memory_limit;

@@ -10,6 +10,8 @@
 //! certificate ([`FromGateway`]): a browser sends its user's certificate with requests that any web
 //! page makes.
 
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 mod input;
 mod json;
 mod paths;

@@ -19,6 +19,8 @@
 //!   branch page has at least two children, which bbolt relies on when it deletes keys.
 
 mod format;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 mod reader;
 #[cfg(test)]
 mod tests;

@@ -22,6 +22,8 @@ mod attempts;
 pub mod chunks;
 pub mod dial;
 mod framing;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 mod outbox;
 mod peer_exit;
 pub mod receive;

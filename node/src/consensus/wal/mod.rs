@@ -48,6 +48,8 @@ use raft::eraftpb::{ConfState, HardState, SnapshotMetadata};
 use crate::util::faults::DiskFaults;
 
 mod batch;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 mod record;
 mod recover;
 mod segment;

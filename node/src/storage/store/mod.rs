@@ -33,6 +33,8 @@ mod compaction;
 mod corruption;
 mod directory;
 mod engine;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 mod load;
 mod open;
 mod panics;
