@@ -6,6 +6,7 @@
 //! do not count as length. A folder that is named here but missing is a failure, because a
 //! check that reads nothing passes for ever.
 
+mod harness;
 mod layers;
 
 use std::fs;

@@ -3,12 +3,16 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+#[macro_use]
+extern crate test_attribute;
+
 mod support;
 
 use std::process::Stdio;
 
 use proto::etcdserverpb::RangeRequest;
 use serde_json::Value;
+use support::harness::main;
 use support::client::Client;
 use support::cluster::Cluster;
 use support::eventually;

@@ -6,11 +6,15 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+#[macro_use]
+extern crate test_attribute;
+
 mod support;
 
 use std::{path::PathBuf, process::Command};
 
 use serde_json::Value;
+use support::harness::main;
 use support::{
     eventually,
     machine::{Machine, is_alive, kill},

@@ -8,12 +8,16 @@
 // In a test an unwrap is an assertion.
 #![allow(clippy::unwrap_used)]
 
+#[macro_use]
+extern crate test_attribute;
+
 mod support;
 
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_request::RequestUnion;
+use support::harness::main;
 use support::client::{Client, Member};
 use support::cluster::Cluster;
 use support::eventually;

@@ -6,6 +6,9 @@
 // In a test an unwrap is an assertion.
 #![allow(clippy::unwrap_used)]
 
+#[macro_use]
+extern crate test_attribute;
+
 mod support;
 
 use std::sync::mpsc;
@@ -14,6 +17,7 @@ use std::time::Duration;
 
 use drills::workload::{Monitor, Recording, RequestKind, Target, Workload, WorkloadOptions};
 use history::{Report, Verdict};
+use support::harness::main;
 use support::TIMEOUT;
 use support::cluster::Cluster;
 use support::tools::{self, Engine};

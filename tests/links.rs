@@ -8,6 +8,9 @@
 // In a test an unwrap is an assertion.
 #![allow(clippy::unwrap_used)]
 
+#[macro_use]
+extern crate test_attribute;
+
 mod support;
 
 use std::time::Duration;
@@ -16,6 +19,7 @@ use link_proxies::LinkProxies;
 use protocol::LinkFault;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use support::harness::main;
 use support::client::Client;
 use support::cluster::{Cluster, Node};
 use support::eventually;

@@ -2,8 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+#[macro_use]
+extern crate test_attribute;
+
 mod support;
 
+use support::harness::main;
 use support::cluster::Cluster;
 use support::terminal::Terminal;
 use support::tools::{Engine, are_there};

@@ -3,10 +3,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+#[macro_use]
+extern crate test_attribute;
+
 mod support;
 
 use std::path::Path;
 
+use support::harness::main;
 use support::cluster::Cluster;
 use support::etcdctl::{Etcdctl, Outcome};
 use support::machine::Machine;

@@ -3,6 +3,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+#[macro_use]
+extern crate test_attribute;
+
 mod support;
 
 use std::fs::File;
@@ -13,6 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use support::client::Client;
+use support::harness::main;
 use support::cluster::Cluster;
 use support::etcdctl::Etcdctl;
 use support::eventually;

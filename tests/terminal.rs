@@ -3,9 +3,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+#[macro_use]
+extern crate test_attribute;
+
 mod support;
 
 use proto::etcdserverpb::{self as pb, kv_client::KvClient};
+use support::harness::main;
 use support::cluster::Cluster;
 use support::terminal::Terminal;
 use support::tools::{Engine, are_there, has_etcd37};

@@ -5,6 +5,9 @@
 // In a test an unwrap is an assertion.
 #![allow(clippy::unwrap_used)]
 
+#[macro_use]
+extern crate test_attribute;
+
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -14,6 +17,7 @@ mod dns;
 mod settings;
 mod static_members;
 
+use support::harness::main;
 use support::process::Process;
 use support::tools::Engine;
 

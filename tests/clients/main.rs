@@ -8,6 +8,9 @@
 // In a test an unwrap is an assertion.
 #![allow(clippy::unwrap_used)]
 
+#[macro_use]
+extern crate test_attribute;
+
 #[path = "../tls/member.rs"]
 #[allow(dead_code)]
 mod member;
@@ -23,6 +26,7 @@ mod script;
 mod world;
 
 use script::Client;
+use support::harness::main;
 use support::tools::{self, Ctl};
 use world::{LIMITED, ROOT, Wire, World};
 

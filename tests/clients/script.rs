@@ -78,7 +78,6 @@ fn passes(mut command: Command) {
         child.0.try_wait().map_err(|error| error.to_string())?.ok_or_else(printed)
     });
     assert!(status.success(), "{status}\n{}", printed());
-    println!("{}", printed());
 }
 
 /// A child process that is killed on drop.

@@ -8,6 +8,9 @@
 // In a test an unwrap is an assertion.
 #![allow(clippy::unwrap_used)]
 
+#[macro_use]
+extern crate test_attribute;
+
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -44,6 +47,7 @@ mod watch;
 mod wire;
 mod wire_watch;
 
+use support::harness::main;
 use support::cluster::Cluster;
 use support::etcdctl::Etcdctl;
 use support::tools::{self, Ctl, Engine};

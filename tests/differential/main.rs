@@ -12,6 +12,9 @@
 // In a test an unwrap is an assertion.
 #![allow(clippy::unwrap_used)]
 
+#[macro_use]
+extern crate test_attribute;
+
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -38,6 +41,7 @@ use crate::generate::Generator;
 use crate::json_notation::{Parser, Spelling};
 use crate::server::Server;
 use crate::step::Step;
+use crate::support::harness::main;
 use crate::support::tools::{self, Engine};
 use crate::wire::Way;
 

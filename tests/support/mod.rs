@@ -6,8 +6,8 @@
 //! owner is dropped, listens on loopback only, and uses ports below the ephemeral range, which
 //! outgoing connections cannot occupy.
 //!
-//! A test is skipped with a message if a tool is missing. It fails instead with `CI=true` or
-//! `ETCD_TUI_REQUIRE_TOOLS=1`, where a skipped test would look like a passed one.
+//! A test counts as ignored if a tool is missing ([`harness`]). It fails instead with `CI=true` or
+//! `ETCD_TUI_REQUIRE_TOOLS=1`.
 
 // Each test binary uses its own part of this module.
 #![allow(dead_code)]
@@ -17,6 +17,7 @@ pub mod client;
 pub mod cluster;
 pub mod etcdctl;
 pub mod gzip;
+pub mod harness;
 pub mod http;
 pub mod load;
 pub mod machine;

@@ -14,8 +14,12 @@ pub fn check(node: &str, log: &str) {
     if std::thread::panicking() {
         return;
     }
-    let late = log.lines().find(|line| line.contains(MESSAGE) && cpu_ms(line) > CPU_MS_MAX);
+    let late = first_late(log);
     assert!(late.is_none(), "{node} kept all its clients waiting: {}", late.unwrap_or_default());
+}
+
+fn first_late(log: &str) -> Option<&str> {
+    log.lines().find(|line| line.contains(MESSAGE) && cpu_ms(line) > CPU_MS_MAX)
 }
 
 fn cpu_ms(line: &str) -> u64 {
@@ -30,5 +34,5 @@ fn only_processor_time_counts() {
         format!("{{\"msg\":\"{MESSAGE}\",\"took-ms\":{took},\"cpu-ms\":{cpu}}}\nother\n")
     };
     check("n1", &line(60_000, 3));
-    assert!(std::panic::catch_unwind(|| check("n1", &line(3000, 2900))).is_err());
+    assert!(first_late(&line(3000, 2900)).is_some());
 }

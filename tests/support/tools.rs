@@ -1,7 +1,6 @@
 //! Finds the programs of the engines and the command-line clients.
 
 use std::fmt;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -169,9 +168,7 @@ pub fn are_there<const N: usize>(needed: [Result<PathBuf, String>; N]) -> bool {
     false
 }
 
-/// Not with `eprintln`, because the test harness hides the output of tests that pass.
+/// Makes the running test count as ignored.
 pub fn report_skipped(reason: &str) {
-    let test = std::thread::current().name().unwrap_or("a test").to_string();
-    let line = format!("SKIPPED: {test}: {reason}\n");
-    std::io::stderr().lock().write_all(line.as_bytes()).expect("standard error");
+    super::harness::skip(reason);
 }

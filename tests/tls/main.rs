@@ -5,6 +5,9 @@
 // In a test an unwrap is an assertion.
 #![allow(clippy::unwrap_used)]
 
+#[macro_use]
+extern crate test_attribute;
+
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -16,6 +19,7 @@ mod plain;
 mod registry;
 mod sections;
 
+use support::harness::main;
 use support::tools::{Engine, are_there};
 
 /// The available engines; the first is ours.

@@ -5,6 +5,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+#[macro_use]
+extern crate test_attribute;
+
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -16,6 +19,8 @@ mod scripts;
 mod supervisor;
 
 use std::path::{Path, PathBuf};
+
+use support::harness::main;
 
 /// The program of the previous release; `None`, and the test is skipped, if it is missing.
 fn previous_release() -> Option<PathBuf> {

@@ -1,0 +1,14 @@
+//! `#[test]` for the test programs that use `tests/support/harness.rs`.
+//!
+//! The compiler's own attribute knows only libtest, and drops a test of a program with another
+//! harness. `#[macro_use] extern crate test_attribute;` replaces it in the whole program.
+
+use proc_macro::{Delimiter, Group, TokenStream, TokenTree};
+
+/// Gives the function to `support::harness::register!`.
+#[proc_macro_attribute]
+pub fn test(_arguments: TokenStream, function: TokenStream) -> TokenStream {
+    let mut call: TokenStream = "crate::support::harness::register!".parse().expect("a path");
+    call.extend([TokenTree::Group(Group::new(Delimiter::Brace, function))]);
+    call
+}
