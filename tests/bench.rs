@@ -12,10 +12,10 @@ use std::process::Stdio;
 
 use proto::etcdserverpb::RangeRequest;
 use serde_json::Value;
-use support::harness::main;
 use support::client::Client;
 use support::cluster::Cluster;
 use support::eventually;
+use support::harness::main;
 use support::machine::{Machine, is_alive};
 use support::tools::{self, Engine};
 

@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use drills::workload::{Monitor, Recording, RequestKind, Target, Workload, WorkloadOptions};
 use history::{Report, Verdict};
-use support::harness::main;
 use support::TIMEOUT;
 use support::cluster::Cluster;
+use support::harness::main;
 use support::tools::{self, Engine};
 use tokio::sync::oneshot;
 

@@ -19,10 +19,10 @@ use link_proxies::LinkProxies;
 use protocol::LinkFault;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use support::harness::main;
 use support::client::Client;
 use support::cluster::{Cluster, Node};
 use support::eventually;
+use support::harness::main;
 use support::load::{self, Load};
 use support::machine::Machine;
 use support::tools::{self, Engine};
@@ -218,7 +218,7 @@ fn a_slow_link_delays_every_write(engine: Engine) {
 fn links_are_cut_and_healed_at_random(engine: Engine) {
     let cycles: usize = std::env::var("ETCD_TUI_LINK_CYCLES")
         .map_or(4, |text| text.parse().expect("ETCD_TUI_LINK_CYCLES is a number"));
-    let seed = rand::random();
+    let seed = support::seed("ETCD_TUI_LINK_SEED").unwrap_or(1);
     eprintln!("{cycles} cycles of cuts on {engine} with seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let rig = Rig::start(engine);

@@ -7,8 +7,8 @@ extern crate test_attribute;
 
 mod support;
 
-use support::harness::main;
 use support::cluster::Cluster;
+use support::harness::main;
 use support::terminal::Terminal;
 use support::tools::{Engine, are_there};
 

@@ -10,9 +10,9 @@ mod support;
 
 use std::path::Path;
 
-use support::harness::main;
 use support::cluster::Cluster;
 use support::etcdctl::{Etcdctl, Outcome};
+use support::harness::main;
 use support::machine::Machine;
 use support::tools::{self, Ctl, Engine};
 

@@ -16,10 +16,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use support::client::Client;
-use support::harness::main;
 use support::cluster::Cluster;
 use support::etcdctl::Etcdctl;
 use support::eventually;
+use support::harness::main;
 use support::ports::{self, Port};
 use support::tools::{self, Ctl, Engine};
 

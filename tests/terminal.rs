@@ -9,8 +9,8 @@ extern crate test_attribute;
 mod support;
 
 use proto::etcdserverpb::{self as pb, kv_client::KvClient};
-use support::harness::main;
 use support::cluster::Cluster;
+use support::harness::main;
 use support::terminal::Terminal;
 use support::tools::{Engine, are_there, has_etcd37};
 

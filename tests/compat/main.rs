@@ -47,9 +47,9 @@ mod watch;
 mod wire;
 mod wire_watch;
 
-use support::harness::main;
 use support::cluster::Cluster;
 use support::etcdctl::Etcdctl;
+use support::harness::main;
 use support::tools::{self, Ctl, Engine};
 
 /// A server version and a client version.

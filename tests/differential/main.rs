@@ -4,8 +4,9 @@
 //! etcd's response is the expected one. Values that depend on the run (ids, terms, ports, remaining
 //! time) are replaced first, see [`normalize`]; [`accepted`] lists the accepted differences with their
 //! reasons. A run is a function of its seed, which is printed: `ETCD_TUI_DIFFERENTIAL_SEED=17 cargo
-//! test --test differential` repeats seed 17, `ETCD_TUI_DIFFERENTIAL_REQUESTS=20000` makes a run
-//! longer, and with `ETCD_TUI_DIFFERENTIAL_ALL=1` a run continues after a difference.
+//! test --test differential` repeats seed 17, and `random` in its place draws a new one.
+//! `ETCD_TUI_DIFFERENTIAL_REQUESTS=20000` makes a run longer, and with `ETCD_TUI_DIFFERENTIAL_ALL=1`
+//! a run continues after a difference.
 //!
 //! Behaviour that depends on time, such as expiring leases, is tested in the compatibility suite.
 
@@ -34,7 +35,6 @@ mod watching;
 mod wire;
 
 use std::io::Write as _;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::accepted::Reference;
 use crate::generate::Generator;
@@ -137,11 +137,7 @@ fn compare_with(reference: Engine, course: Course, count: u64) {
 }
 
 fn seeds() -> Vec<u64> {
-    match from_environment("ETCD_TUI_DIFFERENTIAL_SEED") {
-        Some(seed) => vec![seed],
-        // Known seeds detect regressions, and a new one may find an unknown difference.
-        None => vec![1, 2, fresh_seed()],
-    }
+    support::seed("ETCD_TUI_DIFFERENTIAL_SEED").map_or(vec![1, 2, 3], |seed| vec![seed])
 }
 
 /// One run: new nodes, `count` random requests.
@@ -192,11 +188,6 @@ fn both(reference: Engine, right: &str, answer: &str) -> String {
 fn from_environment(name: &str) -> Option<u64> {
     let value = std::env::var(name).ok()?;
     Some(value.parse().unwrap_or_else(|_| panic!("{name} is not a number: {value}")))
-}
-
-fn fresh_seed() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock after 1970");
-    u64::from(now.subsec_nanos()) ^ now.as_secs()
 }
 
 /// Written directly, because the test harness hides the output of tests that pass.

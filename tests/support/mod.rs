@@ -43,3 +43,11 @@ pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>)
         }
     }
 }
+
+/// The seed that `variable` asks for, if it is set: a number, or a new one for `random`.
+pub fn seed(variable: &str) -> Option<u64> {
+    Some(match std::env::var(variable).ok()?.as_str() {
+        "random" => rand::random(),
+        text => text.parse().unwrap_or_else(|_| panic!("{variable} is a number or `random`")),
+    })
+}
