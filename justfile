@@ -13,7 +13,7 @@ check:
 test-fast:
     cargo test --workspace --lib --bins --locked
 
-# All tests; those that need a program that is missing print SKIPPED.
+# All tests; those that need a program that is missing count as ignored.
 test:
     cargo test --workspace --locked
 

@@ -1,7 +1,7 @@
-//! Edits on a running etcd. They write keys below `/etcd-tui-test/`:
+//! Edits on a running etcd, which `.ci/run` starts. They write keys below `/etcd-tui-test/`:
 //!
 //! ```text
-//! ETCD_ENDPOINT=http://127.0.0.1:2379 cargo test -p tui --lib -- --ignored real_etcd
+//! ETCD_ENDPOINT=http://127.0.0.1:2379 cargo test -p tui --lib -- --ignored --test-threads=1 real_etcd
 //! ```
 
 use super::*;
