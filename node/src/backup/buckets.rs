@@ -26,6 +26,7 @@ use crate::state::apply::State;
 use crate::state::auth::{self, Auth};
 use crate::state::membership::version::Version;
 use crate::state::mvcc::{KeyValue, Record, RecordKind, Revision};
+use crate::storage::record_codec;
 
 pub(super) const KEY: &str = "key";
 pub(super) const META: &str = "meta";
@@ -89,10 +90,11 @@ pub(super) fn parse_revision_key(key: &[u8]) -> Result<(Revision, bool), Error> 
         _ => return Err(bad),
     };
     let (Some(main), Some(sub)) = (number(plain), number(&plain[9..])) else { return Err(bad) };
-    if plain[8] != b'_' || main < 1 || sub < 0 {
+    let revision = Revision::new(main, sub);
+    if plain[8] != b'_' || main < 1 || !record_codec::is_in_range(revision) {
         return Err(bad);
     }
-    Ok((Revision::new(main, sub), tombstone))
+    Ok((revision, tombstone))
 }
 
 /// Encodes an mvcc record as a row.

@@ -16,6 +16,8 @@ pub enum CodecError {
     Truncated,
     #[error("a number does not fit into 64 bits")]
     NumberTooLong,
+    #[error("an index or a revision is out of range")]
+    OutOfRange,
     #[error("tag {0} is unknown")]
     UnknownTag(u8),
     #[error("{0} bytes are left over after the last value")]

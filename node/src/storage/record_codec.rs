@@ -13,6 +13,11 @@ use crate::state::mvcc::{Fields, Record, RecordKind, Revision};
 const PUT: u8 = 1;
 const TOMBSTONE: u8 = 2;
 
+/// Whether the index of keys can hold this revision.
+pub(crate) fn is_in_range(revision: Revision) -> bool {
+    revision.main >= 0 && (0..1 << 31).contains(&revision.sub)
+}
+
 /// Appends `record` to `out`.
 pub fn encode(record: &Record, out: &mut Vec<u8>) {
     match &record.kind {
@@ -73,6 +78,9 @@ pub fn view(bytes: &[u8]) -> Result<(RecordView<'_>, usize), CodecError> {
         return Err(CodecError::UnknownTag(tag));
     }
     let revision = Revision::new(decoder.signed()?, decoder.signed()?);
+    if !is_in_range(revision) {
+        return Err(CodecError::OutOfRange);
+    }
     let key = decoder.bytes()?;
     let kind = if tag == PUT {
         let create_revision = decoder.signed()?;
@@ -108,7 +116,7 @@ pub(crate) mod tests {
             });
         let tombstone = prop::collection::vec(any::<u8>(), 0..40)
             .prop_map(|key| RecordKind::Tombstone(Arc::from(key)));
-        (any::<i64>(), any::<i64>(), prop_oneof![put, tombstone])
+        (0..=i64::MAX, 0..1i64 << 31, prop_oneof![put, tombstone])
             .prop_map(|(main, sub, kind)| Record { revision: Revision::new(main, sub), kind })
     }
 

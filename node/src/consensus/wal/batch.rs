@@ -7,6 +7,7 @@
 use raft::eraftpb::{Entry, EntryType, HardState};
 
 use super::SnapshotMarker;
+use crate::consensus::message::NUMBER_MAX;
 use crate::storage::codec::{CodecError, Decoder, put_bytes, put_conf_state, put_number};
 
 const HARD_STATE: u8 = 1;
@@ -103,6 +104,11 @@ pub(super) fn decode(payload: &[u8]) -> Result<Vec<Item<'_>>, CodecError> {
     Ok(items)
 }
 
+/// Reads an index or the number of a segment. Recovery counts on from it without an overflow.
+pub(super) fn position(decoder: &mut Decoder<'_>) -> Result<u64, CodecError> {
+    Some(decoder.number()?).filter(|number| *number <= NUMBER_MAX).ok_or(CodecError::OutOfRange)
+}
+
 fn hard_state(decoder: &mut Decoder<'_>) -> Result<HardState, CodecError> {
     let (term, vote, commit) = (decoder.number()?, decoder.number()?, decoder.number()?);
     Ok(HardState { term, vote, commit, ..HardState::default() })
@@ -122,7 +128,7 @@ fn entry<'a>(decoder: &mut Decoder<'a>) -> Result<EntryView<'a>, CodecError> {
 }
 
 fn marker(decoder: &mut Decoder<'_>) -> Result<SnapshotMarker, CodecError> {
-    let index = decoder.number()?;
+    let index = position(decoder)?;
     let term = decoder.number()?;
     Ok(SnapshotMarker { index, term, conf_state: decoder.conf_state()? })
 }

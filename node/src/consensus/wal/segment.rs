@@ -85,7 +85,8 @@ impl Header {
         let mut directory_id = [0; 16];
         directory_id.copy_from_slice(decoder.slice(16)?);
         let epoch = fixed_number(&mut decoder)?;
-        let name = Name { sequence: decoder.number()?, first_index: decoder.number()? };
+        let sequence = batch::position(&mut decoder)?;
+        let name = Name { sequence, first_index: batch::position(&mut decoder)? };
         let previous = u32::try_from(decoder.number()?).map_err(|_| CodecError::NumberTooLong)?;
         let mut hard_state = HardState::default();
         let mut marker = None;
