@@ -18,11 +18,11 @@ use raft::eraftpb::{
     ConfChange, ConfChangeType, ConfState, Entry, HardState, Message, MessageType, Snapshot,
     SnapshotMetadata,
 };
-use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
+use raft::{GetEntriesContext, ProgressState, RawNode, SnapshotStatus, StateRole};
 
 use super::change_barrier::ChangeBarrier;
 use super::configuration::Configuration;
-use super::entry::entry_context;
+use super::entry::{decode_change, entry_context, is_change};
 use super::flow::{HeldAck, Windows};
 use super::guard::{self, LostEntries};
 use super::log_view::LogView;
@@ -170,7 +170,14 @@ impl RaftCore {
     /// panic. The caller has validated it with [`super::message::check`].
     pub fn step(&mut self, message: Message) {
         self.lost = self.lost.or(guard::lost_entries(&self.node, &message));
-        if let Some(message) = guard::sanitize(&self.node, message) {
+        let Some(message) = guard::sanitize(&self.node, message) else { return };
+        let has_whole_log = message.get_msg_type() == MessageType::MsgAppendResponse
+            && !message.reject
+            && (message.term, message.index) == (self.node.raft.term, self.status().last_index);
+        if has_whole_log && self.heir() == Some(message.from) {
+            // Raft would commit the removal here.
+            self.node.raft.send_timeout_now(message.from);
+        } else {
             let _ = self.node.step(message);
         }
     }
@@ -199,7 +206,7 @@ impl RaftCore {
             return true;
         }
         message.set_entries(entries.into());
-        self.node.raft.step(message).is_ok()
+        self.heir().is_none() && self.node.raft.step(message).is_ok()
     }
 
     /// Appends a configuration change. Returns false if that is not possible now: an earlier change
@@ -228,6 +235,21 @@ impl RaftCore {
             [one, other] | [other, one] if leaves && one == own => Some(other),
             _ => None,
         }
+    }
+
+    /// That voter, if such a change was in the log when this member became the leader. This member
+    /// then commits and appends nothing, and hands over as soon as the other has its log.
+    fn heir(&self) -> Option<u64> {
+        let raft = &self.node.raft;
+        let is_of_two = self.configuration.current().get_voters().len() == 2;
+        if !is_of_two || !self.is_leader() || raft.commit_to_current_term() {
+            return None;
+        }
+        let log = &raft.raft_log;
+        let uncommitted =
+            log.entries(log.committed + 1, None, GetEntriesContext::empty(false)).ok()?;
+        let mut changes = uncommitted.iter().filter(|it| is_change(it)).filter_map(decode_change);
+        changes.find_map(|(change, _)| self.only_voter_after(&change))
     }
 
     /// Applies a committed configuration change that the state machine accepted.

@@ -1,8 +1,11 @@
 //! Handwritten scenarios, each a bug that once existed.
 
 use bytes::Bytes;
+use prost::Message as _;
+use proto::command::{MemberChange, member_change};
 
 use super::*;
+use crate::consensus::entry::conf_change;
 
 fn configuration(voters: &[u64], learners: &[u64]) -> ConfState {
     let mut state = ConfState::default();
@@ -327,4 +330,34 @@ fn the_only_voter_campaigns_when_its_log_is_on_disk() {
     core.persisted(stalled.number);
     (0..20).for_each(|_| core.tick());
     assert!(core.is_leader());
+}
+
+#[test]
+fn a_leader_that_inherits_its_removal_from_two_voters_leaves_the_commit_to_the_other() {
+    let mut core = bootstrapped(&[1, 2], &[]);
+    let kind = member_change::Kind::Remove as i32;
+    let removal = MemberChange { kind, member_id: 1, ..MemberChange::default() };
+    let (removal, _) = conf_change(&removal.encode_to_vec().into()).unwrap();
+    let removal = protobuf::Message::write_to_bytes(&removal);
+    let entry_type = raft::eraftpb::EntryType::EntryConfChange;
+    let entry =
+        Entry { index: 2, term: 1, entry_type, data: removal.unwrap().into(), ..Entry::default() };
+    let mut append = message(MessageType::MsgAppend, 2, 1);
+    (append.index, append.log_term, append.entries) = (1, 1, vec![entry].into());
+    core.step(append);
+    settle(&mut core);
+    core.campaign();
+    settle(&mut core);
+    core.step(message(MessageType::MsgRequestVoteResponse, 2, 2));
+    settle(&mut core);
+    assert!(core.leads(2));
+
+    // The second time, the first request was lost.
+    for _ in 0..2 {
+        acknowledge(&mut core, 2);
+        let sent = settle(&mut core);
+        assert_eq!(core.status().commit, 1, "it would stop before member 2 knows of the commit");
+        assert!(sent.iter().any(|it| it.get_msg_type() == MessageType::MsgTimeoutNow));
+        assert!(!core.propose(command()), "member 2 needs the whole log to get this vote");
+    }
 }
