@@ -182,7 +182,9 @@ impl LogKeeper {
             inputs.push(Input::SnapshotWanted);
         }
         let first = self.wal.first_index();
-        let mut index = self.wal.index_with_bytes_after(self.sizes.kept).min(self.newest.0);
+        // What an installed snapshot has replaced is of no use to anybody.
+        let needless = self.wal.index_with_bytes_after(self.sizes.kept).max(first - 1);
+        let mut index = needless.min(self.newest.0);
         let is_held = |hold: &&Hold| {
             let bytes_max = self.sizes.held + if hold.after_snapshot { stored } else { 0 };
             (first - 1..index).contains(&hold.index)
@@ -198,5 +200,36 @@ impl LogKeeper {
             inputs.push(Input::LogReleased(self.wal.first_index() - 1));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::eraftpb::Entry;
+
+    use super::super::wal::{Identity, WalOptions};
+    use super::*;
+    use crate::storage::disk::SimulatedDisk;
+    use crate::storage::store::StoreOptions;
+
+    #[test]
+    fn the_log_before_an_installed_snapshot_is_released_at_once() {
+        let disk = SimulatedDisk::new();
+        let identity = Identity { cluster_id: 1, member_id: 1, directory_id: [1; 16] };
+        let options = WalOptions { segment_bytes: 1 << 10, ..WalOptions::default() };
+        let mut wal = Wal::create(&disk.root().join("wal"), &identity, options).unwrap();
+        for index in 1..=20 {
+            let entry = Entry { index, term: 1, data: vec![1; 300].into(), ..Entry::default() };
+            wal.append(&[entry], None).and_then(|()| wal.sync()).unwrap();
+        }
+        let options = StoreOptions { linger: std::time::Duration::ZERO, ..StoreOptions::default() };
+        let (store, _) = Store::open(&disk.root().join("state"), options).unwrap();
+        let mut keeper = LogKeeper::new(wal, store, &BaseSnapshot::default(), LogSizes::default());
+        let meta = SnapshotMetadata { index: 100, term: 1, ..SnapshotMetadata::default() };
+        keeper.add(LogJob::Snapshot { meta, size: 0, is_installed: true }).unwrap();
+        keeper.add(LogJob::Trim(Vec::new())).unwrap();
+        keeper.sync().and_then(|_| keeper.finish()).unwrap();
+        assert!(keeper.wal.bytes() <= 1 << 10, "{} bytes are left", keeper.wal.bytes());
+        assert_eq!(keeper.wal.first_index(), 101);
     }
 }
