@@ -3,7 +3,9 @@
 
 use super::checker::Checked;
 use super::cluster::{Event, SimulatedCluster, TICK};
+use super::machine::first_index;
 use super::settings::HELD_BYTES_MAX;
+use crate::consensus::inputs::Input;
 use crate::storage::disk;
 
 /// A follower misses the writes of this many ticks, one in each.
@@ -28,7 +30,13 @@ impl SimulatedCluster {
         let follower = can_miss.chain(&position.learners).copied().filter(|id| *id != leader).max();
         let Some(follower) = follower.filter(|_| self.damaged.is_none()) else { return Ok(()) };
         self.kill(follower);
-        (0..ABSENT_TICKS).try_for_each(|_| self.write_for_a_tick(leader))?;
+        for tick in 0..ABSENT_TICKS {
+            if tick == ABSENT_TICKS * 2 / 3 {
+                // Afterwards the log is kept for the follower alone.
+                self.input(leader, Input::SnapshotWanted);
+            }
+            self.write_for_a_tick(leader)?;
+        }
         let has_entries =
             self.settings.retention.is_none() && self.settings.log_sizes.held == HELD_BYTES_MAX;
         self.transfer_time = TRANSFER_TICKS * TICK;
@@ -97,8 +105,7 @@ impl SimulatedCluster {
         let snapshots = &machine.directories.snapshots;
         let own_files = machine.files_in(snapshots.dir()).into_iter();
         let own_files = own_files.filter(|(path, _)| path.parent() == Some(snapshots.dir()));
-        let own_sizes: Vec<u64> = own_files.map(|it| it.1).collect();
-        let largest = own_sizes.iter().copied().max().unwrap_or(0);
+        let largest = own_files.map(|it| it.1).max().unwrap_or(0);
         let segments = machine.segments().into_iter().map(|path| disk::size(&path).unwrap_or(0));
         // Only whole segments go, and a record may be larger than one.
         let slack = 3 * segments.clone().max().unwrap_or(0).max(segment);
@@ -106,17 +113,26 @@ impl SimulatedCluster {
         let wal = &run.keeper.wal;
         let late = wal.bytes_after(wal.snapshot_index()).saturating_sub(wal.bytes_since_snapshot());
         let log_max = 2 * (sizes.kept.max(sizes.snapshot_after).max(largest) + late) + slack;
+        // Segments with overwritten entries stay until the log has passed their indexes again.
+        let is_overwritten = !machine.segments().is_sorted_by_key(|path| first_index(path));
         let records_max = 2 * stored + sizes.snapshot_after_dropped + sizes.snapshot_after;
         let (snap, state) = (snapshots.dir().join("records"), &machine.directories.state);
         let index = machine.files_in(state).into_iter().filter(|(path, _)| path.ends_with("db"));
         let in_store = size(state) - index.map(|it| it.1).sum::<u64>();
+        // One that raft did not need, or that has no marker, stays until a newer one has.
+        let marked =
+            snapshots.places().ok()?.iter().filter(|it| it.0 <= wal.snapshot_index()).count();
         let bounds = [
-            ("bytes of log", segments.sum(), log_max),
-            ("snapshots", own_sizes.len() as u64, 2),
+            ("bytes of log", if is_overwritten { 0 } else { segments.sum() }, log_max),
+            ("snapshots", marked as u64, 2),
             ("bytes of records in snapshots", size(&snap), records_max),
-            ("bytes of records in its store", in_store, stored * 5 / 4 + 100),
+            // Each kill may leave bytes at the end of a file that no index names.
+            ("bytes of records in its store", in_store, stored * 3 / 2 + (1 << 10)),
         ];
         let (what, found, max) = bounds.into_iter().find(|(_, found, max)| found > max)?;
-        Some(format!("member {node} keeps {found} {what}, more than {max}"))
+        let files = machine.disk.files().into_iter();
+        let files: Vec<_> =
+            files.filter_map(|(path, size)| Some((path.file_name()?.to_owned(), size))).collect();
+        Some(format!("member {node} keeps {found} {what}, more than {max}: {files:?}"))
     }
 }

@@ -93,7 +93,7 @@ impl SimulatedCluster {
                     Some(first) => log.term(first.index - 1).map_err(|error| error.to_string())?,
                     None => 0,
                 };
-                self.checker.appended(node, before, &persist.entries)?;
+                self.running(node).log.unchecked.push_back((before, persist.entries.clone()));
                 if self.settings.has_bug(PlantedBug::AckBeforePersist) {
                     self.send(node, std::mem::take(&mut persist.after))?;
                     self.input(node, Input::Persisted(persist.number));

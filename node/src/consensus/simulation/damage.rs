@@ -4,12 +4,14 @@
 //! In one history, the snapshots or the log of only one member are damaged, so the cluster loses no
 //! write. The applied state of any member may be damaged, because it can be rebuilt.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::checker::Checked;
 use super::cluster::{Event, SimulatedCluster, TICK};
-use super::machine::check_nothing_lost;
+use super::machine::{check_nothing_lost, first_index};
+use super::node::Running;
 use crate::bootstrap::Error;
+use crate::consensus::inputs::Input;
 use crate::storage::disk::{self, File};
 use crate::storage::store::Store;
 
@@ -24,6 +26,7 @@ const INTACT: &str = "the disk works";
 impl SimulatedCluster {
     /// With a chance in thousandths, the process is killed within its next `operations`.
     pub fn interrupt_sometimes(&mut self, node: u64, chance: u64, operations: u64) {
+        let chance = if self.settings.rapid_disk_faults { 3 * chance } else { chance };
         let is_stopped = self.machine(node).disk.has_stopped();
         if self.settings.disk_faults && !self.healed && !is_stopped && self.random.chance(chance) {
             let operations = self.random.between(0, operations);
@@ -45,6 +48,12 @@ impl SimulatedCluster {
             45..60 => {
                 self.crash(node);
                 self.damage_index(node);
+            }
+            // As a member does whose data is damaged.
+            60..66 => {
+                for peer in self.running_members() {
+                    self.input(peer, Input::SnapshotWanted);
+                }
             }
             _ if self.settings.destroys && self.damaged.is_none_or(|only| only == node) => {
                 self.destroy(node);
@@ -118,10 +127,7 @@ impl SimulatedCluster {
 
     /// Whether the applied state has all entries of the first segment, and another one follows.
     fn can_lose_first_segment(&mut self, node: u64) -> bool {
-        let first_index = |path: &PathBuf| {
-            u64::from_str_radix(path.file_stem()?.to_str()?.split_once('-')?.1, 16).ok()
-        };
-        let next = self.machine(node).segments().get(1).and_then(first_index);
+        let next = self.machine(node).segments().get(1).map(|path| first_index(path));
         next.is_some_and(|next| next <= self.running(node).state.applied.index + 1)
     }
 
@@ -151,7 +157,7 @@ impl SimulatedCluster {
     /// Puts an older copy of the log beside a newer state. The member must not start with less than
     /// it had, nor delete that state. It has forgotten votes, so the operator removes it in any case.
     pub fn restore_log(&mut self, node: u64, copy: LogCopy) -> Checked {
-        let is_newer = |run: &super::node::Running| run.state.applied.index > copy.last;
+        let is_newer = |run: &Running| run.state.applied.index > copy.last;
         let is_due = self.member(node).run.as_ref().is_some_and(is_newer);
         if self.healed || self.damaged.is_some() || !is_due || !self.stop_in_order(node) {
             return Ok(());
@@ -178,6 +184,6 @@ impl SimulatedCluster {
     }
 }
 
-fn is_record_file(path: &std::path::Path) -> bool {
+fn is_record_file(path: &Path) -> bool {
     path.parent().is_some_and(|directory| directory.ends_with("records"))
 }

@@ -3,6 +3,10 @@
 //!
 //! Jobs wait in a queue. A sync takes all of them, and they reach the disk when it ends.
 
+use std::collections::VecDeque;
+
+use raft::eraftpb::{Entry, Message};
+
 use super::PlantedBug;
 use super::checker::Checked;
 use super::cluster::{Event, SimulatedCluster};
@@ -15,6 +19,9 @@ use crate::consensus::wal::WalError;
 pub struct LogQueue {
     waiting: Vec<LogJob>,
     in_flight: Vec<LogJob>,
+    /// The entries of each record, with the term before them. The checker gets them when they are
+    /// durable: until then the only voter may lose its term, and lead it again.
+    pub unchecked: VecDeque<(u64, Vec<Entry>)>,
 }
 
 impl LogQueue {
@@ -26,10 +33,7 @@ impl LogQueue {
         })
     }
 
-    fn write(
-        &mut self,
-        keeper: &mut LogKeeper,
-    ) -> Result<Vec<(u64, Vec<raft::eraftpb::Message>)>, WalError> {
+    fn write(&mut self, keeper: &mut LogKeeper) -> Result<Vec<(u64, Vec<Message>)>, WalError> {
         self.in_flight.drain(..).try_for_each(|job| keeper.add(job))?;
         keeper.sync()
     }
@@ -69,6 +73,9 @@ impl SimulatedCluster {
             Err(error) => return self.fail(node, &error, !matches!(error, WalError::Io { .. })),
         };
         for (number, messages) in done {
+            let (before, entries) =
+                self.running(node).log.unchecked.pop_front().unwrap_or_default();
+            self.checker.appended(node, before, &entries)?;
             if !early {
                 self.input(node, Input::Persisted(number));
             }

@@ -231,6 +231,12 @@ impl SimulatedCluster {
     }
 }
 
+/// The index in the name of a segment.
+pub fn first_index(segment: &Path) -> u64 {
+    let digits = segment.file_stem().and_then(|name| Some(name.to_str()?.split_once('-')?.1));
+    u64::from_str_radix(digits.unwrap_or_default(), 16).expect("the name of a segment")
+}
+
 /// Compares a start with the index that the member had applied, and that of its synced state.
 pub fn check_nothing_lost(
     node: u64,

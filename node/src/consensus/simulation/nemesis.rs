@@ -29,7 +29,11 @@ impl SimulatedCluster {
         }
         let node = self.random.pick(&running);
         let length = self.random.between(1, 40 * TICK);
-        let kinds = if self.settings.disk_faults { 130 } else { 100 };
+        let kinds = match self.settings.disk_faults {
+            false => 100,
+            true if self.settings.rapid_disk_faults => 300,
+            true => 130,
+        };
         match self.random.between(0, kinds) {
             0..3 if running.len() > 2 && self.absent.is_none() => {
                 self.absent = Some(node);

@@ -28,6 +28,8 @@ pub struct Settings {
     pub shrinks: bool,
     /// Disks fill up, processes are killed at file operations, and applied states are damaged.
     pub disk_faults: bool,
+    /// Most faults are of that kind.
+    pub rapid_disk_faults: bool,
     /// The snapshots and the log of one member are damaged, too.
     pub destroys: bool,
     segment_bytes: u64,
@@ -62,6 +64,7 @@ impl Settings {
             disk_faults,
             destroys: disk_faults && random.chance(600),
             segment_bytes: random.pick(&[1 << 10, 4 << 10]),
+            rapid_disk_faults: disk_faults && random.chance(300),
         }
     }
 
