@@ -14,6 +14,12 @@ pub fn begin() {
     LAST.set(Some(0));
 }
 
+/// This thread runs other tests from now on.
+#[cfg(test)]
+pub fn end() {
+    LAST.set(None);
+}
+
 /// A random number for the name or the contents of a file.
 pub fn random_number() -> u64 {
     #[cfg(test)]

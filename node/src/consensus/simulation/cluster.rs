@@ -309,3 +309,11 @@ impl SimulatedCluster {
         }
     }
 }
+
+impl Drop for SimulatedCluster {
+    /// The next test may run on the same thread.
+    fn drop(&mut self) {
+        planted::plant(None);
+        simulated::end();
+    }
+}

@@ -322,7 +322,7 @@ mod mutants {
 
     #[test]
     fn lessor_promoted_early() {
-        found_from(23, PlantedBug::InProduction(Bug::LessorPromotedEarly), 400, "lease ");
+        found_from(3, PlantedBug::InProduction(Bug::LessorPromotedEarly), 400, "lease ");
     }
 
     #[test]
@@ -337,12 +337,12 @@ mod mutants {
 
     #[test]
     fn log_behind_state() {
-        found_from(12, PlantedBug::InProduction(Bug::LogBehindState), 400, "starts with less");
+        found_from(16, PlantedBug::InProduction(Bug::LogBehindState), 400, "starts with less");
     }
 
     #[test]
     fn gap_in_log_unnoticed() {
-        found_from(11, PlantedBug::InProduction(Bug::GapInLogUnnoticed), 400, "keeps a gap");
+        found_from(3, PlantedBug::InProduction(Bug::GapInLogUnnoticed), 400, "keeps a gap");
     }
 
     #[test]
