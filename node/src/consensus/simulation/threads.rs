@@ -229,11 +229,12 @@ impl SimulatedCluster {
     pub fn start_new_members(&mut self, node: u64) {
         let members = self.running(node).links.clone();
         for id in members.iter().map(|member| member.id) {
-            if !self.nodes.contains_key(&id) {
-                self.nodes.insert(id, Node::new(id, members.clone()));
-                let delay = self.random.between(0, 20 * TICK);
-                self.after(delay, Event::Start(id));
+            if self.nodes.contains_key(&id) {
+                continue;
             }
+            self.nodes.insert(id, Node::new(id, members.clone()));
+            let delay = self.random.between(0, 20 * TICK);
+            self.after(delay, Event::Start(id));
         }
     }
 
