@@ -22,7 +22,8 @@ const FUNCTION_LINES_MAX: usize = 70;
 const SOURCES: &[&str] = &[
     "src",
     "node/credentials/src",
-    "node/src",
+    "node/net/src",
+"node/src",
     "node/proto/src",
     "node/state/src",
     "node/proxy/src",
@@ -41,7 +42,7 @@ const SOURCES: &[&str] = &[
 /// Crates of the workspace that each crate may depend on.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/proto", &[]),
-    ("node", &["proto", "state"]),
+    ("node/net", &[]),("node", &["net", "proto", "state"]),
     ("node/state", &["proto"]),
     ("node/proxy", &["node", "proto"]),
     ("node/credentials", &["proto"]),
@@ -65,8 +66,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "drills",
     "health",
     "history",
-    "link-proxies",
-    "node",
+    "link-proxies", "net", "node",
     "playground",
     "proto",
     "protocol",

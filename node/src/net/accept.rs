@@ -12,9 +12,7 @@ use nix::sys::resource::{Resource, getrlimit};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::connection::{Connection, Socket};
-use super::listener::Listener;
-use super::sniff;
+use super::{Connection, Socket, Listener, sniff};
 use super::tls::Tls;
 use crate::util::turns;
 

@@ -16,7 +16,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 use super::names::{Names, Use, is_usable};
-use crate::net::go_tls_errors::NOT_ALLOWED;
+use crate::go_tls_errors::NOT_ALLOWED;
 
 /// Rules that apply in addition to the verification of the chain.
 #[derive(Debug, Default)]

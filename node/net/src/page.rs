@@ -14,7 +14,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::address::{SocketAddress, Url};
 use super::dial::{DialError, Dialer};
-use crate::util::task;
 
 /// Why a page could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -45,7 +44,7 @@ impl Dialer {
         let page = async {
             let (mut sender, connection) =
                 http1::handshake(TokioIo::new(connection)).await.map_err(http)?;
-            task::spawn(connection);
+            tokio::spawn(connection);
             let host = match &url.address {
                 SocketAddress::Tcp(address) => address,
                 SocketAddress::Unix(_) => "localhost",
@@ -74,7 +73,7 @@ fn http(error: impl ToString) -> PageError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::tls::{Tls, TlsOptions};
+    use crate::tls::{Tls, TlsOptions};
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 

@@ -7,7 +7,6 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::files;
-use crate::util::task;
 
 /// The subject of a certificate, and its serial number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -126,7 +125,7 @@ pub async fn check_remote_address(names: &Names, remote: IpAddr) -> Result<(), S
 
 /// Whether a reverse lookup of `remote` gives one of these names.
 async fn reverse_lookup_matches(names: &[String], remote: IpAddr) -> bool {
-    let lookup = task::spawn_blocking(move || dns_lookup::lookup_addr(&remote)).await;
+    let lookup = tokio::task::spawn_blocking(move || dns_lookup::lookup_addr(&remote)).await;
     let Ok(Ok(found_name)) = lookup else { return false };
     let found_name = found_name.trim_end_matches('.');
     names.iter().any(|name| match name.strip_prefix('*') {
