@@ -3,28 +3,18 @@
 //! An endpoint without a scheme uses TLS if any TLS flag is set; `http://` never does, `https://`
 //! always. An empty variable counts as not set.
 
+use client::{ConnectOptions, Connector};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgAction, Args};
-use credentials::{Session, User};
-use node::net::go_tls_errors::{HandshakeFailure, handshake_failure};
-use node::net::tls::{self, Tls, TlsOptions};
-use node::net::{DialError, DialStep, Dialer, SocketAddress, Url};
+use client::{Session, User};
+use net::tls::{self, TlsOptions};
 use playground::PlaygroundError;
 use proxy::endpoints::{self, Discovery};
-use tonic::transport::Channel;
 
 use crate::etcd_flags::values;
-use crate::metrics_page;
-
-/// Default of `--dial-timeout` in the terminal UI: shorter than the timeout of its status requests,
-/// so that a failure names the step that took too long.
-const DIAL_TIMEOUT: Duration = Duration::from_millis(800);
-/// gRPC clients ping at most this often; etcd closes connections that ping more than every 5 s.
-const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(6);
 
 const ENDPOINT: &str = "127.0.0.1:2379";
 
@@ -165,18 +155,9 @@ impl ClientArguments {
         }
     }
 
-    /// Opens connections with these TLS files.
-    fn dialer(&self) -> Result<Dialer, PlaygroundError> {
-        let tls = Tls::open(self.tls_options()).map_err(wrong_file)?;
-        if self.wants_tls() {
-            tls.check_dialling().map_err(wrong_file)?;
-        }
-        Ok(Dialer::new(tls))
-    }
-
     /// Checks that the TLS files can be used.
     pub fn check(&self) -> Result<(), PlaygroundError> {
-        self.dialer().map(drop)
+        self.connector().map(drop)
     }
 
     /// The user whose password is missing.
@@ -200,37 +181,30 @@ impl ClientArguments {
         duration("command-timeout", &self.command_timeout)
     }
 
-    /// Makes channels that connect when they are first used, and again after a loss.
-    pub fn connector(&self, dial_timeout: Duration) -> Result<tui::Dial, PlaygroundError> {
-        let dialer = self.dialer()?;
-        let dial_timeout = duration("dial-timeout", &self.dial_timeout)?.unwrap_or(dial_timeout);
-        let interval = duration("keepalive-time", &self.keepalive_time)?.unwrap_or_default();
-        let interval = interval.max(KEEPALIVE_TIME_MIN);
-        let timeout = duration("keepalive-timeout", &self.keepalive_timeout)?;
-        let timeout = timeout.unwrap_or(KEEPALIVE_TIMEOUT);
-        Ok(Arc::new(move |url: &str| -> Result<Channel, String> {
-            dialer.connect_lazily(url, dial_timeout, explain, |endpoint| {
-                endpoint.http2_keep_alive_interval(interval).keep_alive_timeout(timeout)
-            })
-        }))
+    /// Opens connections with these TLS files and timeouts.
+    pub fn connector(&self) -> Result<Connector, PlaygroundError> {
+        let options = ConnectOptions {
+            tls: self.tls_options(),
+            dial_timeout: duration("dial-timeout", &self.dial_timeout)?,
+            keepalive_time: duration("keepalive-time", &self.keepalive_time)?,
+            keepalive_timeout: duration("keepalive-timeout", &self.keepalive_timeout)?,
+        };
+        Connector::new(options, self.wants_tls()).map_err(wrong_file)
     }
 
     /// Connections and user for the terminal UI.
-    pub fn trust(&self) -> Result<tui::Credentials, PlaygroundError> {
+    pub fn trust(&self) -> Result<client::Credentials, PlaygroundError> {
         let token = text(&self.auth_jwt_token);
         let certificate = file(&self.cert).filter(|_| token.is_none());
         let certificate_user = certificate.and_then(|path| tls::common_name(&path).ok().flatten());
-        Ok(tui::Credentials {
-            dial: Some(self.connector(DIAL_TIMEOUT)?),
-            read_metrics: Some(
-                metrics_page::reader(self.tls_options(), explain).map_err(wrong_file)?,
-            ),
+        Ok(client::Credentials {
+            connector: self.connector()?,
             request_timeout: self.command_timeout()?,
             with_certificate: file(&self.cert).is_some(),
             unverified: self.insecure_skip_tls_verify,
             session: self.session()?,
-            implied_user: token.and_then(tui::user_of_token).or(certificate_user),
-            ..tui::Credentials::default()
+            implied_user: token.and_then(client::user_of_token).or(certificate_user),
+            ..client::Credentials::default()
         })
     }
 }
@@ -288,61 +262,6 @@ fn url(text: &str, secure: bool) -> Result<String, PlaygroundError> {
     }
 }
 
-/// Describes a failed connection: the step, the cause, and what to do.
-pub fn explain(url: &Url, error: DialError) -> tui::DialError {
-    let (host, cause) = (url.host(), &error.cause);
-    let (step, text) = match error.step {
-        DialStep::Name => (
-            tui::DialStep::Name,
-            format!("name lookup: {host} has no address ({cause}); check the spelling"),
-        ),
-        DialStep::Connect => {
-            (tui::DialStep::Connect, format!("TCP: {}", connect_error(url, cause)))
-        }
-        DialStep::Tls => (tui::DialStep::Tls, format!("TLS: {}", tls_error(host, cause))),
-    };
-    tui::DialError { step, text, source: error.cause }
-}
-
-fn connect_error(url: &Url, cause: &std::io::Error) -> String {
-    use std::io::ErrorKind;
-    match (cause.kind(), &url.address) {
-        (ErrorKind::NotFound, SocketAddress::Unix(path)) => {
-            format!("no socket at {}", path.display())
-        }
-        (ErrorKind::ConnectionRefused, _) => {
-            "connection refused; is a member running there? --endpoints takes its client URL".into()
-        }
-        (ErrorKind::TimedOut, _) => {
-            "no connection in time; is the address right, and does a firewall let you through?"
-                .into()
-        }
-        _ => cause.to_string(),
-    }
-}
-
-fn tls_error(host: &str, cause: &std::io::Error) -> String {
-    match handshake_failure(cause) {
-        Some(HandshakeFailure::UnknownAuthority) => {
-            "no trusted authority signed the member's certificate; name the authority's file with \
-             --cacert"
-                .into()
-        }
-        Some(HandshakeFailure::OtherNames(names)) => format!(
-            "the member's certificate is not for {host} but for {}; use one of these in --endpoints",
-            names.join(", ")
-        ),
-        Some(HandshakeFailure::Expired) => "the member's certificate has expired; renew it".into(),
-        Some(HandshakeFailure::NotTls) => {
-            "the member does not use TLS; write http:// in --endpoints".into()
-        }
-        None if cause.to_string().contains("remote error") => {
-            format!("the member refused this client ({cause}); does it want --cert and --key?")
-        }
-        None => cause.to_string(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use clap::{CommandFactory as _, FromArgMatches as _, Parser};
@@ -395,7 +314,7 @@ mod tests {
         assert!(limit("--command-timeout 5").unwrap_err().is_usage());
         for wrong in ["--dial-timeout soon", "--keepalive-time x", "--keepalive-timeout -1s"] {
             let line = wrong.replacen(' ', "=", 1);
-            assert!(arguments(&line).connector(DIAL_TIMEOUT).is_err(), "{line}");
+            assert!(arguments(&line).connector().is_err(), "{line}");
         }
         assert!(arguments("--insecure-transport=").insecure_transport);
         arguments("--max-request-bytes 1 --max-recv-bytes 0");
@@ -420,19 +339,5 @@ mod tests {
         assert_eq!(name("--user a:b --auth-jwt-token x"), None);
         assert!(arguments("--user a:b --auth-jwt-token x").session().unwrap().has_login());
         assert!(arguments("--auth-jwt-token \u{7}").session().is_err(), "never without the token");
-    }
-
-    #[test]
-    fn every_failed_step_has_a_remedy() {
-        let url = Url::parse("https://db.example:2379").unwrap();
-        let text = |step, cause| explain(&url, DialError { step, cause }).text;
-        let io = |kind: std::io::ErrorKind| std::io::Error::from(kind);
-        for (step, kind, advice) in [
-            (DialStep::Name, std::io::ErrorKind::Other, "check the spelling"),
-            (DialStep::Connect, std::io::ErrorKind::ConnectionRefused, "is a member running"),
-            (DialStep::Connect, std::io::ErrorKind::TimedOut, "firewall"),
-        ] {
-            assert!(text(step, io(kind)).contains(advice), "{step:?}");
-        }
     }
 }

@@ -2,13 +2,14 @@
 //!
 //! The file has a temporary name until it is complete, on disk and verified.
 
+use client::Failure;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use credentials::Wire;
+use client::Wire;
 use node::backup::{self, Progress};
 use proto::etcdserverpb::SnapshotRequest;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -52,14 +53,14 @@ impl Drop for CancelOnDrop {
 pub async fn fetch(wire: Wire, part: &Part, report: &ReportStep) -> anyhow::Result<String> {
     let path = &part.0;
     let mut client = MaintenanceClient::new(wire);
-    let mut stream = client.snapshot(SnapshotRequest {}).await.map_err(request_error)?.into_inner();
+    let mut stream = client.snapshot(SnapshotRequest {}).await.map_err(Failure::from)?.into_inner();
     let mut options = tokio::fs::OpenOptions::new();
     let file = options.write(true).create(true).truncate(true).mode(0o600).open(path).await;
     let file = file.with_context(|| format!("cannot create {}", path.display()))?;
     let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
     let (mut version, mut bytes, mut total) = (String::new(), 0, None);
     let failed = || format!("cannot write to {}", path.display());
-    while let Some(chunk) = stream.message().await.map_err(request_error)? {
+    while let Some(chunk) = stream.message().await.map_err(Failure::from)? {
         file.write_all(&chunk.blob).await.with_context(failed)?;
         bytes += chunk.blob.len() as u64;
         if chunk.remaining_bytes > 0 {
@@ -128,18 +129,6 @@ async fn read_back(part: &Part, report: &ReportStep) -> anyhow::Result<backup::S
             }
         }
     }
-}
-
-/// The failure of the connection if there is one, or else the error of the member.
-pub fn request_error(status: tonic::Status) -> anyhow::Error {
-    let mut source = std::error::Error::source(&status);
-    while let Some(error) = source {
-        if let Some(error) = error.downcast_ref::<tui::DialError>() {
-            return anyhow::anyhow!("{}", error.text);
-        }
-        source = error.source();
-    }
-    anyhow::anyhow!("{}", status.message())
 }
 
 /// Makes the name of a new file durable.

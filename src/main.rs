@@ -22,7 +22,6 @@ mod etcd_flags;
 #[cfg(test)]
 mod interface_tests;
 mod logging;
-mod metrics_page;
 mod output;
 mod settings;
 mod state_dir;

@@ -66,7 +66,7 @@ impl Observed {
                 tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(async {
                 let target = |(name, url): &(String, String)| {
-                    Target::new(name, url, credentials::Session::new(None)).unwrap()
+                    Target::new(name, url, client::Session::new(None)).unwrap()
                 };
                 let options = WorkloadOptions { seed, ..WorkloadOptions::default() };
                 let targets = members.iter().map(target).collect();

@@ -13,16 +13,13 @@ use std::{
     time::Duration,
 };
 
-use credentials::Session;
-use protocol::{
-    ClusterEvent, ClusterView, NodeAction, Refusal, Reply, Request,
-    request::{self, Call, Message, VERSION},
-    view::Measurement,
-};
-use tokio::{
-    net::{UnixStream, unix::OwnedWriteHalf},
-    sync::{mpsc, oneshot},
-};
+use client::Session;
+use protocol::request::{self, Call, Message, VERSION};
+use protocol::view::Measurement;
+use protocol::{ClusterEvent, ClusterView, NodeAction, Refusal, Reply, Request};
+use tokio::net::UnixStream;
+use tokio::net::unix::OwnedWriteHalf;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::{
     PlaygroundError,

@@ -6,11 +6,13 @@
 
 use std::time::Duration;
 
-use credentials::Wire;
+use client::Wire;
+use proto::etcdserverpb::cluster_client::ClusterClient;
+use proto::etcdserverpb::kv_client::KvClient;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{
     HashKvRequest, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
-    MoveLeaderRequest, RangeRequest, cluster_client::ClusterClient, kv_client::KvClient,
-    maintenance_client::MaintenanceClient,
+    MoveLeaderRequest, RangeRequest,
 };
 use tonic::{Code, Status};
 

@@ -7,7 +7,7 @@
 
 use std::{fs, path::Path, sync::Arc};
 
-use credentials::{Session, User};
+use client::{Session, User};
 use http::HeaderValue;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use credentials::User;
+use client::User;
 use playground::PlaygroundError;
 
 use super::{arguments::Frame, context::ContextOptions, home, open};

@@ -96,7 +96,7 @@ pub async fn run(arguments: Context) -> anyhow::Result<ExitCode> {
 /// Prints how far the connection to each endpoint comes. It is an error if one fails.
 async fn test(name: &str) -> anyhow::Result<ExitCode> {
     let Connection { endpoints, credentials, .. } = Connection::of_context(name).await?;
-    let tests = tui::test_connection(endpoints, credentials).await;
+    let tests = operations::connection_test::test_connection(endpoints, credentials).await;
     for test in &tests {
         let steps = test.steps().into_iter().map(|(mark, step)| format!("{mark} {step}"));
         let steps = steps.collect::<Vec<String>>().join("  ");

@@ -5,7 +5,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use credentials::User;
+use client::User;
 use playground::Home;
 use protocol::Request;
 

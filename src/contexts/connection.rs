@@ -10,7 +10,7 @@ pub struct Connection {
     /// The name of the context, or the URLs.
     pub title: String,
     pub endpoints: Vec<String>,
-    pub credentials: tui::Credentials,
+    pub credentials: client::Credentials,
     /// Whether the session may change the cluster.
     pub write: bool,
     pub color: Option<ContextColor>,
@@ -46,7 +46,7 @@ impl Connection {
         }
         let endpoints = client.urls().await?;
         let credentials = client.trust()?;
-        let credentials = tui::Credentials { user_without_password: later, ..credentials };
+        let credentials = client::Credentials { user_without_password: later, ..credentials };
         let SavedContext { write, color, separator, .. } = context;
         Ok(Self { title: name.to_owned(), endpoints, credentials, write, color, separator })
     }

@@ -16,7 +16,7 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
-use credentials::User;
+use client::User;
 use playground::PlaygroundError;
 use protocol::LaterFormat;
 use serde::{Deserialize, Serialize};

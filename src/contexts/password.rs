@@ -3,6 +3,7 @@
 //! A password is kept in memory until the program ends, so that switching back to a cluster does not
 //! ask again. It is never written to a file.
 
+use client::{Failure, FailureKind};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -12,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use credentials::Wire;
+use client::Wire;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
@@ -216,11 +217,11 @@ fn ask(user: &str, cluster: &str) -> anyhow::Result<String> {
 /// Whether a member refuses the password. One that cannot be reached does not.
 async fn is_refused(client: &ClientArguments, endpoints: &[String]) -> bool {
     let Ok(credentials) = client.trust() else { return false };
-    let Some(dial) = &credentials.dial else { return false };
-    for channel in endpoints.iter().filter_map(|url| dial(url).ok()) {
+
+    for channel in endpoints.iter().filter_map(|url| credentials.connector.channel(url).ok()) {
         match Wire::new(channel, credentials.session.clone()).ready().await {
             Ok(()) => return false,
-            Err(status) if status.message().starts_with("login refused") => return true,
+            Err(status) if Failure::from(&status).kind == FailureKind::Login => return true,
             Err(_) => {}
         }
     }

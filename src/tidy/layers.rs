@@ -19,6 +19,7 @@ const CRATES: &[(&str, bool)] = &[
     ("playground/bench", true),
     ("playground/drills", true),
     ("tui", true),
+    ("tui/operations", true),
 ];
 
 /// The line on which each module stands; 0 is the top.

@@ -1,10 +1,8 @@
 //! What the terminal UI can learn of other clusters: those of this machine, and the saved contexts.
 
-use credentials::User;
+use client::{Credentials, User};
 use playground::{Client, Home, launch};
-use tui::{
-    Answer, ClusterList, ContextFields, ContextSummary, Credentials, LocalCluster, LocalState,
-};
+use tui::{Answer, ClusterList, ContextFields, ContextSummary, LocalCluster, LocalState};
 
 use crate::contexts::{self, Connection, Contexts, SavedContext};
 use crate::{output, state_dir};

@@ -17,20 +17,19 @@ use std::{
 };
 
 use anyhow::bail;
-use credentials::{Session, User};
-use node::net::TlsOptions;
+use client::{Session, User};
 use playground::{Client, Home, PlaygroundError, launch};
 use protocol::{DrillSummary, Request};
-use tokio::{sync::mpsc, task::JoinHandle};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tui::{OpenSnapshot, Place, SupervisorCommand, SupervisorPort, SupervisorUpdate, link};
 
-use self::{clusters::KnownClusters, drills::DrillRunner, load::Load};
-use crate::{
-    client_arguments::explain,
-    contexts::{self, Connection},
-    download, metrics_page, output, settings,
-    state_dir::{self, CourseProgress},
-};
+use self::clusters::KnownClusters;
+use self::drills::DrillRunner;
+use self::load::Load;
+use crate::contexts::{self, Connection};
+use crate::state_dir::{self, CourseProgress};
+use crate::{download, output, settings};
 
 /// Time between views of the cluster. Recent events are followed by a view at once.
 const VIEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -171,9 +170,9 @@ pub async fn open_remote(
 /// Opens the terminal UI without a supervisor, or prints one frame of it.
 pub async fn open(session: tui::Session, frame: Option<&Frame>) -> anyhow::Result<UiExit> {
     let save_snapshot = Some(download::for_terminal_ui());
-    let credentials = tui::Credentials { save_snapshot, ..session.credentials };
+
     let clusters = Some(known_clusters());
-    let session = with_settings(tui::Session { credentials, clusters, ..session })?;
+    let session = with_settings(tui::Session { save_snapshot, clusters, ..session })?;
     match frame {
         Some(frame) => return print(session, frame).await.map(UiExit::Shell),
         None if !has_terminal() => {
@@ -232,11 +231,10 @@ async fn local_session(
         read_only: false,
         state_directory: Some(home.path().to_owned()),
         clusters: Some(known_clusters()),
-        credentials: tui::Credentials {
+        save_snapshot: Some(download::for_terminal_ui()),
+        credentials: client::Credentials {
             session: Session::new(user),
-            read_metrics: Some(metrics_page::reader(TlsOptions::default(), explain)?),
-            save_snapshot: Some(download::for_terminal_ui()),
-            ..tui::Credentials::default()
+            ..client::Credentials::default()
         },
         ..tui::Session::default()
     };

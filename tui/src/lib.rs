@@ -14,10 +14,9 @@
 //! is connected by a [`SupervisorLink`].
 
 mod app;
-mod client;
 mod cluster;
 mod commands;
-mod key_range;
+mod effects;
 mod keymap;
 mod messages;
 pub mod pictures;
@@ -25,22 +24,17 @@ mod screens;
 mod terminal;
 #[cfg(test)]
 mod testing;
-mod text;
-mod time;
 mod values;
 mod widgets;
 
 pub use app::palette::CLUSTER_COMMANDS;
-pub use client::clusters::{Answer, Clusters};
-pub use client::connection_test::test_connection;
-pub use client::credentials::{Credentials, Dial, DialError, DialStep, ReadMetrics, user_of_token};
-pub use client::snapshot::{
+pub use cluster::shared::SnapshotFile;
+pub use effects::clusters::{Answer, Clusters};
+pub use effects::snapshot::{
     OpenSnapshot, Opening, ReportOpening, ReportStep, SaveSnapshot, Saving,
 };
-pub use cluster::shared::SnapshotFile;
 pub use messages::clusters::{
-    ClusterList, ConnectionTest, ContextFields, ContextSummary, LocalCluster, LocalState, Place,
-    TEST_STEPS,
+    ClusterList, ContextFields, ContextSummary, LocalCluster, LocalState, Place,
 };
 pub use messages::effect::Outcome;
 pub use messages::snapshot::{OpenStep, SaveStep, SavedSnapshot};
@@ -54,11 +48,13 @@ pub use widgets::theme::ContextColor;
 
 use app::Model;
 use app::runtime::{self, Runtime};
-use client::ClientOptions;
-use client::journal::Journal;
+use client::{Credentials, key_range};
 use cluster::shared::SessionInfo;
+use effects::ExecutorOptions;
 use futures::future::LocalBoxFuture;
 use keymap::{Keymap, KeymapError};
+use operations::journal::Journal;
+use operations::time;
 use screens::learn::LearnScreen;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -116,6 +112,8 @@ pub struct Session {
     pub clusters: Option<Arc<dyn Clusters>>,
     /// Opens snapshot files beside the session.
     pub open_snapshot: Option<OpenSnapshot>,
+    /// Saves a snapshot of a member to a file.
+    pub save_snapshot: Option<SaveSnapshot>,
     /// A message to show when the session begins.
     pub notice: Option<String>,
 }
@@ -198,11 +196,12 @@ impl Session {
         if let Some(notice) = self.notice {
             model.notify(Tone::Bad, notice);
         }
-        let options = ClientOptions {
+        let options = ExecutorOptions {
             cluster: model.shared.session.title.clone(),
             journal: self.state_directory.as_deref().map(Journal::new),
             clusters: self.clusters,
             open_snapshot: self.open_snapshot,
+            save_snapshot: self.save_snapshot,
             refresh: self.refresh,
         };
         Ok(Runtime::new(model, self.supervisor, self.credentials, options))

@@ -14,14 +14,21 @@ pub const NOT_ALLOWED: CertificateError = CertificateError::NotValidForName;
 
 /// Replaces the text of an error by Go's, if it has one.
 pub fn with_go_text(error: io::Error) -> io::Error {
-    let known = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()).and_then(go_text);
-    match known {
-        Some(text) => io::Error::new(error.kind(), text),
+    let cause = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
+    match cause.and_then(|cause| Some(GoError { text: go_text(cause)?, cause: cause.clone() })) {
+        Some(known) => io::Error::new(error.kind(), known),
         None => error,
     }
 }
 
-/// Why this side refused a server's certificate, as far as the user can fix it.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+struct GoError {
+    text: String,
+    cause: Error,
+}
+
+/// Why a handshake with a server failed, as far as the user can fix it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HandshakeFailure {
     UnknownAuthority,
@@ -30,11 +37,15 @@ pub enum HandshakeFailure {
     Expired,
     /// The server does not speak TLS.
     NotTls,
+    /// The server refused this client.
+    Refused,
 }
 
 /// The reason of a failed handshake, if it is one of these.
 pub fn handshake_failure(error: &io::Error) -> Option<HandshakeFailure> {
-    match error.get_ref()?.downcast_ref::<Error>()? {
+    let inner = error.get_ref()?;
+    match inner.downcast_ref().or_else(|| inner.downcast_ref().map(|it: &GoError| &it.cause))? {
+        Error::AlertReceived(_) => Some(HandshakeFailure::Refused),
         Error::InvalidMessage(_) => Some(HandshakeFailure::NotTls),
         Error::InvalidCertificate(why) => match why {
             // `Other`: an authority's own certificate that is not trusted.

@@ -12,8 +12,8 @@ use nix::sys::resource::{Resource, getrlimit};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::{Connection, Socket, Listener, sniff};
 use super::tls::Tls;
+use super::{Connection, Listener, Socket, sniff};
 use crate::util::turns;
 
 /// Timeout for the first byte and the TLS handshake.

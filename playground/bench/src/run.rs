@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use credentials::Wire;
+use client::Wire;
 use futures::future::{BoxFuture, join_all};
 use playground::{Client, PlaygroundError, probe};
 use proto::etcdserverpb::kv_client::KvClient;

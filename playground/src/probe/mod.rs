@@ -10,15 +10,13 @@
 
 use std::time::Duration;
 
-use credentials::Wire;
-use proto::etcdserverpb::{
-    MemberListRequest, RangeRequest, StatusRequest, cluster_client::ClusterClient,
-    kv_client::KvClient, maintenance_client::MaintenanceClient,
-};
-use tonic::{
-    Code, Status,
-    transport::{Channel, Endpoint},
-};
+use client::Wire;
+use proto::etcdserverpb::cluster_client::ClusterClient;
+use proto::etcdserverpb::kv_client::KvClient;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use proto::etcdserverpb::{MemberListRequest, RangeRequest, StatusRequest};
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Status};
 
 mod monitoring_pages;
 

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use credentials::Wire;
+use client::Wire;
 use tokio::sync::mpsc;
 
 use super::{Deadline, Input, Process, Supervisor, state};

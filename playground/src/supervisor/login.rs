@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use credentials::{Session, User, Wire};
-use proto::etcdserverpb::{AuthUserListRequest, auth_client::AuthClient};
+use client::{Session, User, Wire};
+use proto::etcdserverpb::AuthUserListRequest;
+use proto::etcdserverpb::auth_client::AuthClient;
 use protocol::Reply;
 
 use super::{Answered, Supervisor, requests::refuse};

@@ -15,14 +15,12 @@ use std::{
     time::Duration,
 };
 
-use credentials::{Session, Wire};
+use client::{Session, Wire};
 use link_proxies::LinkProxies;
 use protocol::{Refusal, Reply, Request};
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    sync::{mpsc, oneshot},
-    time::Instant,
-};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use crate::{
     PlaygroundError,

@@ -16,9 +16,10 @@ use std::{
     time::Duration,
 };
 
-use credentials::Wire;
+use client::Wire;
 use jiff::{SignedDuration, Timestamp};
-use proto::etcdserverpb::{SnapshotRequest, maintenance_client::MaintenanceClient};
+use proto::etcdserverpb::SnapshotRequest;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use protocol::{ClusterView, InitialClusterState, Refusal, Reply};
 use tokio::process::Command;
 

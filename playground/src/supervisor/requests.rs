@@ -71,7 +71,7 @@ impl Supervisor {
             Request::Link { from, to, fault } => self.link(&from, &to, fault),
             Request::Heal => Ok(self.heal_links()),
             Request::Login { name, password } => {
-                return self.log_in(credentials::User { name, password }, answered);
+                return self.log_in(client::User { name, password }, answered);
             }
             Request::Backup => return self.backup(answered),
             Request::Restore { file, bump_revision } => {

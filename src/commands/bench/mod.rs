@@ -12,15 +12,13 @@ use std::time::Duration;
 use arguments::{Command, Compare, Run};
 use bench::compare::CompareOptions;
 use bench::{BenchError, Connection, Target, Workload};
-use credentials::Wire;
+use client::Wire;
 use playground::{Engine, PlaygroundError};
 use tokio::sync::watch;
 
 use super::{interrupt, supervisor};
 use crate::{download, output, state_dir};
 
-/// Default of `--dial-timeout`.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Default of `--command-timeout`, as in etcdctl.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -74,11 +72,13 @@ async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
         );
         return Err(PlaygroundError::Usage(why).into());
     }
-    let dial = arguments.client.connector(DIAL_TIMEOUT)?;
+    let connector = arguments.client.connector()?;
     let session = arguments.client.session()?;
     let urls = urls.iter().cycle().take(arguments.load.connections as usize);
     let connections = urls.map(|url| {
-        let channel = dial(url).map_err(|why| anyhow::anyhow!("cannot connect to {url}: {why}"))?;
+        let channel = connector
+            .channel(url)
+            .map_err(|why| anyhow::anyhow!("cannot connect to {url}: {why}"))?;
         Ok(Connection { endpoint: url.clone(), wire: Wire::new(channel, session.clone()) })
     });
     let connections = connections.collect::<anyhow::Result<_>>()?;
@@ -128,7 +128,8 @@ fn stop() -> watch::Receiver<bool> {
 fn explained(error: BenchError) -> anyhow::Error {
     match error {
         BenchError::Member { endpoint, status } => {
-            download::request_error(status).context(format!("cannot measure {endpoint}"))
+            anyhow::Error::from(client::Failure::from(status))
+                .context(format!("cannot measure {endpoint}"))
         }
         BenchError::Playground(error) => error.into(),
         BenchError::Interrupted => {

@@ -13,7 +13,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use credentials::User;
+use client::User;
 use playground::{Client, Home};
 use tui::{OpenSnapshot, OpenStep};
 

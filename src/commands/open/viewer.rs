@@ -25,7 +25,6 @@ use tokio::runtime::Runtime;
 use tokio::sync::{oneshot, watch};
 use tui::{OpenStep, ReportOpening};
 
-use crate::client_arguments::explain;
 use crate::commands::node::start;
 use crate::etcd_flags::{self, Request};
 use crate::output;
@@ -33,7 +32,6 @@ use crate::output;
 const NAME: &str = "snapshot";
 /// How often the progress is reported.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
-const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 const STOP_LIMIT: Duration = Duration::from_secs(5);
 /// How long the previous file of this process may take to be closed.
 const CLOSE_LIMIT: Duration = Duration::from_secs(30);
@@ -148,14 +146,10 @@ impl Viewer {
     }
 
     /// Connections to this member, with the rights of root.
-    pub fn credentials(&self) -> anyhow::Result<tui::Credentials> {
-        let dialer = Dialer::new(Tls::open(TlsOptions::default())?);
-        Ok(tui::Credentials {
-            dial: Some(Arc::new(move |url: &str| {
-                dialer.connect_lazily(url, DIAL_TIMEOUT, explain, |endpoint| endpoint)
-            })),
+    pub fn credentials(&self) -> anyhow::Result<client::Credentials> {
+        Ok(client::Credentials {
             session: owner_session::session(&self.directory.dirs),
-            ..tui::Credentials::default()
+            ..client::Credentials::default()
         })
     }
 

@@ -6,15 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use credentials::Wire;
+use client::Wire;
 use node::backup::{self, Progress};
 
 use super::arguments::Save;
 use crate::download::{Part, fetch, sync_directory};
 use crate::output;
-
-/// Default of `--dial-timeout`.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Saves a snapshot of the member at the endpoint; there must be exactly one.
 pub async fn save(arguments: &Save) -> anyhow::Result<()> {
@@ -25,7 +22,7 @@ pub async fn save(arguments: &Save) -> anyhow::Result<()> {
         bail!("snapshot must be requested to one selected node, not multiple [{given}]");
     };
     let session = client.session()?;
-    let channel = client.connector(DIAL_TIMEOUT)?(url);
+    let channel = client.connector()?.channel(url);
     let channel = channel.map_err(|why| anyhow::anyhow!("cannot connect to {url}: {why}"))?;
     let part = Part::of(&arguments.file);
     let report: tui::ReportStep = Arc::new(|_| {});

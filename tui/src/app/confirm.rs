@@ -1,16 +1,15 @@
 //! The question dialog: its keys, and how it is drawn.
 
 use super::model::{Model, Overlay};
-use crate::cluster::quorum::Severity;
 use crate::cluster::shared::Shared;
 use crate::commands::Command;
 use crate::commands::dialog::Confirm;
 use crate::keymap::action::Action;
-use crate::text;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use operations::cluster::quorum::Severity;
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 

@@ -1,11 +1,11 @@
 //! Edits that a command began: sends them, and shows their outcome.
 
 use super::model::Model;
-use crate::messages::edits::EditRequest;
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, FailureKind, KeyNow, Reply, RequestId};
-use crate::text;
+use crate::messages::msg::{Reply, RequestId};
 use crate::widgets::theme::Tone;
+use client::{Failure, FailureKind};
+use operations::edits::{EditRequest, KeyNow};
 
 /// How many keys a message names.
 const NAMED_MOST: usize = 3;

@@ -10,8 +10,8 @@ use crate::keymap::action::Action;
 use crate::keymap::{Keymap, Mode};
 use crate::messages::msg::RequestId;
 use crate::screens::{Screen, Screens};
-use crate::time::Now;
 use crate::widgets::theme::Tone;
+use operations::time::Now;
 use std::collections::HashMap;
 
 /// What lies over the screen: at most one of these.

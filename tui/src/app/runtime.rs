@@ -6,18 +6,18 @@
 //! second.
 
 use super::{Model, draw, draw_opening};
-use crate::client::credentials::Credentials;
-use crate::client::{Client, ClientOptions};
+use crate::effects::{Executor, ExecutorOptions};
 use crate::messages::effect::{Effect, Outcome};
 use crate::messages::msg::{Msg, RequestId};
 use crate::messages::supervisor::{SupervisorCommand, SupervisorLink, SupervisorUpdate};
 use crate::terminal::decoder::Input;
 use crate::terminal::keyboard::{self, Keyboard};
 use crate::terminal::{Terminal, clipboard, external_editor};
-use crate::time::Now;
 use crate::widgets::hit::Hits;
 use crate::widgets::theme::{Theme, Tone};
 use crate::{Picture, TuiError};
+use client::Credentials;
+use operations::time::Now;
 use ratatui::Frame;
 use ratatui::backend::TestBackend;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -40,7 +40,7 @@ const WHEEL_LINES: i32 = 3;
 /// The model with everything that executes its effects, except a terminal.
 pub struct Runtime {
     pub model: Model,
-    client: Client,
+    client: Executor,
     messages: mpsc::Receiver<Msg>,
     commands: Option<mpsc::Sender<SupervisorCommand>>,
     updates: Option<mpsc::Receiver<SupervisorUpdate>>,
@@ -72,14 +72,14 @@ impl Runtime {
         model: Model,
         supervisor: Option<SupervisorLink>,
         credentials: Credentials,
-        options: ClientOptions,
+        options: ExecutorOptions,
     ) -> Self {
         let (sender, messages) = mpsc::channel(MESSAGES);
         let (commands, updates) = match supervisor {
             Some(link) => (Some(link.commands), Some(link.updates)),
             None => (None, None),
         };
-        let client = Client::start(sender, credentials, options);
+        let client = Executor::start(sender, credentials, options);
         Self {
             model,
             client,

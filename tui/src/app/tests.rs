@@ -2,7 +2,6 @@
 
 use super::palette::{CLUSTER_COMMANDS, matching};
 use crate::app::Overlay;
-use crate::cluster::quorum::MemberAction;
 use crate::cluster::shared::SnapshotFile;
 use crate::commands::Command;
 use crate::commands::operation::Operation;
@@ -10,12 +9,13 @@ use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::Key;
 use crate::messages::access::{AccessRequest, Secret};
-use crate::messages::edits::{EditRequest, KeyEdit};
 use crate::messages::effect::{Effect, Outcome};
-use crate::messages::msg::{KeyNow, Msg, Reply};
+use crate::messages::msg::{Msg, Reply};
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
 use crate::testing::*;
 use crate::widgets::hit::Hit;
+use operations::cluster::quorum::MemberAction;
+use operations::edits::{EditRequest, KeyEdit, KeyNow};
 use protocol::{NodeAction, NodeState, Request};
 
 #[test]

@@ -7,24 +7,25 @@
 use super::help::Help;
 use super::model::{Model, Overlay, Toast};
 use super::palette::Palette;
-use crate::cluster::quorum::Severity;
-use crate::cluster::shared::Shared;
+use crate::cluster::shared::{Shared, effects};
 use crate::commands::dialog::{Confirm, Purpose, Question, Subject};
 use crate::commands::{Command, Outbox};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::Key;
 use crate::messages::access::Identity;
-use crate::messages::comparison::Comparison;
-use crate::messages::edits::EditRequest;
 use crate::messages::effect::{Effect, Outcome};
-use crate::messages::msg::{Msg, PollResult};
+use crate::messages::msg::Msg;
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
 use crate::screens::Screen;
-use crate::time::Now;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use operations::cluster::PollResult;
+use operations::cluster::quorum::Severity;
+use operations::edits::{Comparison, EditRequest};
+use operations::level::Level;
+use operations::time::Now;
 use protocol::DrillOutcome;
 use protocol::drill::Verdict;
 use std::path::PathBuf;
@@ -38,7 +39,8 @@ impl Model {
     /// Begins the session.
     pub fn start(&mut self, now: Now) -> Vec<Effect> {
         self.shared.now = now;
-        self.out.effects = self.shared.sync_endpoints();
+        self.shared.cluster.given.clone_from(&self.shared.session.endpoints);
+        self.out.effects = effects(self.shared.cluster.sync_endpoints());
         if self.shared.session.course {
             self.out.send(Effect::StartLiveRequests);
         }
@@ -85,7 +87,7 @@ impl Model {
             }
             Msg::Poll(result) => {
                 let round_ended = result == PollResult::RoundEnded;
-                let effects = self.shared.on_poll(result);
+                let effects = effects(self.shared.cluster.on_poll(self.shared.now, result));
                 self.out.effects.extend(effects);
                 if round_ended {
                     for screen in self.screens.all_mut() {
@@ -96,7 +98,9 @@ impl Model {
             }
             Msg::Supervisor(update) => self.on_supervisor(update),
             Msg::SupervisorGone => {
-                let effects = self.shared.on_supervisor_gone();
+                let text = self.shared.supervisor_gone_text();
+                let effects =
+                    effects(self.shared.cluster.on_supervisor_gone(self.shared.now, text));
                 self.out.effects.extend(effects);
             }
             Msg::LeaderMoved { name, outcome } => {
@@ -136,8 +140,12 @@ impl Model {
 
     fn on_supervisor(&mut self, update: SupervisorUpdate) {
         let effects = match update {
-            SupervisorUpdate::View(view) => self.shared.on_view(*view),
-            SupervisorUpdate::Event(event) => self.shared.on_event(event),
+            SupervisorUpdate::View(view) => {
+                effects(self.shared.cluster.on_view(self.shared.now, *view))
+            }
+            SupervisorUpdate::Event(event) => {
+                effects(self.shared.cluster.on_event(self.shared.now, event))
+            }
             SupervisorUpdate::Measurements(earlier) => {
                 self.shared.cluster.begin_charts(&earlier, self.shared.now);
                 Vec::new()
@@ -160,7 +168,7 @@ impl Model {
                 for screen in self.screens.all_mut() {
                     screen.command_failed();
                 }
-                self.shared.cluster.note(self.shared.now, Tone::Bad, text.clone());
+                self.shared.cluster.note(self.shared.now, Level::Bad, text.clone());
                 self.notify(Tone::Bad, text);
                 Vec::new()
             }
@@ -169,16 +177,16 @@ impl Model {
     }
 
     fn on_drill_ended(&mut self, report: DrillOutcome) {
-        let tone = match report.verdict {
-            Verdict::Pass => Tone::Good,
-            Verdict::Skipped | Verdict::Unknown | Verdict::Aborted => Tone::Warn,
-            Verdict::Fail | Verdict::Unsafe => Tone::Bad,
+        let level = match report.verdict {
+            Verdict::Pass => Level::Good,
+            Verdict::Skipped | Verdict::Unknown | Verdict::Aborted => Level::Warn,
+            Verdict::Fail | Verdict::Unsafe => Level::Bad,
         };
         let text = format!("drill {}: {}, {}", report.id, report.verdict.as_str(), report.why);
         if self.shared.drills.on_report(report) {
-            self.shared.cluster.note(self.shared.now, tone, text.clone());
+            self.shared.cluster.note(self.shared.now, level, text.clone());
             if self.screen().title() != "Drills" {
-                self.notify(tone, text);
+                self.notify(level.into(), text);
             }
         }
     }

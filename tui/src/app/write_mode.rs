@@ -1,11 +1,10 @@
 //! Whether this session may change the cluster: a read-only session can be made writable, and back.
 
 use super::model::{Model, Overlay};
-use crate::cluster::quorum::Severity;
 use crate::commands::dialog::{Confirm, Prompt, Purpose, Question, Subject};
 use crate::commands::{Command, Entry};
-use crate::text;
 use crate::widgets::theme::Tone;
+use operations::cluster::quorum::Severity;
 
 /// The command of the palette that applies now. The nodes of a local cluster are for experiments, and
 /// a file never changes.

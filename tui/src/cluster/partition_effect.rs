@@ -3,7 +3,7 @@
 //! A leader needs a majority to which it is connected in both directions, and so does a candidate.
 //! One broken direction between two members is therefore as bad as both. Pure: no model, no clock.
 
-use super::quorum::{Consequence, Severity};
+use operations::cluster::quorum::{Consequence, Severity};
 
 /// The voters and the links between them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

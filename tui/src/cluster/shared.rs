@@ -3,11 +3,13 @@
 //! Only the application writes it. A screen gets a shared reference, and asks for changes with
 //! commands.
 
-use super::Cluster;
 use super::drills::Drills;
 use crate::messages::access::Identity;
-use crate::time::Now;
+use crate::messages::effect::Effect;
 use crate::widgets::theme::ContextColor;
+use operations::cluster::{Cluster, Polling};
+use operations::plans::Situation;
+use operations::time::Now;
 
 #[derive(Clone, Debug, Default)]
 pub struct Shared {
@@ -100,7 +102,18 @@ impl Shared {
         self.cluster.supervisor_gone.then(|| self.supervisor_gone_text())
     }
 
-    pub(super) fn supervisor_gone_text(&self) -> String {
+    /// What plans decide by.
+    pub fn situation(&self) -> Situation<'_> {
+        Situation {
+            title: &self.session.title,
+            cluster: &self.cluster,
+            now: self.now,
+            write_refusal: self.session.write_refusal(),
+            with_certificate: self.session.with_certificate,
+        }
+    }
+
+    pub fn supervisor_gone_text(&self) -> String {
         let up = advice::up(&self.session.title);
         format!("the supervisor has ended, and its nodes with it: {up} starts them again")
     }
@@ -119,4 +132,13 @@ impl Shared {
     pub fn reads_serializable(&self) -> bool {
         self.cluster.leader().is_none() && !self.cluster.status_is_denied()
     }
+}
+
+/// The effects that do what an update of the cluster asks for.
+pub fn effects(polling: Vec<Polling>) -> Vec<Effect> {
+    let effect = |it| match it {
+        Polling::Endpoints(urls) => Effect::Poll(urls),
+        Polling::Now => Effect::PollNow,
+    };
+    polling.into_iter().map(effect).collect()
 }

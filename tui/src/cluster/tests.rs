@@ -1,12 +1,14 @@
 //! Tests of the shared state: members, leader, health and events.
 
-use super::Cluster;
 use crate::messages::effect::{Effect, Outcome};
-use crate::messages::msg::{Alarm, Failure, FailureKind, Member, MemberStatus, Msg, PollResult};
+use crate::messages::msg::Msg;
 use crate::messages::supervisor::SupervisorUpdate;
 use crate::testing::*;
-use crate::widgets::samples::Sample;
+use client::members::{Alarm, Member, MemberStatus};
+use client::{Failure, FailureKind};
 use health::State;
+use operations::cluster::samples::Sample;
+use operations::cluster::{Cluster, PollResult};
 use protocol::view::Measurement;
 use protocol::{NodeState, NodeView, Role};
 

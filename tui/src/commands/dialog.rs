@@ -2,10 +2,10 @@
 
 use super::Command;
 use super::operation::Operation;
-use crate::cluster::quorum::Severity;
 use crate::cluster::shared::Shared;
-use crate::time::Now;
 use crate::widgets::text_input::TextInput;
+use operations::cluster::quorum::Severity;
+use operations::time::Now;
 
 /// The text of a question: what happens, and last what that means for clients.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,13 +1,11 @@
 //! Running a drill: why one is refused, and the question before it starts.
 
 use super::dialog::Question;
-use crate::cluster::quorum::Severity;
 use crate::cluster::shared::Shared;
-use crate::text;
 use health::State;
-use protocol::ApplicationKind;
-use protocol::DrillSummary;
+use operations::cluster::quorum::Severity;
 use protocol::drill::Placement;
+use protocol::{ApplicationKind, DrillSummary};
 
 /// Why the drill cannot be started now; `None` if it can.
 pub fn refusal(shared: &Shared, card: &DrillSummary) -> Option<String> {

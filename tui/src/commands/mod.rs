@@ -16,16 +16,14 @@ pub mod typed;
 use crate::keymap::action::Action;
 use crate::messages::access::AccessRequest;
 use crate::messages::clusters::Place;
-use crate::messages::comparison::Comparison;
-use crate::messages::edits::EditRequest;
 use crate::messages::effect::{Effect, Outcome};
 use crate::messages::msg::RequestId;
 use crate::messages::supervisor::SupervisorCommand;
-use crate::text;
 use crate::widgets::theme::Tone;
 use dialog::{Confirm, Prompt};
 use operation::Operation;
-use plans::PlanKind;
+use operations::edits::{Comparison, EditRequest};
+use operations::plans::PlanKind;
 use protocol::Request;
 use std::path::PathBuf;
 

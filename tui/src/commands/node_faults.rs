@@ -7,8 +7,8 @@ use super::Entry;
 use super::dialog::Question;
 use super::nodes::{effect_on, entry};
 use super::operation::Operation;
-use crate::cluster::quorum::{Consequence, MemberAction, Severity};
 use crate::cluster::shared::Shared;
+use operations::cluster::quorum::{Consequence, MemberAction, Severity};
 use protocol::{NodeAction, NodeFault};
 
 /// The faults that the palette offers.

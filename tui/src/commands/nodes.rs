@@ -8,12 +8,11 @@ use super::operation::Operation;
 use super::selector::{ROLES, select};
 use super::typed::on_nodes;
 use super::{Command, Entry, Outbox, node_faults};
-use crate::cluster::member_row::MemberRow;
-use crate::cluster::quorum::{Consequence, MemberAction, Severity, Target, consequence};
 use crate::cluster::shared::Shared;
 use crate::messages::effect::Effect;
-use crate::text;
 use crate::widgets::theme::Tone;
+use operations::cluster::member_row::MemberRow;
+use operations::cluster::quorum::{Consequence, MemberAction, Severity, Target, consequence};
 use protocol::{NodeAction, NodeState, NodeView, Role};
 
 /// Why the action cannot be done now; `None` if it can.

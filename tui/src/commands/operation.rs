@@ -5,16 +5,14 @@
 //! has confirmed, because the cluster may have changed meanwhile.
 
 use super::dialog::{Confirm, Question, Subject};
-use super::links::LinkChange;
-use super::{Command, Outbox, drills, links, node_faults, nodes};
-use crate::cluster::quorum::{MemberAction, Severity};
+use super::links::{self, LinkChange};
+use super::{Command, Outbox, drills, node_faults, nodes};
 use crate::cluster::shared::Shared;
 use crate::messages::effect::Effect;
 use crate::messages::supervisor::SupervisorCommand;
-use crate::text;
 use crate::widgets::theme::Tone;
-use protocol::ApplicationKind;
-use protocol::{NodeAction, NodeFault, Request};
+use operations::cluster::quorum::{MemberAction, Severity};
+use protocol::{ApplicationKind, NodeAction, NodeFault, Request};
 
 /// The largest cluster that the supervisor creates.
 const NODES_MAX: usize = 9;

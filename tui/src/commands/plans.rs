@@ -3,34 +3,7 @@
 use super::{Command, Entry};
 use crate::cluster::shared::Shared;
 use crate::keymap::action::Action;
-
-/// Which plan to open. What it consists of is decided by the page, when it opens it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PlanKind {
-    /// Compact, defragment every member, clear the alarms.
-    FreeSpace,
-    /// Remove history only: up to this revision, or as much as the user chooses.
-    Compact(Option<i64>),
-    /// Defragment the member with this id.
-    Defragment(u64),
-    /// Clear the NOSPACE alarms.
-    Disarm,
-    /// Compare the data of all members.
-    CompareHashes,
-    /// Change the members of a remote cluster.
-    Members(MemberPlan),
-}
-
-/// What to change, and the id of the member if it is about one that exists.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MemberPlan {
-    Add,
-    Replace(u64),
-    Remove(u64),
-    Promote(u64),
-    /// Change its peer URLs.
-    Move(u64),
-}
+use operations::plans::{MemberPlan, PlanKind};
 
 /// The plan for the member under the cursor that a key stands for.
 pub fn for_member(action: Action, id: Option<u64>) -> Option<PlanKind> {

@@ -5,8 +5,8 @@
 //! names the nodes.
 
 use crate::cluster::shared::Shared;
-use crate::text::natural;
 use protocol::{NodeAction, NodeState, NodeView, Role};
+use text::natural;
 
 /// The selectors that are not names, as lists offer them.
 pub const ROLES: [&str; 6] = ["leader", "follower", "followers", "minority", "majority", "all"];

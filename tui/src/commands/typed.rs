@@ -6,8 +6,8 @@ use super::nodes::entry;
 use super::operation::Operation;
 use super::selector::{select, with_names};
 use super::{Command, Entry};
-use crate::cluster::quorum::MemberAction;
 use crate::cluster::shared::Shared;
+use operations::cluster::quorum::MemberAction;
 use protocol::{LinkFault, NodeAction, NodeFault};
 
 /// The entry for a command that acts on the nodes of a local cluster; `None` for any other word.

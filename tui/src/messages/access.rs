@@ -1,9 +1,9 @@
 //! Users, roles and permissions: what the screen Access asks for, and the changes that it makes.
 
-use crate::key_range::KeyRange;
-use crate::text::shell::quote;
+use client::key_range::KeyRange;
 use std::collections::BTreeMap;
 use std::fmt;
+use text::shell::quote;
 
 /// The superuser, and the role that permits everything. The role need not exist to be granted.
 pub const ROOT: &str = "root";

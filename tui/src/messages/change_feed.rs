@@ -1,7 +1,7 @@
 //! The change feed: the changes of keys with their values, for the screen Changes.
 
-use super::msg::KeyMeta;
-use crate::key_range::KeyRange;
+use client::key_range::KeyRange;
+use client::keys::KeyMeta;
 
 /// A change of a key, and its value before and after.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,13 +2,12 @@
 
 use super::access::{AccessRequest, Secret};
 use super::clusters::{ContextFields, Place};
-use super::comparison::Comparison;
-use super::edits::EditRequest;
 use super::leases::LeaseRequest;
-use super::maintenance::Maintenance;
 use super::msg::RequestId;
-use super::past::{OlderDeletions, Position};
 use super::supervisor::SupervisorCommand;
+use operations::edits::{Comparison, EditRequest};
+use operations::history::{OlderDeletions, Position};
+use operations::maintenance::Maintenance;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,57 +1,10 @@
-//! The journal: what was changed from this program, for the user to look up and to undo.
+//! What the journal says about effects that write no entry of their own.
 
-use super::edits::EditOutcome;
 use super::effect::Effect;
 use super::leases::LeaseRequest;
 use super::supervisor::SupervisorCommand;
-use crate::text::shell::quote;
 use protocol::Request;
-use serde::{Deserialize, Serialize};
-
-/// A change of a cluster. On disk it is a line of JSON; when it has ended, it is written again with
-/// its outcome.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct JournalEntry {
-    /// Unique, and sorted by time.
-    pub id: String,
-    pub unix_ms: u64,
-    /// The name of the cluster in the session.
-    pub cluster: String,
-    /// What was done: `delete /app/config`.
-    pub text: String,
-    /// The command that does the same.
-    pub command: String,
-    /// How many keys it changes; 0 for what changes no keys.
-    pub keys: u64,
-    /// The revision of the cluster before.
-    pub revision: i64,
-    /// The entry that it undoes.
-    pub undoes: Option<String>,
-    /// `None` until it has ended, and for ever if the program was killed.
-    pub outcome: Option<EditOutcome>,
-    /// Whether the replaced contents are still saved.
-    #[serde(skip)]
-    pub saved: bool,
-    /// Whether a later entry has undone it.
-    #[serde(skip)]
-    pub undone: bool,
-}
-
-impl JournalEntry {
-    /// Why it cannot be undone; `None` if it can.
-    pub fn undo_refusal(&self) -> Option<&'static str> {
-        match self {
-            Self { keys: 0, .. } => Some("only changes of keys can be undone"),
-            Self { outcome: Some(it), .. } if it.done + it.unknown == 0 => {
-                Some("it changed nothing")
-            }
-            Self { undone: true, .. } => Some("this is undone already"),
-            Self { saved: false, .. } => Some("what it replaced is not saved any more"),
-            _ => None,
-        }
-    }
-}
+use text::shell::quote;
 
 /// What an effect changes, and the command that does the same. `None` if it changes nothing, or if it
 /// writes an entry of its own.
@@ -132,9 +85,9 @@ fn words(request: &Request) -> String {
 mod tests {
     use super::*;
     use crate::messages::access::AccessRequest;
-    use crate::messages::edits::EditRequest;
-    use crate::messages::maintenance::Maintenance;
     use crate::testing::{act, link};
+    use operations::edits::EditRequest;
+    use operations::maintenance::Maintenance;
     use protocol::{LinkFault, NodeAction};
 
     #[test]

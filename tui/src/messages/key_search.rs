@@ -3,11 +3,10 @@
 //! It has the language of [lists](crate::widgets::table::query). Sizes, leases and texts in values need the
 //! values, so such a search reads much more.
 
-use super::msg::KeyMeta;
-use crate::text;
 use crate::values::Needle;
 use crate::widgets::table::Value;
 use crate::widgets::table::query::{Kind, Known, Query};
+use client::keys::KeyMeta;
 
 const COLUMNS: [(&str, Kind); 6] = [
     ("key", Kind::Text),

@@ -1,6 +1,6 @@
 //! Leases: the facts that the screen Leases asks for.
 
-use super::msg::KeyMeta;
+use client::keys::KeyMeta;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaseRequest {

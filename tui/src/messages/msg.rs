@@ -5,19 +5,22 @@
 
 use super::access::{AuthFacts, Identity};
 use super::change_feed::FeedUpdate;
-use super::clusters::{ClusterList, ConnectionTest, ContextFields, ContextHealth};
-use super::comparison::Compared;
-use super::edits::EditUpdate;
-use super::journal::JournalEntry;
+use super::clusters::{ClusterList, ContextFields, ContextHealth};
 use super::leases::LeaseFacts;
-use super::maintenance::PrefixUsage;
-use super::metrics::MetricsPage;
-use super::past::{Deletions, KeyHistory, RecentChanges};
 use super::snapshot::{OpenProgress, SaveProgress};
 use super::supervisor::SupervisorUpdate;
-use crate::key_range::KeyRange;
 use crate::keymap::key::Key;
 use crate::widgets::hit::Hit;
+use client::Failure;
+use client::key_range::KeyRange;
+use client::keys::KeyMeta;
+use client::metrics::MetricsPage;
+use operations::cluster::PollResult;
+use operations::connection_test::ConnectionTest;
+use operations::edits::{Compared, EditUpdate, KeyNow};
+use operations::history::{Deletions, KeyHistory, RecentChanges};
+use operations::journal::JournalEntry;
+use operations::maintenance::Answer;
 use protocol::timeline::Cell;
 
 pub type RequestId = u64;
@@ -108,87 +111,6 @@ pub enum Msg {
     Terminate,
 }
 
-/// One result of polling the members.
-#[derive(Clone, Debug, PartialEq)]
-pub enum PollResult {
-    Status {
-        endpoint: String,
-        rtt_us: u64,
-        outcome: Result<MemberStatus, Failure>,
-    },
-    /// Whether a member that reports a leader answered a linearizable read.
-    LinearizableRead {
-        endpoint: String,
-        answered: bool,
-    },
-    Members {
-        from: u64,
-        members: Vec<Member>,
-    },
-    Alarms(Vec<Alarm>),
-    /// The latency of a read through the best endpoint, in microseconds.
-    ReadLatency {
-        linearizable: bool,
-        outcome: Result<u64, Failure>,
-    },
-    /// Every endpoint has answered or timed out.
-    RoundEnded,
-}
-
-/// A member's answer to Status.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MemberStatus {
-    pub cluster_id: u64,
-    pub member_id: u64,
-    pub revision: i64,
-    pub term: u64,
-    pub version: String,
-    pub leader: u64,
-    pub commit_index: u64,
-    pub applied_index: u64,
-    pub db_size: i64,
-    pub db_in_use: i64,
-    /// The size at which the member refuses writes. etcd reports it from 3.6 on.
-    pub quota: Option<i64>,
-    pub learner: bool,
-    pub errors: Vec<String>,
-}
-
-impl MemberStatus {
-    /// How much of its quota the member uses, if it reports one.
-    pub fn quota_percent(&self) -> Option<i64> {
-        let quota = self.quota.filter(|quota| *quota > 0)?;
-        Some(self.db_size.saturating_mul(100) / quota)
-    }
-}
-
-/// An entry of the member list.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Member {
-    pub id: u64,
-    pub name: String,
-    pub peer_urls: Vec<String>,
-    pub client_urls: Vec<String>,
-    pub learner: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Alarm {
-    pub member: u64,
-    /// `NOSPACE`, `CORRUPT`.
-    pub kind: String,
-}
-
-/// A key without its value.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeyMeta {
-    pub key: Vec<u8>,
-    pub create_revision: i64,
-    pub mod_revision: i64,
-    pub version: i64,
-    pub lease: i64,
-}
-
 /// An event of a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
@@ -264,27 +186,7 @@ pub enum Reply {
     Conflict(Vec<KeyNow>),
     /// A change of the cluster that concerns no keys was carried out.
     Maintained,
-    Status(MemberStatus),
-    Alarms(Vec<Alarm>),
-    /// The oldest revision that can be read, the number of keys now, and the prefixes that need most
-    /// space, if that could be found out in a short time.
-    History {
-        compacted: i64,
-        keys: i64,
-        largest: Vec<PrefixUsage>,
-    },
-    /// The hash of all keys. It depends on the revision that the member has compacted to.
-    Hash {
-        hash: u32,
-        compacted: i64,
-    },
-}
-
-/// The present version of a key, if it exists.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyNow {
-    pub key: Vec<u8>,
-    pub found: Option<(KeyMeta, Vec<u8>)>,
+    Maintenance(Answer),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -309,58 +211,4 @@ pub struct FinishedRequest {
     pub took_ms: u64,
     /// `Ok`, `Refused` or `Unknown`.
     pub result: Cell,
-}
-
-/// Why a request failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
-    pub kind: FailureKind,
-    /// For the user, with what to do about it.
-    pub text: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FailureKind {
-    /// The connection was refused or broke.
-    Refused,
-    /// No answer in time. A write may or may not have happened.
-    Timeout,
-    /// The address or the TLS settings are wrong.
-    Address,
-    /// Another server than etcd answers.
-    NotEtcd,
-    NoLeader,
-    Compacted,
-    /// The login failed, or is being renewed.
-    Login,
-    /// Authentication is on, and no user was given.
-    Anonymous,
-    /// Permission denied.
-    Denied,
-    /// Any other error of the server.
-    Server,
-}
-
-impl FailureKind {
-    /// Whether a request that failed this way may have been carried out nevertheless.
-    pub fn leaves_open(self) -> bool {
-        matches!(self, Self::Refused | Self::Timeout | Self::NoLeader)
-    }
-
-    /// Whether the server answered and refused this user.
-    pub fn is_about_rights(self) -> bool {
-        matches!(self, Self::Login | Self::Anonymous | Self::Denied)
-    }
-
-    /// Whether a linearizable read that failed this way proves a quorum: etcd checks permissions
-    /// after the ReadIndex round.
-    pub fn proves_quorum(self) -> bool {
-        matches!(self, Self::Anonymous | Self::Denied)
-    }
-}
-
-impl Failure {
-    pub fn new(kind: FailureKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into() }
-    }
 }

@@ -6,15 +6,10 @@
 use crate::app::runtime::plain_text;
 use crate::app::{draw as draw_frame, draw_opening};
 use crate::cluster::shared::SnapshotFile;
-use crate::key_range::KeyRange;
 use crate::messages::change_feed::FeedUpdate;
 use crate::messages::clusters::Place;
 use crate::messages::effect::Effect;
-use crate::messages::maintenance::PrefixUsage;
-use crate::messages::msg::{
-    Alarm, Change, Child, KeyMeta, KeyNow, Member, MemberStatus, Msg, PollResult, Reply, RequestId,
-    ScanProgress,
-};
+use crate::messages::msg::{Change, Child, Msg, Reply, RequestId, ScanProgress};
 use crate::messages::snapshot::{SaveProgress, SaveStep};
 use crate::messages::supervisor::SupervisorUpdate;
 use crate::screens::access::tests::{alone, team};
@@ -32,11 +27,16 @@ use crate::screens::journal::tests::journal;
 use crate::screens::keys::past_tests::past;
 use crate::screens::links::tests::{linked, links};
 use crate::screens::metrics::tests::measured;
-use crate::screens::plan::members::tests::with_a_dead_member;
+use crate::screens::plan::member_tests::with_a_dead_member;
 use crate::testing::*;
 use crate::widgets::theme::{TONES, Theme};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use client::key_range::KeyRange;
+use client::keys::KeyMeta;
+use client::members::{Alarm, Member, MemberStatus};
+use operations::cluster::PollResult;
+use operations::edits::KeyNow;
 use protocol::application::{ApplicationReport, ClientReport, ClientState, Counter};
 use protocol::drill::{DrillPhase, DrillProgress, DrillStep, StepState, Verdict};
 use protocol::timeline::{Cell, FaultSpan, FeedLine, LeaderSpan, Series, Timeline};
@@ -673,13 +673,8 @@ fn cluster_full() {
 fn plan_free_space() {
     let mut scene = full();
     scene.press(&["A"]);
-    let usage = |prefix: &str, keys, mib: i64| PrefixUsage {
-        prefix: prefix.into(),
-        keys,
-        bytes: mib << 20,
-    };
-    let largest = vec![usage("/registry/events/", 31, 310), usage("/registry/pods/", 9, 4)];
-    scene.answer(maintain, Ok(Reply::History { compacted: 100, keys: 40, largest }));
+    let history = operations::maintenance::Answer::History { compacted: 100, keys: 40 };
+    scene.answer(maintain, Ok(Reply::Maintenance(history)));
     check("plan-free-space", &mut scene);
 }
 

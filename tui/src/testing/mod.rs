@@ -5,19 +5,21 @@ mod golden;
 use crate::app::{Model, Overlay};
 use crate::cluster::shared::SessionInfo;
 use crate::keymap::key::{Code, Key};
-use crate::messages::edits::{EditRequest, EditSource, KeyEdit};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{
-    Child, Failure, FailureKind, FinishedRequest, KeyMeta, Member, MemberStatus, Msg, PollResult,
-    Reply, RequestId,
-};
+use crate::messages::msg::{Child, FinishedRequest, Msg, Reply, RequestId};
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
 use crate::screens::learn::{LearnScreen, course};
-use crate::time::Now;
-use protocol::DrillOutcome;
-use protocol::Verdict;
+use client::keys::KeyMeta;
+use client::members::{Member, MemberStatus};
+use client::{Failure, FailureKind};
+use operations::cluster::PollResult;
+use operations::edits::{EditRequest, EditSource, KeyEdit};
+use operations::time::Now;
 use protocol::timeline::Cell;
-use protocol::{ClusterEvent, ClusterView, LinkFault, NodeAction, NodeState, NodeView, Request};
+use protocol::{
+    ClusterEvent, ClusterView, DrillOutcome, LinkFault, NodeAction, NodeState, NodeView, Request,
+    Verdict,
+};
 
 /// 2026-01-02 03:04:05 UTC.
 pub const START: Now = Now { mono_ms: 1_000, unix_ms: 1_767_323_045_000 };

@@ -4,9 +4,8 @@
 //! marked ([`text::readable`]). Only the rows above the end of the pane are made, so that a large
 //! value opens as fast as a small one.
 
-use super::json::Sink;
-use super::{Content, Form, Format, highlight, json, numbered, readable};
-use crate::text;
+use super::json::{self, Sink};
+use super::{Content, Form, Format, highlight, numbered, readable};
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;
 use std::borrow::Cow;

@@ -6,7 +6,6 @@
 
 use super::wrapping::{self, Wrapping};
 use super::{Content, Format, json, kubernetes};
-use crate::text;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Draft {

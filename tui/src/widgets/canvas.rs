@@ -1,6 +1,5 @@
 //! The drawing surface for one frame: styled text, boxes and clickable areas.
 
-use crate::text;
 use crate::widgets::hit::{Area, Hit, Hits};
 use crate::widgets::theme::{Theme, Tone};
 use ratatui::buffer::Buffer;

@@ -1,8 +1,8 @@
 //! A bar chart with one column for each second, the newest at the right edge. Gaps stay empty.
 
 use crate::widgets::canvas::Canvas;
-use crate::widgets::samples::{Sample, Samples};
 use crate::widgets::theme::Tone;
+use operations::cluster::samples::{Sample, Samples};
 use ratatui::layout::Rect;
 
 const EIGHTHS: [&str; 9] = [" ", "▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"];

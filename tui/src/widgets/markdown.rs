@@ -2,7 +2,6 @@
 //!
 //! Anything else is shown as it is written, so that nothing of a report is lost.
 
-use crate::text;
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;
 use unicode_width::UnicodeWidthStr;

@@ -7,7 +7,6 @@ pub mod hit;
 pub mod layout;
 pub mod list;
 pub mod markdown;
-pub mod samples;
 pub mod table;
 pub mod text_input;
 pub mod theme;

@@ -1,7 +1,6 @@
 //! Text input: one line for prompts, several for the editor.
 
 use crate::keymap::key::{Code, Key};
-use crate::text;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::theme::Tone;
 use ratatui::layout::Rect;

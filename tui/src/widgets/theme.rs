@@ -3,6 +3,7 @@
 //! Drawing names the role of a text, such as good, selected or a border, and the theme decides how that
 //! looks. No information is in the colour alone, so the theme `mono` shows everything.
 
+use operations::level::Level;
 use ratatui::style::{Color, Modifier, Style};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -217,6 +218,18 @@ fn style(look: &Look) -> Result<Style, ThemeError> {
         }
     }
     Ok(style)
+}
+
+impl From<Level> for Tone {
+    fn from(level: Level) -> Self {
+        match level {
+            Level::Text => Self::Text,
+            Level::Dim => Self::Dim,
+            Level::Good => Self::Good,
+            Level::Warn => Self::Warn,
+            Level::Bad => Self::Bad,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use credentials::Wire;
+use client::Wire;
 use history::record::{KeyRange, Outcome, Request};
 use parking_lot::Mutex;
 use protocol::application::{

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use credentials::Wire;
+use client::Wire;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::cluster_client::ClusterClient;
 use proto::etcdserverpb::kv_client::KvClient;

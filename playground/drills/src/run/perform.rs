@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use credentials::Wire;
+use client::Wire;
 use playground::selector::Eligible;
 use protocol::{ClusterView, NodeAction, NodeView, Request, Role};
 use tokio::time::Instant;

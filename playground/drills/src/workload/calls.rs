@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use credentials::Wire;
+use client::Wire;
 use history::record::{
     Answer, Compare, KeyRange, Outcome, Pair, Put, Request, Response, Txn, TxnOp,
 };

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use credentials::{Session, Wire};
+use client::{Session, Wire};
 use history::History;
 use history::record::{MemberHash, Nanos, Operation, Outcome, Put, Request, Watch};
 use parking_lot::Mutex;

@@ -234,7 +234,7 @@ mod tests {
     #[tokio::test]
     async fn acknowledged_writes_are_read_from_each_other_member_in_turn() {
         let target = |name: &str| {
-            let session = credentials::Session::new(None);
+            let session = client::Session::new(None);
             Target::new(name, "http://127.0.0.1:1", session).unwrap()
         };
         let targets = ["n1", "n2", "n3"].map(target);

@@ -2,13 +2,13 @@
 
 use crate::app::model::Model;
 use crate::app::write_mode;
-use crate::cluster::quorum::MemberAction;
 use crate::commands::operation::Operation;
 use crate::commands::{Command, Entry};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::messages::effect::Outcome;
 use crate::widgets::theme::Theme;
+use operations::cluster::quorum::MemberAction;
 use protocol::NodeAction;
 
 /// All commands, in the order in which an empty line lists them.

@@ -3,7 +3,6 @@
 use super::entries::keys;
 use super::{Palette, matching, usage};
 use crate::app::model::Model;
-use crate::text;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;

@@ -1,11 +1,10 @@
 //! The answers to "who can read or write this key?" and "what may this user do?", with their reasons.
 
 use super::rights::{Access, Reason, Verdict, is_root, may};
-use crate::key_range::KeyRange;
 use crate::messages::access::{AuthFacts, PermissionKind, ROOT};
-use crate::text;
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;
+use client::key_range::KeyRange;
 use unicode_width::UnicodeWidthStr;
 
 /// Reasons that are named for one user.

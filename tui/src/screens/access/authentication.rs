@@ -1,12 +1,11 @@
 //! Authentication on and off: what the screen says about it, and the questions before it is changed.
 
-use crate::cluster::quorum::Severity;
 use crate::commands::Command;
 use crate::commands::dialog::{Confirm, Question, Subject};
 use crate::messages::access::{AccessRequest, AuthFacts, ROOT, Secret};
-use crate::text;
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;
+use operations::cluster::quorum::Severity;
 
 /// Users that are named.
 const NAMED_MOST: usize = 6;

@@ -2,11 +2,10 @@
 //! changes that undo it. Pure.
 
 use super::rights::{Access, is_root, ranges};
-use crate::cluster::quorum::Severity;
 use crate::commands::dialog::Question;
-use crate::key_range::{KeyRange, subtract};
 use crate::messages::access::{AuthChange, AuthFacts, Permission};
-use crate::text;
+use client::key_range::{KeyRange, subtract};
+use operations::cluster::quorum::Severity;
 
 /// Users whose gain or loss is named.
 const USERS_NAMED: usize = 5;

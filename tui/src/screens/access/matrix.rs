@@ -4,7 +4,6 @@
 use super::rights::is_root;
 use crate::keymap::action::Action;
 use crate::messages::access::{AuthFacts, Permission, PermissionKind, ROOT};
-use crate::text;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::list::List;

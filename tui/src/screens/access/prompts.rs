@@ -6,9 +6,8 @@ use super::{AccessScreen, authentication};
 use crate::cluster::shared::Shared;
 use crate::commands::dialog::Prompt;
 use crate::commands::{Command, Outbox};
-use crate::key_range::KeyRange;
 use crate::messages::access::{AccessRequest, AuthChange, Permission, PermissionKind, Secret};
-use crate::text;
+use client::key_range::KeyRange;
 
 /// What the open prompt asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

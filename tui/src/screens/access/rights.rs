@@ -3,8 +3,8 @@
 //! A user may do something with a range of keys if the permissions of its roles together cover all of
 //! it. The role `root` permits everything.
 
-use crate::key_range::{KeyRange, merge, subtract};
 use crate::messages::access::{AuthFacts, Permission, ROOT};
+use client::key_range::{KeyRange, merge, subtract};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {

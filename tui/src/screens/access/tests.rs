@@ -1,12 +1,13 @@
 //! Tests of the screen.
 
-use crate::key_range::KeyRange;
 use crate::messages::access::{
     AccessRequest, AuthChange, AuthFacts, Identity, Permission, PermissionKind, Secret,
 };
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, FailureKind, Msg, Reply, RequestId};
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::testing::*;
+use client::key_range::KeyRange;
+use client::{Failure, FailureKind};
 
 fn permission(kind: PermissionKind, range: &str) -> Permission {
     Permission::new(kind, &KeyRange::parse(range).expect("a range"))

@@ -1,10 +1,8 @@
 //! Draws the screen Access: the state of authentication, the matrix, and an answer.
 
-use super::{AccessScreen, failure_text};
-use super::{answer, authentication};
+use super::{AccessScreen, answer, authentication, failure_text};
 use crate::cluster::shared::Shared;
 use crate::messages::access::AuthFacts;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;

@@ -5,18 +5,18 @@ pub mod tests;
 mod view;
 
 use super::Screen;
-use crate::cluster::member_row::MemberRow;
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Outbox};
 use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
 use crate::messages::msg::Msg;
 use crate::messages::snapshot::{SaveProgress, SaveStep, SavedSnapshot};
-use crate::time::{self, Now};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
+use operations::cluster::member_row::MemberRow;
+use operations::time::{self, Now};
 use protocol::Role;
 use std::path::PathBuf;
 

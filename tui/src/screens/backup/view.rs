@@ -1,14 +1,13 @@
 //! Draws the page Backup.
 
 use super::{BackupScreen, State, sources};
-use crate::cluster::member_row::MemberRow;
 use crate::cluster::shared::Shared;
 use crate::messages::snapshot::SaveStep;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use operations::cluster::member_row::MemberRow;
 use protocol::Role;
 use ratatui::layout::Rect;
 

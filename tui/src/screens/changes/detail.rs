@@ -4,13 +4,12 @@ use super::view::time;
 use crate::cluster::shared::Shared;
 use crate::keymap::action::Action;
 use crate::messages::change_feed::{Excerpt, ValueChange};
-use crate::text;
-use crate::text::diff::{self, Line};
 use crate::values::{Document, Form};
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::theme::Tone;
 use ratatui::layout::Rect;
+use text::diff::{self, Line};
 
 /// Lines above the values.
 pub const HEAD_LINES: usize = 4;

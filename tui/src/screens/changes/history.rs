@@ -3,7 +3,6 @@
 
 use super::summary::describe;
 use crate::messages::change_feed::ValueChange;
-use crate::text;
 use crate::widgets::canvas::Piece;
 use std::collections::VecDeque;
 

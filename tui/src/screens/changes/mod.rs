@@ -11,18 +11,17 @@ mod view;
 use super::Screen;
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Entry, Outbox};
-use crate::key_range::{KeyRange, parent};
 use crate::keymap::action::Action;
 use crate::messages::change_feed::{FeedUpdate, ValueChange};
 use crate::messages::effect::Effect;
 use crate::messages::msg::Msg;
-use crate::text;
-use crate::time::Now;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::list::List;
+use client::key_range::{KeyRange, parent};
 use detail::Detail;
 use history::{ChangeHistory, RowKind};
+use operations::time::Now;
 use rates::{RateRow, WriteRates};
 
 /// The feed goes on for this long when another screen is shown.

@@ -4,7 +4,7 @@
 //! what happens now. [`WriteRates::heaviest`] divides all keys into a few prefixes: the busiest is
 //! divided further as long as there is room and its parts are large.
 
-use crate::key_range::{next_level, parent, separator};
+use client::key_range::{next_level, parent, separator};
 use std::collections::HashMap;
 
 /// The prefix of all keys.

@@ -1,7 +1,6 @@
 //! Describes a change in one line: the fields that differ, or the text before and after.
 
 use crate::messages::change_feed::{Excerpt, ValueChange};
-use crate::text;
 use crate::values::{Content, Format};
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;

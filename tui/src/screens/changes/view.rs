@@ -5,7 +5,6 @@ use super::history::{Row, RowKind};
 use super::rates::RateRow;
 use super::{ChangesScreen, Feed};
 use crate::cluster::shared::Shared;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;

@@ -2,14 +2,13 @@
 //!
 //! It never says what the cluster tolerates: that is in the headline, which has a source of its own.
 
-use crate::cluster::member_row::{MemberRow, Reach};
 use crate::cluster::shared::Shared;
-use crate::messages::msg::MemberStatus;
-use crate::text;
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;
+use client::members::MemberStatus;
 use health::Seen;
 use health::rules::{LAG_HIGH, QUOTA_HIGH};
+use operations::cluster::member_row::{MemberRow, Reach};
 use protocol::{NodeState, Role};
 
 /// The quota is worth a warning if it is reached within this time.
@@ -132,8 +131,8 @@ fn identity(row: &MemberRow, status: &MemberStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::messages::msg::{Failure, FailureKind};
     use crate::testing::{Scene, refused};
+    use client::{Failure, FailureKind};
 
     fn said(scene: &Scene, row: usize) -> String {
         let shared = &scene.model.shared;

@@ -2,14 +2,13 @@
 //! does not answer shows the reason instead of old numbers.
 
 use super::member_note;
-use crate::cluster::member_row::{MemberRow, Reach};
 use crate::cluster::shared::Shared;
-use crate::messages::msg::MemberStatus;
-use crate::text;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::table::{Column, Look, Row, Table};
 use crate::widgets::theme::Tone;
+use client::members::MemberStatus;
 use health::rules::{LAG_HIGH, QUOTA_HIGH};
+use operations::cluster::member_row::{MemberRow, Reach};
 use protocol::{NodeState, Role};
 use ratatui::layout::Rect;
 

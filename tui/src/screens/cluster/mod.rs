@@ -11,13 +11,10 @@ pub use member_table::reason;
 pub use view::health_style;
 
 use super::Screen;
-use crate::cluster::member_row::MemberRow;
-use crate::cluster::quorum::MemberAction;
 use crate::cluster::shared::Shared;
 use crate::commands::operation::Operation;
-use crate::commands::plans::{self, PlanKind};
 use crate::commands::typed::typed;
-use crate::commands::{Command, Entry, Outbox, nodes};
+use crate::commands::{Command, Entry, Outbox, nodes, plans};
 use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
 use crate::messages::supervisor::SupervisorCommand;
@@ -26,6 +23,9 @@ use crate::widgets::hit::Hit;
 use crate::widgets::table::{Table, Tabular};
 use crate::widgets::theme::Tone;
 use member_table::MemberLine;
+use operations::cluster::member_row::MemberRow;
+use operations::cluster::quorum::MemberAction;
+use operations::plans::PlanKind;
 use protocol::{NodeAction, NodeState};
 use ratatui::layout::Rect;
 

@@ -1,18 +1,16 @@
 //! Draws the screen Cluster.
 
 use super::{ClusterScreen, member_table};
-use crate::cluster::Cluster;
 use crate::cluster::shared::Shared;
-use crate::messages::msg::FailureKind;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
-use crate::widgets::chart;
 use crate::widgets::hit::Hit;
-use crate::widgets::layout;
-use crate::widgets::samples::{Sample, Samples};
 use crate::widgets::theme::Tone;
+use crate::widgets::{chart, layout};
+use client::FailureKind;
 use health::State;
 use health::rules::QUOTA_HIGH;
+use operations::cluster::Cluster;
+use operations::cluster::samples::{Sample, Samples};
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
@@ -208,7 +206,7 @@ fn events(scroll: usize, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
             0 => text::clock(event.at.unix_ms, offset_s),
             days => format!("{:<8}", format!("{days}d ago")),
         };
-        let pieces = [(Tone::Dim, format!("{at}  ")), (event.tone, event.text.clone())];
+        let pieces = [(Tone::Dim, format!("{at}  ")), (event.level.into(), event.text.clone())];
         canvas.line(inner.x + 1, inner.y + row as u16, inner.width.saturating_sub(2), &pieces);
     }
 }

@@ -8,11 +8,11 @@ use super::Screen;
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Outbox};
 use crate::keymap::action::Action;
-use crate::messages::comparison::{Compared, Comparison, DifferentKey};
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Msg, RequestId};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::table::{Table, Tabular};
+use operations::edits::{Compared, Comparison, DifferentKey};
 use ratatui::layout::Rect;
 
 #[derive(Debug, Default)]

@@ -1,9 +1,9 @@
 //! Tests of the page Compare.
 
-use crate::messages::comparison::{Compared, Comparison, Difference, DifferentKey};
 use crate::messages::effect::Effect;
 use crate::messages::msg::Msg;
 use crate::testing::*;
+use operations::edits::{Compared, Comparison, Difference, DifferentKey};
 
 /// `=` on the directory /app/, compared with another cluster.
 pub fn compared() -> Scene {

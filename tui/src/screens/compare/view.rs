@@ -2,12 +2,11 @@
 
 use super::CompareScreen;
 use crate::cluster::shared::Shared;
-use crate::messages::comparison::{Difference, DifferentKey};
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::table::{Column, Look, Row};
 use crate::widgets::theme::Tone;
+use operations::edits::{Difference, DifferentKey};
 use ratatui::layout::Rect;
 
 pub struct Parts {

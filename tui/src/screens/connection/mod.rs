@@ -13,11 +13,13 @@ use crate::commands::{ClusterCommand, Command, Outbox};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::{Code, Key};
-use crate::messages::clusters::{ConnectionTest, ContextFields, Place};
+use crate::messages::clusters::{ContextFields, Place};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, Msg, Reply, RequestId};
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::text_input::TextInput;
+use client::Failure;
+use operations::connection_test::ConnectionTest;
 
 /// A line to type into.
 struct Field {

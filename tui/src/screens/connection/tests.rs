@@ -1,10 +1,12 @@
 //! Tests of the page Connection.
 
-use crate::messages::clusters::{ClusterList, ConnectionTest, ContextFields, Place};
+use crate::messages::clusters::{ClusterList, ContextFields, Place};
 use crate::messages::effect::{Effect, Outcome};
-use crate::messages::msg::{Failure, FailureKind, Reply, RequestId};
+use crate::messages::msg::{Reply, RequestId};
 use crate::screens::home::tests::{home, listed};
 use crate::testing::*;
+use client::{Failure, FailureKind};
+use operations::connection_test::ConnectionTest;
 
 fn reading(effect: &Effect) -> Option<RequestId> {
     match effect {

@@ -2,12 +2,11 @@
 
 use super::{ConnectionScreen, FIELDS, Stage};
 use crate::cluster::shared::Shared;
-use crate::messages::clusters::ConnectionTest;
 use crate::screens::Screen;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use operations::connection_test::ConnectionTest;
 use ratatui::layout::Rect;
 
 /// The fields that are shown beside a test: name and addresses.

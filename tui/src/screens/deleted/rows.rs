@@ -1,7 +1,7 @@
 //! The rows of a directory: deleted keys, and directories that contain some.
 
-use crate::key_range::next_level;
-use crate::messages::edits::PastVersion;
+use client::key_range::next_level;
+use operations::edits::PastVersion;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! Tests of the page Deleted.
 
-use crate::messages::edits::{EditRequest, EditSource, PastVersion};
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Change, Msg, Reply, RequestId};
-use crate::messages::past::{Deletion, Deletions, OlderDeletions};
 use crate::testing::*;
+use operations::edits::{EditRequest, EditSource, PastVersion};
+use operations::history::{Deletion, Deletions, OlderDeletions};
 
 fn deletions(effect: &Effect) -> Option<RequestId> {
     match effect {

@@ -2,7 +2,6 @@
 
 use super::{DeletedScreen, Progress};
 use crate::cluster::shared::Shared;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;

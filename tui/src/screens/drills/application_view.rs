@@ -1,7 +1,6 @@
 //! Draws the application that uses the cluster during a drill: a line for each client, the state
 //! outside the cluster, and the counts.
 
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::theme::Tone;
 use protocol::application::{ApplicationReport, ClientReport, ClientState};

@@ -3,7 +3,6 @@
 use super::{DrillsScreen, Pane, application_view, verdict_style};
 use crate::cluster::shared::Shared;
 use crate::commands::drills::refusal;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::table::Look;
 use crate::widgets::theme::Tone;

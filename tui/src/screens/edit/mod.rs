@@ -13,16 +13,16 @@ use crate::commands::{Command, Entry, Outbox};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::Key;
-use crate::messages::edits::{
-    AT_ONCE_MOST, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate,
-};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, Msg, RequestId};
-use crate::text;
-use crate::time::Now;
+use crate::messages::msg::{Msg, RequestId};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::text_input::TextInput;
 use crate::widgets::theme::Tone;
+use client::Failure;
+use operations::edits::{
+    AT_ONCE_MOST, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate,
+};
+use operations::time::Now;
 
 /// How long the preview must be on the screen without input before a key confirms it.
 const QUIET_MS: u64 = 250;

@@ -1,10 +1,10 @@
 //! Tests of the page of an edit.
 
-use crate::key_range::{KeyRange, prefix_end};
-use crate::messages::edits::{EditOutcome, EditPreview, EditSource, EditUpdate, KeySample};
 use crate::messages::effect::{Effect, Outcome};
 use crate::messages::msg::{Msg, RequestId};
 use crate::testing::*;
+use client::key_range::{KeyRange, prefix_end};
+use operations::edits::{EditOutcome, EditPreview, EditSource, EditUpdate, KeySample};
 
 /// The edit that was last planned, and where its changes come from.
 fn planned(scene: &Scene) -> Option<(RequestId, EditSource)> {

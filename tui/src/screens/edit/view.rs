@@ -2,11 +2,10 @@
 
 use super::{Edit, Stage};
 use crate::cluster::shared::Shared;
-use crate::messages::edits::{EditOutcome, EditPreview, EditSource};
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use operations::edits::{EditOutcome, EditPreview, EditSource};
 use ratatui::layout::Rect;
 
 type Line = (Tone, String);

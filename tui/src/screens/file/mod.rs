@@ -14,9 +14,9 @@ use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
 use crate::messages::msg::Msg;
 use crate::messages::snapshot::{OpenProgress, OpenStep};
-use crate::time::Now;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::theme::Tone;
+use operations::time::Now;
 use std::path::PathBuf;
 
 #[derive(Debug, Default)]

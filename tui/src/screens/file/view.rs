@@ -3,7 +3,6 @@
 use super::{FileScreen, State};
 use crate::cluster::shared::Shared;
 use crate::messages::snapshot::OpenStep;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;

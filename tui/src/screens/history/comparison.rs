@@ -5,12 +5,12 @@
 use crate::cluster::shared::Shared;
 use crate::commands::Outbox;
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, FailureKind, Reply, RequestId};
-use crate::messages::past::KeyVersion;
-use crate::text;
-use crate::text::diff::{self, Line};
+use crate::messages::msg::{Reply, RequestId};
 use crate::values::{Document, Form};
 use crate::widgets::theme::Tone;
+use client::{Failure, FailureKind};
+use operations::history::KeyVersion;
+use text::diff::{self, Line};
 
 /// Values that are kept, so that the cursor can go back and forth.
 const VALUES_KEPT: usize = 8;

@@ -6,23 +6,23 @@ pub mod tests;
 mod view;
 
 use super::Screen;
-use crate::cluster::quorum::Severity;
 use crate::cluster::shared::Shared;
 use crate::commands::dialog::{Confirm, Question, Subject};
 use crate::commands::{Command, Outbox};
 use crate::keymap::action::Action;
-use crate::messages::edits::{Content, EditRequest, KeyEdit};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, FailureKind, Msg, Reply, RequestId};
-use crate::messages::past::{KeyVersion, Older};
-use crate::text;
-use crate::time::Now;
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
+use client::{Failure, FailureKind};
 use comparison::Comparison;
+use operations::cluster::quorum::Severity;
+use operations::edits::{Content, EditRequest, KeyEdit};
+use operations::history::{KeyVersion, Older};
+use operations::time::Now;
 
 /// Versions below the screen that are read in advance.
 const ROWS_AHEAD: usize = 20;

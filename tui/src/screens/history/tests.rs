@@ -1,10 +1,11 @@
 //! Tests of the page History.
 
-use crate::messages::edits::{Content, EditRequest, EditSource, KeyEdit};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Change, KeyMeta, Msg, Reply};
-use crate::messages::past::{KeyHistory, KeyVersion, Older, Position};
+use crate::messages::msg::{Change, Msg, Reply};
 use crate::testing::*;
+use client::keys::KeyMeta;
+use operations::edits::{Content, EditRequest, EditSource, KeyEdit};
+use operations::history::{KeyHistory, KeyVersion, Older, Position};
 
 fn version(revision: i64, number: i64, size: usize) -> KeyVersion {
     let meta = KeyMeta { version: number, ..key("/version", revision) };

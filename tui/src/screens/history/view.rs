@@ -2,12 +2,11 @@
 
 use super::HistoryScreen;
 use crate::cluster::shared::Shared;
-use crate::messages::past::{KeyVersion, Older};
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use operations::history::{KeyVersion, Older};
 use ratatui::layout::Rect;
 
 /// From this width on, the comparison is beside the versions and not below them.

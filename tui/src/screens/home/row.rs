@@ -2,7 +2,6 @@
 
 use crate::messages::clusters::{ContextHealth, ContextSummary, LocalCluster, LocalState, Place};
 use crate::screens::cluster::health_style;
-use crate::text;
 use crate::widgets::table::{Column, Row};
 use crate::widgets::theme::Tone;
 use health::State;

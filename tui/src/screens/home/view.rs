@@ -3,7 +3,6 @@
 use super::HomeScreen;
 use crate::cluster::shared::Shared;
 use crate::keymap::action::Action;
-use crate::text;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;

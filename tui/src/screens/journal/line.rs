@@ -1,10 +1,10 @@
 //! The columns of the journal.
 
 use crate::cluster::shared::Shared;
-use crate::messages::journal::JournalEntry;
-use crate::time;
 use crate::widgets::table::{Column, Row};
 use crate::widgets::theme::Tone;
+use operations::journal::JournalEntry;
+use operations::time;
 
 /// An entry, the newest first.
 #[derive(Debug)]

@@ -9,13 +9,14 @@ use super::Screen;
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Entry, Outbox};
 use crate::keymap::action::Action;
-use crate::messages::edits::{EditRequest, EditSource};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, Msg, Reply, RequestId};
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::table::{Table, Tabular};
 use crate::widgets::theme::Tone;
+use client::Failure;
 use line::Line;
+use operations::edits::{EditRequest, EditSource};
 use ratatui::layout::Rect;
 
 #[derive(Debug, Default)]

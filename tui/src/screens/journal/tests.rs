@@ -1,10 +1,10 @@
 //! Tests of the page Journal.
 
-use crate::messages::edits::{EditOutcome, EditSource};
 use crate::messages::effect::Effect;
-use crate::messages::journal::JournalEntry;
 use crate::messages::msg::Reply;
 use crate::testing::*;
+use operations::edits::{EditOutcome, EditSource};
+use operations::journal::JournalEntry;
 
 /// The journal after a deletion, which was undone, and an interrupted import.
 pub fn journal() -> Scene {

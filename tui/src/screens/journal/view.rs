@@ -3,12 +3,11 @@
 use super::JournalScreen;
 use super::line::Line;
 use crate::cluster::shared::Shared;
-use crate::messages::journal::JournalEntry;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::table::Look;
 use crate::widgets::theme::Tone;
+use operations::journal::JournalEntry;
 use ratatui::layout::Rect;
 
 /// The list, and the selected entry.

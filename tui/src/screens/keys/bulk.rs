@@ -5,11 +5,9 @@ use super::marks::Marked;
 use super::{KeysScreen, PromptFor};
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Outbox};
-use crate::key_range::{KeyRange, separator};
-use crate::messages::comparison::Comparison;
-use crate::messages::edits::{EditRequest, EditSource};
-use crate::text;
 use crate::widgets::theme::Tone;
+use client::key_range::{KeyRange, separator};
+use operations::edits::{Comparison, EditRequest, EditSource};
 use std::path::PathBuf;
 
 /// What an operation is about.

@@ -5,7 +5,6 @@ use crate::cluster::shared::Shared;
 use crate::commands::{Command, Outbox};
 use crate::messages::effect::{Effect, ListQuery};
 use crate::messages::msg::{Child, RequestId};
-use crate::text;
 
 /// Names read for one completion. More begin with the typed text, if there are this many.
 const NAMES_MOST: usize = 200;

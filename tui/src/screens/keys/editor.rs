@@ -10,13 +10,14 @@
 use crate::commands::Outbox;
 use crate::keymap::action::Action;
 use crate::keymap::key::{Code, Key};
-use crate::messages::edits::{Content, EditRequest, KeyEdit};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, FailureKind, KeyMeta, Reply, RequestId};
-use crate::text;
+use crate::messages::msg::{Reply, RequestId};
 use crate::values::{self, Draft};
 use crate::widgets::text_input::TextInput;
 use crate::widgets::theme::Tone;
+use client::keys::KeyMeta;
+use client::{Failure, FailureKind};
+use operations::edits::{Content, EditRequest, KeyEdit};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Editor {

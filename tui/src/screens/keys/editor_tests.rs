@@ -1,9 +1,10 @@
 //! Tests of the editor and of deleting keys.
 
-use crate::messages::edits::{Content, KeyEdit};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{KeyMeta, KeyNow, Msg, Reply, RequestId};
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::testing::*;
+use client::keys::KeyMeta;
+use operations::edits::{Content, KeyEdit, KeyNow};
 
 fn is_editing(scene: &Scene) -> bool {
     scene.model.screens.keys.editor.is_some()

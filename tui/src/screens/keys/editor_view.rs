@@ -1,7 +1,6 @@
 //! Draws the editor: key, value and, after a conflict, the value that is stored now.
 
 use super::editor::Editor;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::text_input::TextInput;

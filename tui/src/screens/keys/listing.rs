@@ -7,12 +7,13 @@
 use super::tree::{ChildName, Listing, Live, RowKind, Scan, Tree, row_name};
 use crate::cluster::shared::Shared;
 use crate::commands::Outbox;
-use crate::key_range::parent;
 use crate::messages::effect::{Effect, ListQuery};
 use crate::messages::key_search::KeySearch;
-use crate::messages::msg::{Change, Child, Failure, FailureKind, Reply, RequestId};
-use crate::time::Now;
+use crate::messages::msg::{Change, Child, Reply, RequestId};
 use crate::widgets::theme::Tone;
+use client::key_range::parent;
+use client::{Failure, FailureKind};
+use operations::time::Now;
 
 /// A few screens, so that loading stays ahead of scrolling.
 const CHILDREN_PER_PAGE: usize = 200;

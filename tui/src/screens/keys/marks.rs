@@ -2,7 +2,7 @@
 
 use super::KeysScreen;
 use super::tree::{RowKind, TreeRow};
-use crate::key_range::separator;
+use client::key_range::separator;
 use std::collections::BTreeSet;
 
 /// What a mark stands for.

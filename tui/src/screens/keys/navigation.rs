@@ -4,8 +4,8 @@ use super::tree::RowKind;
 use super::{KeysScreen, view};
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Outbox};
-use crate::key_range::{KeyRange, parent};
 use crate::messages::effect::Effect;
+use client::key_range::{KeyRange, parent};
 
 impl KeysScreen {
     /// Opens the history of the key under the cursor, or what was deleted in the directory.

@@ -3,9 +3,8 @@
 use super::KeysScreen;
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Entry};
-use crate::key_range::KeyRange;
 use crate::keymap::action::Action;
-use crate::text;
+use client::key_range::KeyRange;
 
 impl KeysScreen {
     pub(super) fn palette_entries(&self, shared: &Shared) -> Vec<Entry> {

@@ -3,17 +3,17 @@
 use super::marks::Marked;
 use super::value_pane::ValuePane;
 use super::{KeysScreen, PromptFor};
-use crate::cluster::quorum::Severity;
 use crate::cluster::shared::Shared;
 use crate::commands::dialog::{Confirm, Question, Subject};
 use crate::commands::{Command, Outbox};
 use crate::keymap::action::Action;
-use crate::messages::edits::{EditRequest, EditSource, PastVersion};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, Reply, RequestId};
-use crate::messages::past::{RecentChanges, RevisionChange};
-use crate::text;
+use crate::messages::msg::{Reply, RequestId};
 use crate::widgets::theme::Tone;
+use client::Failure;
+use operations::cluster::quorum::Severity;
+use operations::edits::{EditRequest, EditSource, PastVersion};
+use operations::history::{RecentChanges, RevisionChange};
 
 /// The changes under the root, to step through them.
 #[derive(Debug, Default)]

@@ -1,10 +1,11 @@
 //! Tests of the tree at an earlier revision.
 
-use crate::messages::edits::{EditRequest, EditSource, PastVersion};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Child, Failure, FailureKind, Reply, RequestId};
-use crate::messages::past::{RecentChanges, RevisionChange};
+use crate::messages::msg::{Child, Reply, RequestId};
 use crate::testing::*;
+use client::{Failure, FailureKind};
+use operations::edits::{EditRequest, EditSource, PastVersion};
+use operations::history::{RecentChanges, RevisionChange};
 
 fn changes(effect: &Effect) -> Option<RequestId> {
     match effect {

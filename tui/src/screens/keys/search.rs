@@ -7,7 +7,6 @@ use crate::commands::dialog::Prompt;
 use crate::commands::{Command, Outbox};
 use crate::messages::effect::Effect;
 use crate::messages::key_search::KeySearch;
-use crate::text;
 use crate::widgets::theme::Tone;
 
 impl KeysScreen {

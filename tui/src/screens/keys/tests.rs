@@ -2,11 +2,10 @@
 
 use super::tree::{Live, RowKind};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{
-    Change, Child, Failure, FailureKind, KeyMeta, Msg, Reply, ScanProgress,
-};
+use crate::messages::msg::{Change, Child, Msg, Reply, ScanProgress};
 use crate::testing::*;
-use crate::text;
+use client::keys::KeyMeta;
+use client::{Failure, FailureKind};
 
 fn shown(scene: &Scene) -> Vec<String> {
     let name = |kind: &RowKind| match kind {

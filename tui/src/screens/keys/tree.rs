@@ -4,11 +4,13 @@
 //! revision on. So the rows always show one consistent state of the store, and their cost depends
 //! on what is visible, not on the number of keys. [`listing`](super::listing) loads them.
 
-use crate::key_range::{KeyRange, next_level};
 use crate::messages::key_search::KeySearch;
-use crate::messages::msg::{Change, Child, Failure, KeyMeta, RequestId, ScanProgress};
-use crate::time::Now;
+use crate::messages::msg::{Change, Child, RequestId, ScanProgress};
 use crate::widgets::list::List;
+use client::Failure;
+use client::key_range::{KeyRange, next_level};
+use client::keys::KeyMeta;
+use operations::time::Now;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The children of one prefix, as far as they are loaded.

@@ -2,13 +2,13 @@
 
 use super::tree::RowKind;
 use super::{KeysScreen, PromptFor};
-use crate::cluster::quorum::Severity;
 use crate::commands::dialog::{Confirm, Question, Subject};
 use crate::commands::{Command, Outbox};
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, Reply, RequestId};
-use crate::text;
+use crate::messages::msg::{Reply, RequestId};
 use crate::widgets::theme::Tone;
+use client::Failure;
+use operations::cluster::quorum::Severity;
 
 /// A file that is being written, or that exists and may be replaced.
 #[derive(Debug)]

@@ -7,10 +7,12 @@ use super::tree::RowKind;
 use crate::cluster::shared::Shared;
 use crate::commands::Outbox;
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, KeyMeta, Reply, RequestId};
-use crate::time::Now;
+use crate::messages::msg::{Reply, RequestId};
 use crate::values::{Document, Form, Needle};
 use crate::widgets::layout;
+use client::Failure;
+use client::keys::KeyMeta;
+use operations::time::Now;
 use ratatui::layout::Rect;
 
 /// Rows that are visible above a text that was found.

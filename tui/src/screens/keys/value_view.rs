@@ -4,11 +4,10 @@ use super::KeysScreen;
 use super::tree::RowKind;
 use super::value_pane::{ValuePane, metadata_lines};
 use crate::cluster::shared::Shared;
-use crate::text;
-use crate::time::Now;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::theme::Tone;
+use operations::time::Now;
 use ratatui::layout::Rect;
 
 pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {

@@ -3,12 +3,11 @@
 use super::tree::{Live, RowKind, Scan, Tree, TreeRow};
 use super::{KeysScreen, value_view};
 use crate::cluster::shared::Shared;
-use crate::key_range::{parent, separator};
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use client::key_range::{parent, separator};
 use ratatui::layout::Rect;
 
 /// From this width on, the value is beside the tree and not below it.

@@ -2,13 +2,12 @@
 
 use super::KeysScreen;
 use super::editor::{Editor, Next};
-use crate::cluster::quorum::Severity;
 use crate::cluster::shared::Shared;
 use crate::commands::dialog::{Confirm, Question, Subject};
 use crate::commands::{Command, Outbox};
-use crate::messages::edits::{EditRequest, KeyEdit};
-use crate::text;
 use crate::widgets::theme::Tone;
+use operations::cluster::quorum::Severity;
+use operations::edits::{EditRequest, KeyEdit};
 
 /// Values with longer lines are edited in the user's own editor.
 const LONGEST_LINE: usize = 32 * 1024;

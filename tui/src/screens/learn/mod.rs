@@ -20,7 +20,6 @@ use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Msg, REQUEST_KINDS};
 use crate::messages::supervisor::SupervisorCommand;
-use crate::text;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::theme::Tone;

@@ -5,7 +5,6 @@
 
 use super::{LearnScreen, Stage};
 use crate::cluster::shared::Shared;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;

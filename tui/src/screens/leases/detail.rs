@@ -5,12 +5,11 @@ use super::purpose::{Kind, kind};
 use crate::cluster::shared::Shared;
 use crate::keymap::action::Action;
 use crate::messages::leases::{Claim, LeaseContents, LeaseFacts, Queue};
-use crate::text;
-use crate::time::Now;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
+use operations::time::Now;
 use ratatui::layout::Rect;
 
 /// The keys are read again after this time.

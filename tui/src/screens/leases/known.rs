@@ -2,8 +2,7 @@
 
 use super::purpose::Purpose;
 use crate::messages::leases::{LeaseContents, LeaseFacts};
-use crate::text;
-use crate::time::Now;
+use operations::time::Now;
 
 /// A lease that was asked about.
 #[derive(Clone, Debug)]

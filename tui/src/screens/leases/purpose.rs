@@ -1,7 +1,6 @@
 //! What a lease is for: a lock, an election, a registered service, or other keys.
 
 use crate::messages::leases::{LeaseContents, Queue};
-use crate::text;
 use serde_json::Value;
 
 /// Sorted as the list shows them.

@@ -1,13 +1,12 @@
 //! The questions whether to revoke leases or to resign: what is deleted, and who gets the locks.
 
 use super::purpose::{Kind, kind};
-use crate::cluster::quorum::Severity;
 use crate::commands::Command;
 use crate::commands::dialog::{Confirm, Question, Subject};
-use crate::messages::edits::{EditRequest, KeyEdit};
 use crate::messages::leases::{LeaseContents, Queue};
-use crate::messages::msg::{Failure, FailureKind};
-use crate::text;
+use client::{Failure, FailureKind};
+use operations::cluster::quorum::Severity;
+use operations::edits::{EditRequest, KeyEdit};
 
 /// Locks that are named.
 const QUEUES_NAMED: usize = 4;

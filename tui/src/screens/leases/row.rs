@@ -2,10 +2,9 @@
 
 use super::known::{Known, RevisionTimes};
 use super::purpose::{Kind, Purpose};
-use crate::text;
-use crate::time::Now;
 use crate::widgets::table::{Column, Row};
 use crate::widgets::theme::Tone;
+use operations::time::Now;
 
 const BAR_COLUMNS: usize = 8;
 

@@ -1,10 +1,12 @@
 //! Tests of the screen.
 
-use crate::messages::edits::KeyEdit;
 use crate::messages::effect::Effect;
 use crate::messages::leases::{Claim, LeaseContents, LeaseFacts, LeaseQuery, LeaseRequest, Queue};
-use crate::messages::msg::{Failure, FailureKind, Msg, PollResult, Reply, RequestId};
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::testing::*;
+use client::{Failure, FailureKind};
+use operations::cluster::PollResult;
+use operations::edits::KeyEdit;
 
 fn listing(effect: &Effect) -> Option<RequestId> {
     if let Effect::Leases(id, LeaseRequest::List) = effect { Some(*id) } else { None }

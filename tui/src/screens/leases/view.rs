@@ -2,7 +2,6 @@
 
 use super::{LeasesScreen, failure_text};
 use crate::cluster::shared::Shared;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::table::Look;

@@ -5,12 +5,11 @@
 
 use super::LinksScreen;
 use super::view::{brief, tone};
-use crate::cluster::member_row::MemberRow;
 use crate::cluster::shared::Shared;
-use crate::text;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::theme::Tone;
+use operations::cluster::member_row::MemberRow;
 use protocol::{LinkFault, Role};
 use ratatui::layout::Rect;
 use std::f64::consts::TAU;

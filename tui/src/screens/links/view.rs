@@ -3,7 +3,6 @@
 use super::{LinksScreen, map};
 use crate::cluster::shared::Shared;
 use crate::commands::links::refusal;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;

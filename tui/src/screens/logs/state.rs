@@ -1,6 +1,5 @@
 //! The log lines of all nodes, merged by time, and which of them are shown.
 
-use crate::text;
 use std::collections::VecDeque;
 use std::path::PathBuf;
 

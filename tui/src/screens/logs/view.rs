@@ -2,11 +2,10 @@
 
 use super::state::{LogsScreen, NodeLine};
 use crate::cluster::shared::Shared;
-use crate::text;
-use crate::time::local_time;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use operations::time::local_time;
 use protocol::log_line::LogLine;
 use unicode_segmentation::UnicodeSegmentation;
 use unicode_width::UnicodeWidthStr;

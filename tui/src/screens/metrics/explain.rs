@@ -3,14 +3,13 @@
 //! Whether it serves is said as on the screen Cluster, from the same facts. Its metrics follow.
 
 use super::{MetricsScreen, style, view};
-use crate::cluster::member_row::MemberRow;
 use crate::cluster::shared::Shared;
 use crate::screens::cluster::{reason, trouble};
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use health::rules::{Metric, RULES};
+use operations::cluster::member_row::MemberRow;
 
 /// The lines of the explanation.
 pub fn lines(screen: &MetricsScreen, shared: &Shared) -> Vec<Vec<Piece>> {

@@ -5,7 +5,6 @@
 //! be read is shown as unknown, with the reason. The limits are in [`health::rules`].
 
 mod explain;
-pub mod quantile;
 mod readings;
 #[cfg(test)]
 pub mod tests;
@@ -13,21 +12,22 @@ mod view;
 mod writes;
 
 use super::Screen;
-use crate::cluster::member_row::MemberRow;
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Entry, Outbox};
 use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
-use crate::messages::metrics::MetricsPage;
-use crate::messages::msg::{Failure, Msg, Reply, RequestId};
-use crate::time::Now;
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::list::List;
-use crate::widgets::samples::{Sample, Samples};
 use crate::widgets::theme::Tone;
+use client::Failure;
+use client::metrics::MetricsPage;
 use health::rules::{Level, Metric, RULES};
+use operations::cluster::member_row::MemberRow;
+use operations::cluster::samples::{Sample, Samples};
+use operations::time::Now;
 use protocol::Role;
 use readings::Readings;
 use std::cmp::Reverse;

@@ -3,11 +3,11 @@
 //! Times are the p99 of a minute and traffic is that of 10 seconds. What etcd measures or counts
 //! rarely has longer windows. At most about 60 pages are kept, each of a bounded size.
 
-use super::quantile::{increase, observed, predict_linear, quantile};
-use crate::messages::metrics::{Histogram, MetricsPage, Requests};
-use crate::time::Now;
-use crate::widgets::samples::{Sample, Samples};
+use client::metrics::quantile::{increase, observed, predict_linear, quantile};
+use client::metrics::{Histogram, MetricsPage, Requests};
 use health::rules::{Level, METRICS, Metric, RULES, Rule};
+use operations::cluster::samples::{Sample, Samples};
+use operations::time::Now;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,9 +1,10 @@
 //! Tests of the screen.
 
 use crate::messages::effect::Effect;
-use crate::messages::metrics::{Histogram, MetricsPage, Requests};
-use crate::messages::msg::{Failure, FailureKind, Msg, Reply, RequestId};
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::testing::*;
+use client::metrics::{Histogram, MetricsPage, Requests};
+use client::{Failure, FailureKind};
 use health::rules::{Metric, RULES};
 
 /// A histogram of so many observations, each group a little below its time in seconds.

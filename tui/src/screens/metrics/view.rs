@@ -3,16 +3,15 @@
 
 use super::writes::Wait;
 use super::{MetricsScreen, style};
-use crate::cluster::member_row::MemberRow;
 use crate::cluster::shared::Shared;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::chart::{self, Limit, Scale, nice};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
-use crate::widgets::samples::Samples;
 use crate::widgets::theme::Tone;
 use health::rules::{Level, Metric, RULES, Rule, Unit};
+use operations::cluster::member_row::MemberRow;
+use operations::cluster::samples::Samples;
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 

@@ -4,7 +4,6 @@
 //! it waits for the leader's disk, for the fastest of the followers, for the network between them, and
 //! until the leader's database is free. The longest of these is named.
 
-use crate::text;
 use crate::widgets::theme::Tone;
 use health::quorum;
 use health::rules::{Level, Metric};

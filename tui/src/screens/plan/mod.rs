@@ -1,27 +1,25 @@
 //! The page of a plan: an operation of several steps, each with its effect on clients said first.
 
-pub mod members;
-mod runner;
-mod space;
-mod step;
+#[cfg(test)]
+pub mod member_tests;
 #[cfg(test)]
 mod tests;
 mod view;
 
 use super::Screen;
 use crate::cluster::shared::Shared;
-use crate::commands::plans::PlanKind;
 use crate::commands::{Command, Outbox};
 use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Failure, Msg, Reply, RequestId};
-use crate::time::Now;
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
-use runner::{Runner, State};
-use step::Plan;
+use client::Failure;
+use operations::maintenance::Answer;
+use operations::plans::{Order, Plan, PlanKind, Row, Runner, Situation, State};
+use operations::time::Now;
 
 /// How long a step must have been shown, without a key, before a key starts it. Keys that were typed
 /// ahead start nothing.
@@ -40,6 +38,8 @@ struct OpenPlan {
     list: List,
     /// The request for what the plan needs to know.
     surveying: Option<RequestId>,
+    /// The latest request of a step.
+    asked: Option<RequestId>,
     /// The step that ran at the last message.
     ran: Option<usize>,
     /// The step that a key would start, and since when that has been so.
@@ -48,20 +48,12 @@ struct OpenPlan {
     warned: Option<usize>,
 }
 
-fn build(shared: &Shared, kind: &PlanKind) -> Box<dyn Plan> {
-    match kind {
-        PlanKind::CompareHashes => Box::new(space::CompareHashes),
-        PlanKind::Members(kind) => Box::new(members::ChangeMembers::new(shared, kind)),
-        _ => Box::new(space::Space::new(shared, kind.clone())),
-    }
-}
-
 impl PlanScreen {
     /// Opens a plan. One that was left before its end continues, and one that runs is not replaced.
     pub fn open(&mut self, shared: &Shared, out: &mut Outbox, kind: PlanKind) {
         if let Some(open) = &self.open {
             if open.runner.running().is_some() && open.kind != kind {
-                let title = open.plan.title(shared);
+                let title = open.plan.title(&shared.situation());
                 let text = format!("this plan is still running, esc stops it: {title}");
                 return out.notify(Tone::Warn, text);
             }
@@ -69,18 +61,18 @@ impl PlanScreen {
                 return;
             }
         }
-        let plan = build(shared, &kind);
+        let plan = kind.build(&shared.situation());
         let surveying = plan.survey().map(|request| {
             let id = out.next_id();
             out.send(Effect::Maintain(id, request));
             id
         });
         let is_open = |(_, value): (&str, String)| value.is_empty();
-        if !shared.session.read_only && plan.setting(shared).is_some_and(is_open) {
+        if !shared.session.read_only && plan.setting(&shared.situation()).is_some_and(is_open) {
             // Nothing can be done before it is chosen.
             out.run(Command::Act(Action::Edit));
         }
-        let runner = Runner::new(plan.steps(shared));
+        let runner = Runner::new(plan.steps(&shared.situation()));
         let offered = (None, shared.now);
         let list = List::default();
         self.open = Some(OpenPlan {
@@ -91,6 +83,7 @@ impl PlanScreen {
             ran: None,
             offered,
             surveying,
+            asked: None,
             warned: None,
         });
     }
@@ -102,13 +95,35 @@ impl OpenPlan {
         if self.runner.running().is_some() {
             return None;
         }
-        let is_open = |row: &runner::Row| !matches!(row.state, State::Done(_));
+        let is_open = |row: &Row| !matches!(row.state, State::Done(_));
         match self.plan.is_any_order() {
             true => {
                 Some(self.list.cursor).filter(|at| self.runner.rows.get(*at).is_some_and(is_open))
             }
             false => self.runner.next(),
         }
+    }
+
+    /// Lets the runner act, and carries out its orders.
+    fn drive<T>(
+        &mut self,
+        shared: &Shared,
+        out: &mut Outbox,
+        act: impl FnOnce(&mut Runner, &Situation<'_>, &mut Vec<Order>) -> T,
+    ) -> T {
+        let mut orders = Vec::new();
+        let outcome = act(&mut self.runner, &shared.situation(), &mut orders);
+        for order in orders {
+            match order {
+                Order::Ask(request) => {
+                    let id = *self.asked.insert(out.next_id());
+                    out.send(Effect::Maintain(id, request));
+                }
+                Order::PollNow => out.send(Effect::PollNow),
+                Order::Halted(why) => out.notify(Tone::Warn, why),
+            }
+        }
+        outcome
     }
 
     /// Whether a key may start a step now.
@@ -125,10 +140,12 @@ impl OpenPlan {
             Action::RunStep | Action::RunAll if !self.accepts(shared.now) => Ok(()),
             Action::RunStep | Action::RunAll if self.warns(shared, out) => Ok(()),
             Action::RunStep => match self.target() {
-                Some(index) => self.runner.start(shared, out, index, false),
+                Some(index) => self.drive(shared, out, |runner, seen, orders| {
+                    runner.start(seen, orders, index, false)
+                }),
                 None => Ok(()),
             },
-            Action::RunAll => self.runner.start_all(shared, out),
+            Action::RunAll => self.drive(shared, out, Runner::start_all),
             Action::Skip => {
                 if let Some(index) = self.target() {
                     self.runner.skip(index);
@@ -166,7 +183,7 @@ impl OpenPlan {
     fn warns(&mut self, shared: &Shared, out: &mut Outbox) -> bool {
         let target = self.target();
         let row = target.and_then(|index| self.runner.rows.get(index));
-        let warning = row.and_then(|row| row.step.warning(shared));
+        let warning = row.and_then(|row| row.step.warning(&shared.situation()));
         if target == self.warned || shared.session.read_only {
             return false;
         }
@@ -176,14 +193,17 @@ impl OpenPlan {
 
     fn copy_command(&self, shared: &Shared, out: &mut Outbox) {
         let row = self.runner.rows.get(self.list.cursor);
-        match row.map(|row| row.step.etcdctl(shared)).filter(|commands| !commands.is_empty()) {
+        match row
+            .map(|row| row.step.etcdctl(&shared.situation()))
+            .filter(|commands| !commands.is_empty())
+        {
             Some(commands) => out.copy("the command", commands.join("\n").into_bytes()),
             None => out.notify(Tone::Text, "this step has no command"),
         }
     }
 
     fn ask_for_setting(&self, shared: &Shared, out: &mut Outbox) {
-        match self.plan.setting(shared) {
+        match self.plan.setting(&shared.situation()) {
             Some(_) if self.runner.running().is_some() => {
                 out.notify(Tone::Warn, "a step is running: wait for its end");
             }
@@ -198,18 +218,18 @@ impl OpenPlan {
 
     /// What the cluster needs may have changed since the plan was opened.
     fn refresh(&mut self, shared: &Shared) {
-        let steps = self.plan.steps(shared);
+        let steps = self.plan.steps(&shared.situation());
         if self.is_untouched() && steps.len() != self.runner.rows.len() {
             self.runner = Runner::new(steps);
         }
     }
 
     /// The steps follow from what the plan has found out, unless one has begun already.
-    fn surveyed(&mut self, shared: &Shared, answer: Result<Reply, Failure>) {
+    fn surveyed(&mut self, shared: &Shared, answer: Result<Answer, Failure>) {
         self.surveying = None;
         if let (Ok(answer), true) = (answer, self.is_untouched()) {
-            self.plan.surveyed(shared, answer);
-            self.runner = Runner::new(self.plan.steps(shared));
+            self.plan.surveyed(&shared.situation(), answer);
+            self.runner = Runner::new(self.plan.steps(&shared.situation()));
         }
     }
 
@@ -226,7 +246,7 @@ impl OpenPlan {
             self.list.cursor = next;
         }
         if running.is_none() && !is_shown {
-            let title = self.plan.title(shared);
+            let title = self.plan.title(&shared.situation());
             match self.runner.next() {
                 Some(_) => out.notify(Tone::Warn, format!("{title}: stopped before its end")),
                 None => out.notify(Tone::Good, format!("{title}: done")),
@@ -267,7 +287,7 @@ impl Screen for PlanScreen {
         if !shared.session.read_only && open.runner.next().is_some() {
             hints.extend([Action::RunStep, Action::RunAll, Action::Skip]);
         }
-        if open.plan.setting(shared).is_some() {
+        if open.plan.setting(&shared.situation()).is_some() {
             hints.push(Action::Edit);
         }
         hints.extend([Action::CopyCommand, Action::Back]);
@@ -295,19 +315,25 @@ impl Screen for PlanScreen {
 
     fn receive(&mut self, shared: &Shared, out: &mut Outbox, msg: Msg) -> Option<Msg> {
         let Some(open) = &mut self.open else { return Some(msg) };
-        let Msg::Reply(id, answer) = msg else { return Some(msg) };
-        if open.surveying == Some(id) {
+        let (id, answer) = match msg {
+            Msg::Reply(id, Ok(Reply::Maintenance(answer))) => (Some(id), Ok(answer)),
+            Msg::Reply(id, Err(failure)) if [open.surveying, open.asked].contains(&Some(id)) => {
+                (Some(id), Err(failure))
+            }
+            other => return Some(other),
+        };
+        if open.surveying == id {
             open.surveyed(shared, answer);
-            return None;
+        } else if open.asked == id {
+            open.drive(shared, out, |runner, seen, orders| runner.answered(seen, orders, answer));
         }
-        let answer = open.runner.answered(shared, out, id, answer)?;
-        Some(Msg::Reply(id, answer))
+        None
     }
 
     fn polled(&mut self, shared: &Shared, out: &mut Outbox) {
         if let Some(open) = &mut self.open {
             open.refresh(shared);
-            open.runner.polled(shared, out);
+            open.drive(shared, out, Runner::polled);
         }
     }
 
@@ -327,8 +353,8 @@ impl Screen for PlanScreen {
         text: &str,
     ) -> Result<(), String> {
         let Some(open) = &mut self.open else { return Ok(()) };
-        open.plan.set(shared, text)?;
-        open.runner = Runner::new(open.plan.steps(shared));
+        open.plan.set(&shared.situation(), text)?;
+        open.runner = Runner::new(open.plan.steps(&shared.situation()));
         open.list.cursor = 0;
         Ok(())
     }

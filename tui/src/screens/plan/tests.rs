@@ -1,11 +1,12 @@
 //! Tests of the plan page, with the plan that frees space.
 
 use crate::messages::effect::Effect;
-use crate::messages::maintenance::Maintenance;
-use crate::messages::msg::{
-    Alarm, Failure, FailureKind, MemberStatus, Msg, PollResult, Reply, RequestId,
-};
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::testing::{Scene, id, refused, status, timeout, url};
+use client::members::{Alarm, MemberStatus};
+use client::{Failure, FailureKind};
+use operations::cluster::PollResult;
+use operations::maintenance::{Answer, Maintenance};
 use proptest::prelude::*;
 
 const MIB: i64 = 1024 * 1024;
@@ -24,10 +25,10 @@ fn requests(scene: &Scene) -> Vec<Maintenance> {
 }
 
 /// Answers the only request.
-fn answer(scene: &mut Scene, answer: Result<Reply, Failure>) {
+fn answer(scene: &mut Scene, answer: Result<Answer, Failure>) {
     let asked = asked(scene);
     assert_eq!(asked.len(), 1, "{asked:?}");
-    scene.send(Msg::Reply(asked[0].0, answer));
+    scene.send(Msg::Reply(asked[0].0, answer.map(Reply::Maintenance)));
 }
 
 /// A member has reached its quota.
@@ -50,7 +51,7 @@ fn compacted() -> Scene {
     opened(&mut scene);
     scene.press(&["enter"]);
     assert_eq!(requests(&scene), [Maintenance::Compact { revision: 1_080 }]);
-    answer(&mut scene, Ok(Reply::Maintained));
+    answer(&mut scene, Ok(Answer::Done));
     removed(&mut scene);
     assert_eq!(requests(&scene), [], "one key runs one step");
     scene.now = scene.now.plus_ms(500);
@@ -80,26 +81,26 @@ fn the_leader_hands_over_and_is_defragmented_last() {
     scene.press(&["a"]);
     for node in [2, 3] {
         assert_eq!(requests(&scene), [defragment(node)]);
-        answer(&mut scene, Ok(Reply::Maintained));
+        answer(&mut scene, Ok(Answer::Done));
         assert_eq!(requests(&scene), [Maintenance::Status { endpoint: url(node) }]);
-        answer(&mut scene, Ok(Reply::Status(small(node, 1))));
+        answer(&mut scene, Ok(Answer::Status(small(node, 1))));
     }
     // n3 has applied less than n2.
     assert_eq!(requests(&scene), [Maintenance::MoveLeader { endpoint: url(1), target: id(2) }]);
-    answer(&mut scene, Ok(Reply::Maintained));
-    answer(&mut scene, Ok(Reply::Status(status(1, 2, 4))));
+    answer(&mut scene, Ok(Answer::Done));
+    answer(&mut scene, Ok(Answer::Status(status(1, 2, 4))));
     assert_eq!(requests(&scene), [defragment(1)]);
-    answer(&mut scene, Ok(Reply::Maintained));
-    answer(&mut scene, Ok(Reply::Status(small(1, 2))));
+    answer(&mut scene, Ok(Answer::Done));
+    answer(&mut scene, Ok(Answer::Status(small(1, 2))));
     assert_eq!(requests(&scene), [Maintenance::Alarms]);
     let alarm = Alarm { member: id(3), kind: "NOSPACE".into() };
-    answer(&mut scene, Ok(Reply::Alarms(vec![alarm.clone()])));
+    answer(&mut scene, Ok(Answer::Alarms(vec![alarm.clone()])));
     assert_eq!(requests(&scene), [Maintenance::Disarm(alarm)]);
-    answer(&mut scene, Ok(Reply::Maintained));
-    answer(&mut scene, Ok(Reply::Alarms(Vec::new())));
+    answer(&mut scene, Ok(Answer::Done));
+    answer(&mut scene, Ok(Answer::Alarms(Vec::new())));
     for node in 1..=3 {
         assert_eq!(requests(&scene), [Maintenance::TestWrite { endpoint: url(node) }]);
-        answer(&mut scene, Ok(Reply::Maintained));
+        answer(&mut scene, Ok(Answer::Done));
     }
     assert_eq!(requests(&scene), []);
     assert!(scene.text().contains("n1, n2, n3 accept writes"));
@@ -115,7 +116,7 @@ fn after_a_lost_connection_the_size_shows_whether_the_member_was_defragmented() 
         scene.round();
         answer(&mut scene, Err(refused()));
         scene.round();
-        answer(&mut scene, Ok(Reply::Status(MemberStatus { db_size: size, ..status(2, 1, 3) })));
+        answer(&mut scene, Ok(Answer::Status(MemberStatus { db_size: size, ..status(2, 1, 3) })));
         let text = scene.text();
         assert_eq!(text.contains("the connection broke, and"), !done, "{text}");
     }
@@ -134,10 +135,10 @@ fn all_steps_go_on_after_a_member_was_silent_during_its_defragmentation() {
     let mut scene = compacted();
     let sent = asked(scene.press(&["a"]));
     scene.report(2, Err(timeout())).report(2, Err(timeout()));
-    scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintained)));
-    answer(&mut scene, Ok(Reply::Status(small(2, 1))));
+    scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
+    answer(&mut scene, Ok(Answer::Status(small(2, 1))));
     scene.up(2, 1, 3).round();
-    answer(&mut scene, Ok(Reply::Status(small(2, 1))));
+    answer(&mut scene, Ok(Answer::Status(small(2, 1))));
     assert_eq!(requests(&scene), [defragment(3)]);
 }
 
@@ -173,8 +174,8 @@ fn esc_ends_after_the_step_and_asked_again_does_not_wait_for_it() {
     scene.press(&["a"]);
     let sent = asked(&scene);
     scene.press(&["esc"]);
-    scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintained)));
-    answer(&mut scene, Ok(Reply::Status(small(2, 1))));
+    scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
+    answer(&mut scene, Ok(Answer::Status(small(2, 1))));
     assert_eq!(requests(&scene), [], "n3 is not begun");
     scene.press(&["esc"]);
     assert_eq!(scene.screen(), "Cluster");
@@ -184,7 +185,7 @@ fn esc_ends_after_the_step_and_asked_again_does_not_wait_for_it() {
     let sent = asked(&scene);
     scene.press(&["esc", "esc"]);
     assert!(scene.text().contains("it may still be carried out"));
-    scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintained)));
+    scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
     assert_eq!(requests(&scene), [], "the late answer is for nobody");
 }
 
@@ -241,11 +242,11 @@ impl World {
         }
     }
 
-    fn carry_out(&mut self, request: &Maintenance) -> Result<Reply, Failure> {
+    fn carry_out(&mut self, request: &Maintenance) -> Result<Answer, Failure> {
         let node = |endpoint: &String| (0..3).find(|node| *endpoint == url(node + 1)).expect("one");
         match request {
             Maintenance::Status { endpoint } if self.up[node(endpoint)] => {
-                return Ok(Reply::Status(self.status(node(endpoint))));
+                return Ok(Answer::Status(self.status(node(endpoint))));
             }
             Maintenance::Defragment { endpoint } if self.up[node(endpoint)] => {
                 self.small[node(endpoint)] = self.compacted;
@@ -261,12 +262,12 @@ impl World {
             }
             Maintenance::Alarms => {
                 let alarm = Alarm { member: id(1), kind: "NOSPACE".into() };
-                return Ok(Reply::Alarms(self.alarm.then_some(alarm).into_iter().collect()));
+                return Ok(Answer::Alarms(self.alarm.then_some(alarm).into_iter().collect()));
             }
             Maintenance::Disarm(_) => self.alarm = false,
             _ => return Err(refused()),
         }
-        Ok(Reply::Maintained)
+        Ok(Answer::Done)
     }
 
     /// A second passes, and all members are polled.
@@ -291,7 +292,7 @@ impl World {
         for (request_id, request) in std::mem::take(waiting) {
             let outcome = self.carry_out(&request);
             let outcome = if loses { Err(timeout()) } else { outcome };
-            scene.send(Msg::Reply(request_id, outcome));
+            scene.send(Msg::Reply(request_id, outcome.map(Reply::Maintenance)));
             waiting.extend(asked(scene));
         }
     }

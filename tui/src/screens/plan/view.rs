@@ -1,16 +1,14 @@
 //! Draws a plan: why, the steps, and the step under the cursor with its effect and its command.
 
 use super::OpenPlan;
-use super::runner::{Row, State};
-use super::step::Check;
-use crate::cluster::quorum::Severity;
 use crate::cluster::shared::Shared;
 use crate::screens::cluster::health_style;
-use crate::text;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use operations::cluster::quorum::Severity;
+use operations::plans::{Check, Row, State};
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
@@ -20,12 +18,14 @@ const STEPS_LEAST: usize = 3;
 pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     let body = layout::frame(shared.size).body;
     let rows = &open.runner.rows;
-    let mut title = vec![(Tone::Title, open.plan.title(shared))];
+    let mut title = vec![(Tone::Title, open.plan.title(&shared.situation()))];
     title.extend(progress(open));
     let inner = canvas.frame(body, &title, true);
     let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
     let width = usize::from(inner.width);
-    let facts = paragraphs(&open.plan.facts(shared), width);
+    let facts = open.plan.facts(&shared.situation()).into_iter();
+    let facts: Vec<Piece> = facts.map(|(level, text)| (level.into(), text)).collect();
+    let facts = paragraphs(&facts, width);
     let details = paragraphs(&details(open, shared), width);
     let height = usize::from(inner.height);
     // Each part is followed by an empty line if there is room.
@@ -40,7 +40,7 @@ pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     y += (spaced(facts_height) - facts_height) as u16;
     let room = inner.bottom().saturating_sub(y).min(steps as u16);
     let area = Rect { y, height: room, ..inner };
-    let names: Vec<String> = rows.iter().map(|row| row.step.title(shared)).collect();
+    let names: Vec<String> = rows.iter().map(|row| row.step.title(&shared.situation())).collect();
     let widest = names.iter().map(|name| name.width()).max().unwrap_or(0);
     open.list.draw(canvas, area, rows.len(), Hit::Row, |canvas, line, index| {
         let name = format!("{:>2}  {:<widest$}  ", index + 1, names[index]);
@@ -89,7 +89,7 @@ fn state(row: &Row, shared: &Shared) -> (Tone, &'static str, String) {
 /// What is to be said about the step under the cursor, and the setting.
 fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
     let mut lines = Vec::new();
-    if let Some((name, value)) = open.plan.setting(shared) {
+    if let Some((name, value)) = open.plan.setting(&shared.situation()) {
         lines.push((Tone::Text, format!("{name}: {value}  (e changes it)")));
     }
     let Some(row) = open.runner.rows.get(open.list.cursor) else { return lines };
@@ -113,14 +113,14 @@ fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
     if let Some(refusal) = shared.session.write_refusal().filter(|_| row.step.writes()) {
         lines.push((Tone::Warn, refusal.to_owned()));
     }
-    let commands = row.step.etcdctl(shared);
+    let commands = row.step.etcdctl(&shared.situation());
     lines.extend(commands.into_iter().map(|command| (Tone::Dim, format!("$ {command}"))));
     lines
 }
 
 /// The effect of a step on clients, before it runs.
 fn outlook(row: &Row, shared: &Shared) -> (Tone, String) {
-    match row.step.check(shared) {
+    match row.step.check(&shared.situation()) {
         Check::Ready(effect) => {
             let tone = match effect.severity {
                 Severity::Harmless => Tone::Text,

@@ -2,9 +2,8 @@
 
 use super::Row;
 use super::query::{Kind, Known};
-use crate::text;
-use crate::time::Now;
 use crate::widgets::theme::Tone;
+use operations::time::Now;
 use std::borrow::Cow;
 
 /// The value of a cell.

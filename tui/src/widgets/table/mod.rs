@@ -32,11 +32,10 @@ mod tests;
 mod view;
 
 use crate::keymap::action::Action;
-use crate::text;
-use crate::time::Now;
 use crate::widgets::hit::Hit;
 use crate::widgets::list::List;
 pub use column::{Column, Value};
+use operations::time::Now;
 use query::{Known, Query};
 use ratatui::layout::Rect;
 use std::collections::BTreeSet;

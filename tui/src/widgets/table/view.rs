@@ -1,11 +1,10 @@
 //! Draws a list with its title, the heads of the columns, and the visible rows.
 
 use super::{Column, Row, Table};
-use crate::text;
-use crate::time::Now;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::theme::Tone;
+use operations::time::Now;
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 

@@ -1,0 +1,189 @@
+//! Opens connections to members, and describes those that fail: the step, the cause, and what to do.
+
+use crate::failure::{DialFailure, Failure, FailureKind};
+use net::go_tls_errors::{HandshakeFailure, handshake_failure};
+use net::tls::{Tls, TlsError, TlsOptions};
+use net::{DialError, DialStep, Dialer, PageError, SocketAddress, Url};
+use std::time::Duration;
+use tonic::transport::Channel;
+
+/// gRPC clients ping at most this often; etcd closes connections that ping more than every 5 s.
+const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(6);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(4);
+/// etcd's page `/metrics` has about 200 kB.
+const PAGE_BYTES_MAX: usize = 8 << 20;
+
+/// The user's flags for connections. What is not set has a default.
+#[derive(Clone, Debug, Default)]
+pub struct ConnectOptions {
+    pub tls: TlsOptions,
+    pub dial_timeout: Option<Duration>,
+    pub keepalive_time: Option<Duration>,
+    pub keepalive_timeout: Option<Duration>,
+}
+
+/// Opens connections. The default trusts the authorities of the system, and has no certificate.
+#[derive(Clone)]
+pub struct Connector {
+    options: ConnectOptions,
+    grpc: Dialer,
+    /// Offers HTTP/1.1.
+    pages: Dialer,
+}
+
+impl Default for Connector {
+    fn default() -> Self {
+        Self::new(ConnectOptions::default(), false).expect("the default options name no file")
+    }
+}
+
+impl Connector {
+    /// With `is_secure`, mistakes in the TLS files are found now, and not at the first connection.
+    pub fn new(options: ConnectOptions, is_secure: bool) -> Result<Self, TlsError> {
+        let tls = Tls::open(options.tls.clone())?;
+        if is_secure {
+            tls.check_dialling()?;
+        }
+        let pages = Tls::open(TlsOptions { http1: true, ..options.tls.clone() })?;
+        Ok(Self { options, grpc: Dialer::new(tls), pages: Dialer::new(pages) })
+    }
+
+    /// A channel that connects when it is first used, and again after a loss.
+    pub fn channel(&self, url: &str) -> Result<Channel, Failure> {
+        check(url)?;
+        let ConnectOptions { dial_timeout, keepalive_time, keepalive_timeout, .. } = self.options;
+        let channel = self.grpc.connect_lazily(
+            url,
+            dial_timeout.unwrap_or(DIAL_TIMEOUT),
+            explain,
+            |endpoint| {
+                endpoint
+                    .http2_keep_alive_interval(
+                        keepalive_time.unwrap_or_default().max(KEEPALIVE_TIME_MIN),
+                    )
+                    .keep_alive_timeout(keepalive_timeout.unwrap_or(KEEPALIVE_TIMEOUT))
+            },
+        );
+        channel.map_err(|text| Failure::new(FailureKind::Address, text))
+    }
+
+    /// Reads a page of a member over HTTP, such as `/metrics` or `/health`.
+    pub async fn page(&self, url: &str, path: &str, within: Duration) -> Result<Vec<u8>, Failure> {
+        let url =
+            Url::parse(url).map_err(|it| Failure::new(FailureKind::Address, it.to_string()))?;
+        let page = self.pages.read_page(&url, path, PAGE_BYTES_MAX, within).await;
+        page.map(Vec::from).map_err(|error| match error {
+            PageError::Dial(error) => explain(&url, error).failure,
+            PageError::Late => Failure::new(FailureKind::Timeout, error.to_string()),
+            other => Failure::new(FailureKind::NotEtcd, other.to_string()),
+        })
+    }
+}
+
+/// Checks a URL of the command line or of the member list.
+fn check(url: &str) -> Result<(), Failure> {
+    let wrong = |text: &str| Err(Failure::new(FailureKind::Address, text));
+    let (scheme, authority) = url.split_once("://").unwrap_or_default();
+    if matches!(scheme, "unix" | "unixs") && !authority.is_empty() {
+        return Ok(());
+    }
+    if !matches!(scheme, "http" | "https") {
+        return wrong("not a client URL: write http://HOST:PORT");
+    }
+    if authority.contains('/') {
+        return wrong("a client URL has no path: write http://HOST:PORT");
+    }
+    let port = authority.rsplit_once(':').map(|(_, port)| port);
+    if !port.is_some_and(|port| port.parse::<u16>().is_ok_and(|port| port > 0)) {
+        return wrong("the port is missing or wrong: write http://HOST:PORT (etcd's is 2379)");
+    }
+    Ok(())
+}
+
+fn explain(url: &Url, error: DialError) -> DialFailure {
+    let (host, cause) = (url.host(), &error.cause);
+    let (kind, text) = match error.step {
+        DialStep::Name => (
+            FailureKind::Address,
+            format!("name lookup: {host} has no address ({cause}); check the spelling"),
+        ),
+        DialStep::Connect => (FailureKind::Refused, format!("TCP: {}", connect_error(url, cause))),
+        DialStep::Tls => (FailureKind::Tls, format!("TLS: {}", tls_error(host, cause))),
+    };
+    DialFailure { failure: Failure::new(kind, text), source: error.cause }
+}
+
+fn connect_error(url: &Url, cause: &std::io::Error) -> String {
+    use std::io::ErrorKind;
+    match (cause.kind(), &url.address) {
+        (ErrorKind::NotFound, SocketAddress::Unix(path)) => {
+            format!("no socket at {}", path.display())
+        }
+        (ErrorKind::ConnectionRefused, _) => {
+            "connection refused; is a member running there? --endpoints takes its client URL".into()
+        }
+        (ErrorKind::TimedOut, _) => {
+            "no connection in time; is the address right, and does a firewall let you through?"
+                .into()
+        }
+        _ => cause.to_string(),
+    }
+}
+
+fn tls_error(host: &str, cause: &std::io::Error) -> String {
+    match handshake_failure(cause) {
+        Some(HandshakeFailure::UnknownAuthority) => {
+            "no trusted authority signed the member's certificate; name the authority's file with \
+             --cacert"
+                .into()
+        }
+        Some(HandshakeFailure::OtherNames(names)) => format!(
+            "the member's certificate is not for {host} but for {}; use one of these in --endpoints",
+            names.join(", ")
+        ),
+        Some(HandshakeFailure::Expired) => "the member's certificate has expired; renew it".into(),
+        Some(HandshakeFailure::NotTls) => {
+            "the member does not use TLS; write http:// in --endpoints".into()
+        }
+        Some(HandshakeFailure::Refused) => {
+            format!("the member refused this client ({cause}); does it want --cert and --key?")
+        }
+        None => cause.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn wrong_addresses_are_explained() {
+        for (url, hint) in [
+            ("http://h", "port"),
+            ("http://h:99999", "port"),
+            ("http://h:1/v3", "path"),
+            ("ftp://h:1", "http://HOST:PORT"),
+        ] {
+            let failure = Connector::default().channel(url).expect_err(url);
+            assert!(failure.text.contains(hint), "{url}: {}", failure.text);
+        }
+        for url in ["http://[::1]:2379", "https://h:1", "unix:///run/etcd.sock"] {
+            assert!(Connector::default().channel(url).is_ok(), "{url}");
+        }
+    }
+
+    #[test]
+    fn every_failed_step_has_a_remedy() {
+        let url = Url::parse("https://db.example:2379").unwrap();
+        let text = |step, cause| explain(&url, DialError { step, cause }).failure.text;
+        let io = |kind: std::io::ErrorKind| std::io::Error::from(kind);
+        for (step, kind, advice) in [
+            (DialStep::Name, std::io::ErrorKind::Other, "check the spelling"),
+            (DialStep::Connect, std::io::ErrorKind::ConnectionRefused, "is a member running"),
+            (DialStep::Connect, std::io::ErrorKind::TimedOut, "firewall"),
+        ] {
+            assert!(text(step, io(kind)).contains(advice), "{step:?}");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Calls about keys: ranges, transactions, and the leases of keys.
+
+use crate::pool::{MESSAGE_BYTES_MOST, no_endpoint};
+use crate::{Failure, Pool, Wire};
+use proto::etcdserverpb::kv_client::KvClient;
+use proto::etcdserverpb::lease_client::LeaseClient;
+use proto::etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest, RangeResponse};
+use proto::mvccpb::KeyValue;
+use std::time::Duration;
+
+pub const ANSWER_WITHIN: Duration = Duration::from_secs(4);
+
+/// A listing returns what it has after this time, so that the first rows appear soon.
+pub const LIST_FOR: Duration = Duration::from_millis(120);
+
+/// For counting and searching a large store.
+pub const LONG_ANSWER_WITHIN: Duration = Duration::from_secs(20);
+
+/// How many endpoints a read tries.
+const TRIES: usize = 2;
+
+/// A key without its value.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyMeta {
+    pub key: Vec<u8>,
+    pub create_revision: i64,
+    pub mod_revision: i64,
+    pub version: i64,
+    pub lease: i64,
+}
+
+pub fn kv(channel: Wire) -> KvClient<Wire> {
+    KvClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MOST)
+}
+
+pub fn meta(kv: &KeyValue) -> KeyMeta {
+    KeyMeta {
+        key: kv.key.to_vec(),
+        create_revision: kv.create_revision,
+        mod_revision: kv.mod_revision,
+        version: kv.version,
+        lease: kv.lease,
+    }
+}
+
+/// Reads from the best endpoint, or from the next one if the connection is refused.
+pub async fn range(
+    pool: &Pool,
+    request: RangeRequest,
+    limit: Duration,
+) -> Result<RangeResponse, Failure> {
+    let mut last = no_endpoint();
+    for (_, channel) in pool.best().into_iter().take(TRIES) {
+        match pool.within(limit, kv(channel).range(request.clone())).await {
+            Err(failure) if failure.kind.is_about_connection() => last = failure,
+            outcome => return outcome,
+        }
+    }
+    Err(last)
+}
+
+pub fn revision(answer: &RangeResponse) -> i64 {
+    answer.header.as_ref().map_or(0, |header| header.revision)
+}
+
+/// The seconds that a lease has left, and those that it was granted. It has none left if it has ended.
+pub async fn lease(pool: &Pool, lease: i64) -> Result<(i64, i64), Failure> {
+    let request = LeaseTimeToLiveRequest { id: lease, keys: false };
+    let mut client = LeaseClient::new(pool.any()?);
+    let answer = pool.within(ANSWER_WITHIN, client.lease_time_to_live(request)).await?;
+    Ok((answer.ttl, answer.granted_ttl))
+}

@@ -1,0 +1,31 @@
+//! The one way to call any etcd: for the terminal UI, the commands, the supervisor, drills and the load
+//! generator.
+//!
+//! ```text
+//! Connector    dials, with TLS
+//!   Wire       one connection, whose calls carry the token of a Session
+//!     Pool     the connections to one cluster: which to use, and how long to wait
+//!       keys, pages, members, rights, metrics
+//! ```
+//!
+//! Invariant: every error is a [`Failure`], whose kind says whether the call may have been applied.
+//! Only [`failure`] reads the text of an error.
+
+mod connector;
+mod credentials;
+pub mod failure;
+pub mod key_range;
+pub mod key_walk;
+pub mod keys;
+mod login;
+pub mod members;
+pub mod metrics;
+pub mod pages;
+pub mod pool;
+pub mod rights;
+
+pub use connector::{ConnectOptions, Connector};
+pub use credentials::{Credentials, user_of_token};
+pub use failure::{Failure, FailureKind, within};
+pub use login::{Session, User, Wire};
+pub use pool::Pool;

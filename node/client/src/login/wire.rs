@@ -1,0 +1,152 @@
+//! A connection to one member that adds the session's auth token to every request.
+
+use crate::FailureKind;
+use std::fmt;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
+use http::{HeaderMap, HeaderValue, Request, Response};
+use http_body_util::BodyExt as _;
+use parking_lot::Mutex;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::transport::Channel;
+use tower::Service;
+
+use super::{Login, Session, User, authenticate};
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// A running login over this connection, shared by all requests that wait for it.
+type Attempt = Shared<BoxFuture<'static, Result<(), Status>>>;
+
+/// The connection. Clones share the underlying channel.
+#[derive(Clone)]
+pub struct Wire {
+    channel: Channel,
+    session: Arc<Session>,
+    attempt: Arc<Mutex<Option<Attempt>>>,
+}
+
+impl fmt::Debug for Wire {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Wire").field("session", &self.session).finish_non_exhaustive()
+    }
+}
+
+impl Wire {
+    /// Sends requests over `channel` as the session's user.
+    pub fn new(channel: Channel, session: Arc<Session>) -> Self {
+        Self { channel, session, attempt: Arc::default() }
+    }
+
+    /// The same channel with another session.
+    pub fn within(&self, session: Arc<Session>) -> Self {
+        Self::new(self.channel.clone(), session)
+    }
+
+    /// Logs in if necessary. Requests do so themselves; call this first to measure a request
+    /// without its login.
+    ///
+    /// # Errors
+    /// If the login was refused, or this member could not check it.
+    pub async fn ready(&self) -> Result<(), Status> {
+        self.token().await.map(drop)
+    }
+
+    async fn token(&self) -> Result<Option<HeaderValue>, Status> {
+        // Repeats if the new token was refused before this request could use it, or if the awaited
+        // attempt belonged to an earlier login.
+        loop {
+            if let Some(token) = self.session.current_token() {
+                return token;
+            }
+            let Some(user) = self.session.user.read().clone() else { return Ok(None) };
+            let mut logins = self.session.login.subscribe();
+            tokio::select! {
+                ended = self.attempt(user) => ended?,
+                // A login over another connection finished first. The session keeps the sender
+                // alive, so `changed` cannot fail.
+                _ = logins.changed() => {}
+            }
+        }
+    }
+
+    /// Joins the running login of this connection, or starts one.
+    fn attempt(&self, user: User) -> Attempt {
+        let mut running = self.attempt.lock();
+        if let Some(attempt) = running.as_ref().filter(|attempt| attempt.peek().is_none()) {
+            return attempt.clone();
+        }
+        let (channel, session) = (self.channel.clone(), self.session.clone());
+        let task = tokio::spawn(async move {
+            let login = authenticate::log_in(channel, user.clone()).await?;
+            session.login.send_modify(|now| {
+                // A member that lags may not know the user yet. Its refusal must not replace a
+                // token from another member.
+                let is_outdated =
+                    matches!((&*now, &login), (Login::Token { .. }, Login::Refused { .. }));
+                if !is_outdated && session.user.read().as_ref() == Some(&user) {
+                    *now = login;
+                }
+            });
+            Ok(())
+        });
+        let ended = task.map(|ended| {
+            ended.unwrap_or_else(|error| Err(Status::unavailable(format!("no login: {error}"))))
+        });
+        let attempt = ended.boxed().shared();
+        *running = Some(attempt.clone());
+        attempt
+    }
+}
+
+impl Service<Request<Body>> for Wire {
+    type Response = Response<Body>;
+    type Error = Error;
+    type Future = BoxFuture<'static, Result<Response<Body>, Error>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        self.channel.poll_ready(context).map_err(Error::from)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let wire = self.clone();
+        // The channel that `poll_ready` checked must send the request; its clone stays here.
+        let mut ready = std::mem::replace(&mut self.channel, wire.channel.clone());
+        Box::pin(async move {
+            let token = wire.token().await?;
+            if let Some(token) = &token {
+                request.headers_mut().insert("token", token.clone());
+            }
+            let response = ready.call(request).await?;
+            let Some(token) = token else { return Ok(response) };
+            if is_token_refused(response.headers()) {
+                wire.session.discard(&token);
+                return Ok(response);
+            }
+            // etcd 3.7 sends headers first, and the error behind them.
+            Ok(response.map(|body| {
+                Body::new(body.map_frame(move |frame| {
+                    if frame.trailers_ref().is_some_and(is_token_refused) {
+                        wire.session.discard(&token);
+                    }
+                    frame
+                }))
+            }))
+        })
+    }
+}
+
+/// Whether the server refused the token: it has expired, was issued before the member restarted, or
+/// is older than the last change of users and roles.
+fn is_token_refused(headers: &HeaderMap) -> bool {
+    let message =
+        headers.get("grpc-message").map(|value| String::from_utf8_lossy(value.as_bytes()));
+    message.is_some_and(|message| {
+        // Some servers percent-encode spaces, etcd does not.
+        FailureKind::of_message(&message.replace("%20", " ")) == Some(FailureKind::TokenRefused)
+    })
+}

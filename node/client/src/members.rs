@@ -1,0 +1,127 @@
+//! What members say about themselves and about their cluster, and the calls that ask them.
+
+use crate::{Failure, FailureKind, Pool, within};
+use proto::etcdserverpb::cluster_client::ClusterClient;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use proto::etcdserverpb::{
+    AlarmRequest, AlarmType, MemberListRequest, StatusRequest, StatusResponse,
+};
+use std::time::Duration;
+use tokio::time::Instant;
+
+const ANSWER_WITHIN: Duration = Duration::from_millis(900);
+
+/// A member's answer to Status.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemberStatus {
+    pub cluster_id: u64,
+    pub member_id: u64,
+    pub revision: i64,
+    pub term: u64,
+    pub version: String,
+    pub leader: u64,
+    pub commit_index: u64,
+    pub applied_index: u64,
+    pub db_size: i64,
+    pub db_in_use: i64,
+    /// The size at which the member refuses writes. etcd reports it from 3.6 on.
+    pub quota: Option<i64>,
+    pub learner: bool,
+    pub errors: Vec<String>,
+}
+
+impl MemberStatus {
+    /// How much of its quota the member uses, if it reports one.
+    pub fn quota_percent(&self) -> Option<i64> {
+        let quota = self.quota.filter(|quota| *quota > 0)?;
+        Some(self.db_size.saturating_mul(100) / quota)
+    }
+}
+
+/// An entry of the member list.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Member {
+    pub id: u64,
+    pub name: String,
+    pub peer_urls: Vec<String>,
+    pub client_urls: Vec<String>,
+    pub learner: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alarm {
+    pub member: u64,
+    /// `NOSPACE`, `CORRUPT`.
+    pub kind: String,
+}
+
+/// The status, and its latency in microseconds without the login.
+pub async fn status(pool: &Pool, url: &str) -> (u64, Result<MemberStatus, Failure>) {
+    let channel = match pool.channel(url) {
+        Ok(channel) => channel,
+        Err(failure) => return (0, Err(failure)),
+    };
+    if let Err(status) = channel.ready().await {
+        return (0, Err(Failure::from(&status)));
+    }
+    let asked = Instant::now();
+    let mut client = MaintenanceClient::new(channel);
+    let answer = within(ANSWER_WITHIN, client.status(StatusRequest {})).await;
+    (asked.elapsed().as_micros() as u64, answer.and_then(member_status))
+}
+
+fn member_status(answer: StatusResponse) -> Result<MemberStatus, Failure> {
+    let Some(header) = answer.header else {
+        let text = "something answers there, but not as an etcd v3 server";
+        return Err(Failure::new(FailureKind::NotEtcd, text));
+    };
+    Ok(MemberStatus {
+        cluster_id: header.cluster_id,
+        member_id: header.member_id,
+        revision: header.revision,
+        term: answer.raft_term,
+        version: answer.version,
+        leader: answer.leader,
+        commit_index: answer.raft_index,
+        applied_index: answer.raft_applied_index,
+        db_size: answer.db_size,
+        db_in_use: answer.db_size_in_use,
+        quota: Some(answer.db_size_quota).filter(|quota| *quota > 0),
+        learner: answer.is_learner,
+        errors: answer.errors,
+    })
+}
+
+/// The members, as the one at this endpoint knows them.
+pub async fn member_list(pool: &Pool, url: &str) -> Result<Vec<Member>, Failure> {
+    let mut client = ClusterClient::new(pool.channel(url)?);
+    // The member's own view: the linearizable list waits for a quorum.
+    let request = MemberListRequest { linearizable: false };
+    let answer = within(ANSWER_WITHIN, client.member_list(request)).await?;
+    let members = answer.members.into_iter().map(|member| Member {
+        id: member.id,
+        name: member.name,
+        peer_urls: member.peer_ur_ls,
+        client_urls: member.client_ur_ls,
+        learner: member.is_learner,
+    });
+    Ok(members.collect())
+}
+
+/// The alarms that are raised.
+pub async fn alarms(pool: &Pool) -> Result<Vec<Alarm>, Failure> {
+    let channel = pool.any()?;
+    let mut client = MaintenanceClient::new(channel);
+    let request = AlarmRequest::default();
+    let answer = within(ANSWER_WITHIN, client.alarm(request)).await?;
+    let alarms = answer.alarms.into_iter().filter(|alarm| alarm.alarm != 0);
+    let alarms = alarms.map(|alarm| Alarm {
+        member: alarm.member_id,
+        kind: match AlarmType::try_from(alarm.alarm) {
+            Ok(AlarmType::Nospace) => "NOSPACE".to_owned(),
+            Ok(AlarmType::Corrupt) => "CORRUPT".to_owned(),
+            _ => format!("number {}", alarm.alarm),
+        },
+    });
+    Ok(alarms.collect())
+}

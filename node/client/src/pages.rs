@@ -1,0 +1,112 @@
+//! Reads all keys of some ranges with their values, page by page, at one revision.
+//!
+//! There are few, large pages, because etcd counts keys for each (see [`KeyWalk`]).
+
+use crate::key_range::{KeyRange, range_start};
+use crate::key_walk::KeyWalk;
+use crate::keys::kv;
+use crate::{Failure, Pool};
+use prost::Message;
+use proto::etcdserverpb::RangeRequest;
+use proto::mvccpb::KeyValue;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(20);
+/// The size that a page is to have.
+const PAGE_BYTES: usize = 8 * 1024 * 1024;
+const PAGE_KEYS_MOST: i64 = 10_000;
+
+pub struct Pages {
+    ranges: VecDeque<KeyRange>,
+    /// 0 until the first page was read.
+    pub revision: i64,
+    limit: i64,
+    /// How many keys there are in the ranges that were reached.
+    pub total: u64,
+    /// Whether keys that the user may not read were left out.
+    pub partial: bool,
+    /// Whether the next page begins a range.
+    begins: bool,
+    walk: KeyWalk,
+}
+
+impl Pages {
+    /// Reads at this revision, or at the present one if it is 0.
+    pub fn new(ranges: Vec<KeyRange>, revision: i64) -> Self {
+        let walk = KeyWalk::new(PAGE_KEYS_MOST);
+        Self {
+            ranges: ranges.into(),
+            revision,
+            limit: 100,
+            total: 0,
+            partial: false,
+            begins: true,
+            walk,
+        }
+    }
+
+    /// The next page; `None` after the last.
+    pub async fn next(&mut self, pool: &Pool) -> Result<Option<Vec<KeyValue>>, Failure> {
+        while let Some(range) = self.ranges.front_mut() {
+            let start = range_start(&range.start);
+            let Some(part) = pool.readable_part(&start, &range.end) else {
+                self.partial = true;
+                self.ranges.pop_front();
+                self.begins = true;
+                continue;
+            };
+            self.partial |= part.start != start;
+            // The first page counts the keys of the whole part.
+            let end = match self.begins {
+                true => part.end.clone(),
+                false => self.walk.page(&part).end,
+            };
+            let request = RangeRequest {
+                key: part.start.into(),
+                range_end: end.clone().into(),
+                limit: self.limit,
+                revision: self.revision,
+                ..RangeRequest::default()
+            };
+            let channel = pool.any()?;
+            let answer = match pool.within(ANSWER_WITHIN, kv(channel).range(request)).await {
+                Err(failure) if self.limit > 1 && failure.kind.is_too_large() => {
+                    self.limit = 1;
+                    continue;
+                }
+                answer => answer?,
+            };
+            if self.revision == 0 {
+                self.revision = answer.header.map_or(0, |header| header.revision);
+            }
+            if std::mem::take(&mut self.begins) {
+                self.total += answer.count.max(0) as u64;
+            }
+            let ends = answer.kvs.first().zip(answer.kvs.last());
+            self.walk.learn(ends.map(|(a, b)| (&a.key[..], &b.key[..])), answer.count);
+            match answer.kvs.last() {
+                Some(last) if answer.more => range.start = [&last.key[..], &[0]].concat(),
+                _ if end == range.end => {
+                    self.ranges.pop_front();
+                    self.begins = true;
+                }
+                _ => {
+                    self.begins = end == part.end;
+                    range.start = end;
+                }
+            }
+            if let Some(average) = average_size(&answer.kvs) {
+                let fits = (PAGE_BYTES / average).max(1) as i64;
+                self.limit = fits.min(self.limit * 10).min(PAGE_KEYS_MOST);
+                return Ok(Some(answer.kvs));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn average_size(kvs: &[KeyValue]) -> Option<usize> {
+    let size: usize = kvs.iter().map(Message::encoded_len).sum();
+    size.checked_div(kvs.len()).map(|size| size.max(1))
+}

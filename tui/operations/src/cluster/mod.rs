@@ -1,0 +1,317 @@
+//! The cluster as last observed: member list, last answer of each endpoint, and the supervisor's
+//! view of a local cluster.
+//!
+//! Only facts are stored. Rows of the member table, roles and health are derived from them on
+//! demand, so that they cannot contradict each other. [`updates`] is the only writer.
+
+mod growth;
+pub mod member_row;
+mod poll_result;
+pub mod quorum;
+mod revision_times;
+pub mod samples;
+mod updates;
+
+use crate::cluster::samples::Samples;
+use crate::level::Level;
+use crate::time::Now;
+use client::members::{Alarm, Member, MemberStatus};
+use client::{Failure, FailureKind};
+use growth::Growth;
+use health::{Facts, Health, State, Voter};
+use member_row::MemberRow;
+use protocol::{ClusterView, LinkView, NodeView};
+use quorum::Voters;
+use revision_times::RevisionTimes;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+pub use poll_result::PollResult;
+pub use updates::Polling;
+
+/// Consecutive timeouts after which a member counts as down: a single answer may be late.
+const TIMEOUTS_TO_BE_DOWN: u32 = 2;
+/// Consecutive linearizable reads that a member may fail to answer: one is lost in an election.
+const FAILED_READS_TO_BE_CUT_OFF: u32 = 2;
+/// How long a member may report no leader. Members learn of a new leader at different times, and
+/// are polled once a second.
+const LEADERLESS_TO_BE_CUT_OFF_MS: u64 = 1_500;
+/// Older events are in the logs.
+const EVENTS_KEPT: usize = 1_000;
+
+/// An endpoint that is polled, and its last answer.
+#[derive(Clone, Debug, Default)]
+pub struct EndpointState {
+    pub url: String,
+    pub status: Option<MemberStatus>,
+    /// When the status was received.
+    pub answered: Option<Now>,
+    pub rtt_us: u64,
+    pub failure: Option<Failure>,
+    /// Consecutive timeouts.
+    pub timeouts: u32,
+    /// Consecutive linearizable reads without an answer.
+    pub failed_reads: u32,
+    /// Since when it has reported no leader.
+    pub leaderless: Option<Now>,
+}
+
+impl EndpointState {
+    /// Whether its last answer is still valid.
+    pub fn answers(&self) -> bool {
+        self.status.is_some()
+            && match &self.failure {
+                None => true,
+                Some(failure) => {
+                    failure.kind == FailureKind::Timeout && self.timeouts < TIMEOUTS_TO_BE_DOWN
+                }
+            }
+    }
+
+    /// Whether it has reported no leader for longer than an election explains.
+    fn has_no_leader(&self) -> bool {
+        let alone = self.leaderless.zip(self.answered);
+        alone.is_some_and(|(since, now)| now.since(since) >= LEADERLESS_TO_BE_CUT_OFF_MS)
+    }
+
+    /// Whether it answers, but is partitioned from the other members. For a local node the
+    /// supervisor decides, which polls more often; `ps` shows the same.
+    fn is_cut_off(&self, node: Option<&NodeView>) -> bool {
+        let unreachable =
+            node.map_or(self.failed_reads >= FAILED_READS_TO_BE_CUT_OFF, |node| node.cut_off);
+        self.has_no_leader() || unreachable
+    }
+
+    fn is_fresher_than(&self, other: &Self) -> bool {
+        let freshness = |it: &Self| (it.answers(), it.answered.map(|answered| answered.mono_ms));
+        freshness(self) > freshness(other)
+    }
+}
+
+/// An entry of the event feed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FeedEvent {
+    pub at: Now,
+    pub level: Level,
+    pub text: String,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Cluster {
+    /// The client URLs that the user gave.
+    pub given: Vec<String>,
+    /// The time of the last update.
+    now: Now,
+    pub endpoints: Vec<EndpointState>,
+    pub members: Vec<Member>,
+    /// The member whose list this is.
+    pub members_from: u64,
+    pub alarms: Vec<Alarm>,
+    /// The supervisor's view of a local cluster; empty for a remote one.
+    pub view: ClusterView,
+    /// Whether the supervisor has ended.
+    pub supervisor_gone: bool,
+    /// The round in which a linearizable read was last answered. Rounds are a second apart.
+    pub read_in: Option<u64>,
+    /// Charts: one sample for each round.
+    pub writes: Samples,
+    pub reads: Samples,
+    pub local_reads: Samples,
+    pub rounds: u64,
+    pub revision_times: RevisionTimes,
+    pub growth: Growth,
+    pub events: VecDeque<FeedEvent>,
+    announced: updates::Announced,
+    pending: updates::PendingSamples,
+}
+
+impl Cluster {
+    /// Inserts an event into the feed, which is sorted by time.
+    pub fn note(&mut self, at: Now, level: Level, text: impl Into<String>) {
+        if self.events.len() == EVENTS_KEPT {
+            self.events.pop_front();
+        }
+        let later = self.events.iter().rev().take_while(|it| it.at.unix_ms > at.unix_ms).count();
+        let event = FeedEvent { at, level, text: text.into() };
+        self.events.insert(self.events.len() - later, event);
+    }
+
+    /// The nodes of a local cluster.
+    pub fn nodes(&self) -> &[NodeView] {
+        &self.view.nodes
+    }
+
+    /// The names of the nodes, `n2` before `n10`.
+    pub fn node_names(&self) -> Vec<String> {
+        let mut names: Vec<String> = self.nodes().iter().map(|node| node.name.clone()).collect();
+        names.sort_by_key(|name| text::natural(name));
+        names
+    }
+
+    /// The directed link between two nodes.
+    pub fn link(&self, from: &str, to: &str) -> Option<&LinkView> {
+        self.view.links.iter().find(|link| link.from == from && link.to == to)
+    }
+
+    /// The valid answers to Status.
+    pub fn answers(&self) -> impl Iterator<Item = &MemberStatus> {
+        self.endpoints.iter().filter(|e| e.answers()).filter_map(|e| e.status.as_ref())
+    }
+
+    /// Whether every member refuses Status to this user, as etcd 3.6 does to all but root. Keys may
+    /// be readable nevertheless.
+    pub fn status_is_denied(&self) -> bool {
+        let mut failures = self.endpoints.iter().filter_map(|e| e.failure.as_ref());
+        self.answers().next().is_none()
+            && failures.any(|failure| failure.kind == FailureKind::Denied)
+    }
+
+    /// The leader and its term, as reported by the member with the highest term.
+    pub fn leader(&self) -> Option<(u64, u64)> {
+        let newest = self.answers().map(|s| s.term).max()?;
+        self.answers()
+            .filter(|s| s.term == newest && s.leader != 0)
+            .map(|s| (s.leader, s.term))
+            .next()
+            // Followers report a dead leader until the election timeout.
+            .filter(|(id, _)| self.can_be_leader(*id))
+    }
+
+    fn can_be_leader(&self, id: u64) -> bool {
+        let Some(row) = self.rows_without_roles().into_iter().find(|row| row.id == Some(id)) else {
+            return true;
+        };
+        let ended = row.node.as_ref().is_some_and(|node| !node.state.is_live());
+        !ended && (row.reach != member_row::Reach::Silent || row.node.is_none())
+    }
+
+    pub fn revision(&self) -> Option<i64> {
+        self.answers().map(|s| s.revision).max()
+    }
+
+    pub fn term(&self) -> Option<u64> {
+        self.answers().map(|s| s.term).max()
+    }
+
+    /// The cluster ids that were reported. More than one means that the endpoints belong to
+    /// different clusters.
+    pub fn cluster_ids(&self) -> Vec<u64> {
+        let mut ids: Vec<u64> =
+            self.answers().map(|s| s.cluster_id).filter(|id| *id != 0).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        ids
+    }
+
+    pub fn voters(&self) -> Voters {
+        let rows = self.rows_without_roles();
+        let voters = || rows.iter().filter(|row| row.voter);
+        let led = self.leader().is_some();
+        Voters { total: voters().count(), healthy: voters().filter(|row| row.serves(led)).count() }
+    }
+
+    /// What clients can do. For a local cluster this is the supervisor's verdict, the same as in
+    /// `ps`.
+    pub fn health(&self) -> Health {
+        if let Some(reported) = self.reported_health() {
+            return reported;
+        }
+        if self.is_connecting() {
+            return Health { state: State::Unknown, reason: "asking the members".to_owned() };
+        }
+        let mut health = self.facts().health();
+        if health.state == State::Unknown
+            && self.members.is_empty()
+            && let Some(refusal) = self.refusal()
+        {
+            health.reason.clone_from(&refusal.text);
+        }
+        health
+    }
+
+    fn reported_health(&self) -> Option<Health> {
+        let known = !self.supervisor_gone && !self.view.reason.is_empty();
+        known.then(|| Health { state: self.view.health, reason: self.view.reason.clone() })
+    }
+
+    /// The state in one or two words.
+    pub fn health_label(&self) -> &'static str {
+        match self.health().state {
+            State::Unknown if self.reported_health().is_none() && self.is_connecting() => {
+                "connecting"
+            }
+            state => state.label(),
+        }
+    }
+
+    /// Whether the first polls are still running: until then every count is too low.
+    pub fn is_connecting(&self) -> bool {
+        let listed = !self.members.is_empty() || self.answers().next().is_none();
+        let complete = listed && self.all_polled() && !self.is_starting();
+        self.announced.health.is_none() && !complete
+    }
+
+    /// The failure of a member that refuses this user.
+    fn refusal(&self) -> Option<&Failure> {
+        let mut failures = self.endpoints.iter().filter_map(|e| e.failure.as_ref());
+        failures.find(|failure| failure.kind.is_about_rights())
+    }
+
+    fn facts(&self) -> Facts {
+        let led = self.leader().is_some();
+        let rows = self.rows_without_roles();
+        let voter = |row: &MemberRow| Voter { name: row.name.clone(), seen: row.seen(led) };
+        let alarm = |alarm: &Alarm| health::Alarm {
+            kind: alarm.kind.clone(),
+            member: self.member_name(alarm.member),
+        };
+        Facts {
+            voters: rows.iter().filter(|row| row.voter).map(voter).collect(),
+            led,
+            read: self.read_in.map(|round| Duration::from_secs(self.rounds - round)),
+            alarms: self.alarms.iter().map(alarm).collect(),
+        }
+    }
+
+    /// Whether no member has answered yet while processes run.
+    fn is_starting(&self) -> bool {
+        self.endpoints.iter().all(|endpoint| endpoint.status.is_none())
+            && self.nodes().iter().any(|node| node.state.is_live())
+    }
+
+    /// Whether every voter with a known endpoint has been polled once.
+    fn all_polled(&self) -> bool {
+        let mut rows = self.rows_without_roles().into_iter().peekable();
+        let polled =
+            |row: MemberRow| row.reach != member_row::Reach::NotPolled || row.endpoint.is_none();
+        rows.peek().is_some() && rows.all(polled)
+    }
+
+    /// The endpoint of the leader, if it answers.
+    pub fn leader_endpoint(&self) -> Option<String> {
+        let (leader, _) = self.leader()?;
+        self.endpoints
+            .iter()
+            .find(|e| e.answers() && e.status.as_ref().is_some_and(|s| s.member_id == leader))
+            .map(|e| e.url.clone())
+    }
+
+    /// The member's name, or its id if it has none.
+    pub fn member_name(&self, id: u64) -> String {
+        self.rows_without_roles()
+            .into_iter()
+            .find(|row| row.id == Some(id))
+            .map_or_else(|| format!("member {id:x}"), |row| row.name)
+    }
+
+    /// The row of the member table with this name.
+    pub fn row(&self, name: &str) -> Option<MemberRow> {
+        self.rows().into_iter().find(|row| row.name == name)
+    }
+}
+
+/// A client URL in the form that is compared: with a scheme, without a trailing slash.
+fn normal_url(url: &str) -> String {
+    let url = url.trim().trim_end_matches('/');
+    if url.contains("://") { url.to_owned() } else { format!("http://{url}") }
+}

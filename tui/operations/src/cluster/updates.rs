@@ -1,0 +1,431 @@
+//! Takes poll results and the supervisor's updates into the cluster, and writes the event
+//! feed.
+
+use super::{Cluster, EndpointState, normal_url};
+use crate::cluster::PollResult;
+use crate::cluster::samples::Sample;
+use crate::level::Level;
+use crate::time::Now;
+use client::members::{Alarm, Member, MemberStatus};
+use client::{Failure, FailureKind};
+use health::State;
+use protocol::view::Measurement;
+use protocol::{ClusterEvent, ClusterView, NodeState, NodeView, Role};
+
+/// After an event younger than this, the members are polled at once.
+const RECENT_MS: u64 = 3_000;
+
+/// What was last written into the event feed.
+#[derive(Clone, Debug, Default)]
+pub struct Announced {
+    /// Id and term.
+    leader: Option<(u64, u64)>,
+    pub health: Option<State>,
+}
+
+/// Measurements of the current round, which become samples when it ends.
+#[derive(Clone, Debug, Default)]
+pub struct PendingSamples {
+    linearizable_read: Option<Result<u64, Failure>>,
+    serializable_read: Option<Result<u64, Failure>>,
+    /// Revision and time of the last round.
+    revision: Option<(i64, Now)>,
+}
+
+impl Cluster {
+    /// Fills the charts with what the supervisor measured before this session, oldest first.
+    pub fn begin_charts(&mut self, earlier: &[Measurement], now: Now) {
+        let revisions: Vec<Option<i64>> = earlier.iter().map(|it| it.revision).collect();
+        self.revision_times.observe_earlier(&revisions, now.unix_ms);
+        let writes = earlier.windows(2).map(|pair| match (pair[0].revision, pair[1].revision) {
+            (Some(old), Some(new)) if new >= old => Sample::Value((new - old) as f64),
+            _ => Sample::Gap,
+        });
+        self.writes.prepend(writes);
+        let read = |it: &Measurement| it.read_us.map_or(Sample::Gap, |us| Sample::Value(us as f64));
+        self.reads.prepend(earlier.iter().map(read));
+        self.local_reads.prepend(earlier.iter().map(|_| Sample::Gap));
+    }
+}
+
+/// What an update asks of the polling.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Polling {
+    /// Poll these endpoints from now on.
+    Endpoints(Vec<String>),
+    /// Do not wait for the next round.
+    Now,
+}
+
+impl Cluster {
+    /// Takes one poll result.
+    pub fn on_poll(&mut self, now: Now, result: PollResult) -> Vec<Polling> {
+        self.now = now;
+        match result {
+            PollResult::Status { endpoint, rtt_us, outcome } => {
+                self.on_status(&endpoint, rtt_us, outcome);
+            }
+            PollResult::LinearizableRead { endpoint, answered } => {
+                let state = self.endpoints.iter_mut().find(|it| it.url == endpoint);
+                if let Some(state) = state {
+                    state.failed_reads = if answered { 0 } else { state.failed_reads + 1 };
+                }
+                self.announce_health();
+            }
+            PollResult::Members { from, members } => return self.on_members(from, members),
+            PollResult::Alarms(alarms) => self.on_alarms(alarms),
+            PollResult::ReadLatency { linearizable, outcome } => {
+                let proves_quorum = match &outcome {
+                    Ok(_) => true,
+                    Err(failure) => failure.kind.proves_quorum(),
+                };
+                if linearizable {
+                    if proves_quorum {
+                        self.read_in = Some(self.rounds);
+                    }
+                    self.pending.linearizable_read = Some(outcome);
+                } else {
+                    self.pending.serializable_read = Some(outcome);
+                }
+            }
+            PollResult::RoundEnded => self.on_round_ended(),
+        }
+        Vec::new()
+    }
+
+    fn on_status(&mut self, url: &str, rtt_us: u64, outcome: Result<MemberStatus, Failure>) {
+        let now = self.now;
+        let outcome = match outcome {
+            // The supervisor may have a user that is allowed to ask.
+            Err(failure) if failure.kind.is_about_rights() => {
+                self.reported_status(url).ok_or(failure)
+            }
+            outcome => outcome,
+        };
+        let Some(endpoint) = self.endpoints.iter_mut().find(|it| it.url == url) else {
+            return;
+        };
+        let answered_before = endpoint.answers();
+        let known_before = endpoint.status.is_some();
+        endpoint.take(rtt_us, outcome, now);
+        let answers = endpoint.answers();
+        if known_before && answers != answered_before {
+            self.announce_reachability(url, answers);
+        }
+        self.announce_leader();
+        self.announce_health();
+    }
+
+    /// Reports that a member stopped answering or answers again. If its process has ended, the
+    /// supervisor has reported that with the reason.
+    fn announce_reachability(&mut self, endpoint: &str, answers: bool) {
+        let rows = self.rows();
+        let Some(row) = rows.iter().find(|row| row.endpoint.as_deref() == Some(endpoint)) else {
+            return;
+        };
+        let name = row.name.clone();
+        if answers {
+            self.note(self.now, Level::Good, format!("{name} answers again"));
+        } else if row.node.as_ref().is_none_or(|node| node.state.is_live()) {
+            let why = row.failure.as_ref().map_or("no answer", |failure| failure.text.as_str());
+            let text = format!("{name} stopped answering: {why}");
+            self.note(self.now, Level::Bad, text);
+        }
+    }
+
+    fn announce_leader(&mut self) {
+        let Some((id, term)) = self.leader() else { return };
+        let before = self.announced.leader;
+        if before == Some((id, term)) {
+            return;
+        }
+        // The first leader is not news. Names are known once there is a member list.
+        if let Some((old, _)) = before
+            && !self.members.is_empty()
+        {
+            let name = self.member_name(id);
+            let text = match old == id {
+                true => format!("{name} was elected again, term {term}"),
+                false => format!("leader {} → {name}, term {term}", self.member_name(old)),
+            };
+            self.note(self.now, Level::Good, text);
+        }
+        self.announced.leader = Some((id, term));
+    }
+
+    fn announce_health(&mut self) {
+        if self.members.is_empty() && self.reported_health().is_none() {
+            return;
+        }
+        let health = self.health();
+        if health.state == State::Unknown || self.announced.health == Some(health.state) {
+            return;
+        }
+        self.announced.health = Some(health.state);
+        let level = match health.state {
+            State::Healthy => Level::Good,
+            State::WritesRefused | State::NoQuorum => Level::Bad,
+            _ => Level::Warn,
+        };
+        self.note(self.now, level, format!("{}: {}", health.state.label(), health.reason));
+    }
+
+    fn on_members(&mut self, from: u64, mut members: Vec<Member>) -> Vec<Polling> {
+        if !self.is_current_list(from) {
+            return Vec::new();
+        }
+        for url in members.iter_mut().flat_map(|member| &mut member.client_urls) {
+            *url = normal_url(url);
+        }
+        members.sort_by(|a, b| a.name.cmp(&b.name));
+        let before = std::mem::replace(&mut self.members, members);
+        if !before.is_empty() {
+            for text in membership_changes(&before, &self.members) {
+                self.note(self.now, Level::Text, text);
+            }
+        }
+        self.members_from = from;
+        self.sync_endpoints()
+    }
+
+    fn on_alarms(&mut self, alarms: Vec<Alarm>) {
+        let before = std::mem::replace(&mut self.alarms, alarms);
+        let after = self.alarms.clone();
+        for alarm in after.iter().filter(|alarm| !before.contains(alarm)) {
+            let name = self.member_name(alarm.member);
+            self.note(self.now, Level::Bad, format!("{name} raised the alarm {}", alarm.kind));
+        }
+        for alarm in before.iter().filter(|alarm| !after.contains(alarm)) {
+            let name = self.member_name(alarm.member);
+            let text = format!("the alarm {} of {name} was disarmed", alarm.kind);
+            self.note(self.now, Level::Good, text);
+        }
+    }
+
+    /// Adds one sample to every chart.
+    fn on_round_ended(&mut self) {
+        let now = self.now;
+        self.rounds += 1;
+        let revision = self.revision();
+        let writes = match (self.pending.revision, revision) {
+            (Some((old, at)), Some(new)) if new >= old && now.since(at) > 0 => {
+                Sample::Value((new - old) as f64 * 1_000.0 / now.since(at) as f64)
+            }
+            _ => Sample::Gap,
+        };
+        self.pending.revision = revision.map(|revision| (revision, now));
+        if let Some(revision) = revision {
+            self.revision_times.observe(revision, now.unix_ms);
+        }
+        // All members store the same, and differ in their free pages.
+        if let Some(in_use) = self.answers().map(|status| status.db_in_use).max() {
+            self.growth.observe(now, in_use);
+        }
+        self.writes.push(writes);
+        let sample = |measured: Option<Result<u64, Failure>>| match measured {
+            Some(Ok(micros)) => Sample::Value(micros as f64),
+            Some(Err(_)) => Sample::Failed,
+            None => Sample::Gap,
+        };
+        let read = self.pending.linearizable_read.take();
+        self.reads.push(sample(read));
+        let read = self.pending.serializable_read.take();
+        self.local_reads.push(sample(read));
+        // The feed begins with what was found, so that it is not an empty box.
+        if self.rounds == 1
+            && let Some((leader, term)) = self.leader()
+        {
+            let name = self.member_name(leader);
+            self.note(now, Level::Text, format!("connected: the leader is {name}, term {term}"));
+        }
+        self.announce_health();
+    }
+
+    /// Takes the supervisor's view of the cluster.
+    pub fn on_view(&mut self, now: Now, mut view: ClusterView) -> Vec<Polling> {
+        self.now = now;
+        for node in &mut view.nodes {
+            node.client_url = normal_url(&node.client_url);
+        }
+        let states = |view: &ClusterView| -> Vec<NodeState> {
+            view.nodes.iter().map(|node| node.state).collect()
+        };
+        let changed = states(&view) != states(&self.view);
+        if let (Some(operation), None) = (&self.view.operation, &view.operation) {
+            let text = format!("{}: done", operation.title);
+            self.note(self.now, Level::Good, text);
+        }
+        self.view = view;
+        self.supervisor_gone = false;
+        self.announce_health();
+        let mut effects = self.sync_endpoints();
+        if changed {
+            effects.push(Polling::Now);
+        }
+        effects
+    }
+
+    /// Takes an event of the supervisor, which may be older than this session.
+    pub fn on_event(&mut self, now: Now, event: ClusterEvent) -> Vec<Polling> {
+        self.now = now;
+        let ClusterEvent { node, text, unix_ms, .. } = event;
+        let unwanted = ["exited", "killed", "failed", "crash"];
+        let bad = unwanted.iter().any(|word| text.contains(word));
+        let level = if bad { Level::Bad } else { Level::Text };
+        let text = node.map_or(text.clone(), |node| format!("{node} {text}"));
+        let age_ms = self.now.unix_ms.saturating_sub(unix_ms);
+        let at = Now { mono_ms: self.now.mono_ms.saturating_sub(age_ms), unix_ms };
+        self.note(at, level, text);
+        if age_ms < RECENT_MS { vec![Polling::Now] } else { Vec::new() }
+    }
+
+    /// The supervisor has ended, and its nodes with it.
+    pub fn on_supervisor_gone(&mut self, now: Now, text: String) -> Vec<Polling> {
+        self.now = now;
+        self.supervisor_gone = true;
+        self.view.operation = None;
+        for node in self.view.nodes.iter_mut().filter(|node| node.state.is_live()) {
+            node.state = NodeState::Exited;
+            node.why = Some("its supervisor ended".to_owned());
+            node.pid = None;
+            node.revision = None;
+        }
+
+        self.note(self.now, Level::Bad, text);
+        self.announce_health();
+        vec![Polling::Now]
+    }
+
+    /// Determines which endpoints to poll: those that the user gave, those of the supervisor's
+    /// nodes, and the client URLs of further members.
+    pub fn sync_endpoints(&mut self) -> Vec<Polling> {
+        let mut wanted: Vec<String> = Vec::new();
+        let given = self.given.iter().map(|url| normal_url(url));
+        let nodes = self.view.nodes.iter().map(|node| node.client_url.clone());
+        for url in given.chain(nodes).filter(|url| !url.is_empty()) {
+            if !wanted.contains(&url) {
+                wanted.push(url);
+            }
+        }
+        for member in &self.members {
+            // One endpoint of each member is enough.
+            let polled = self.endpoints.iter().any(|endpoint| {
+                wanted.contains(&endpoint.url)
+                    && endpoint.status.as_ref().is_some_and(|s| s.member_id == member.id)
+            });
+            let known = member.client_urls.iter().any(|url| wanted.contains(url));
+            if !polled && !known {
+                wanted.extend(member.client_urls.first().cloned());
+            }
+        }
+        if wanted.iter().eq(self.endpoints.iter().map(|endpoint| &endpoint.url)) {
+            return Vec::new();
+        }
+        let mut old = std::mem::take(&mut self.endpoints);
+        for url in &wanted {
+            let state = match old.iter().position(|endpoint| endpoint.url == *url) {
+                Some(at) => old.swap_remove(at),
+                None => EndpointState { url: url.clone(), ..EndpointState::default() },
+            };
+            self.endpoints.push(state);
+        }
+        vec![Polling::Endpoints(wanted)]
+    }
+}
+
+impl EndpointState {
+    fn take(&mut self, rtt_us: u64, outcome: Result<MemberStatus, Failure>, now: Now) {
+        match outcome {
+            Ok(status) => {
+                match status.leader {
+                    0 => drop(self.leaderless.get_or_insert(now)),
+                    _ => self.leaderless = None,
+                }
+                let led = |status: &MemberStatus| (status.leader, status.term);
+                if status.leader != 0 && self.status.as_ref().map(led) != Some(led(&status)) {
+                    // Those reads waited for the previous leader.
+                    self.failed_reads = 0;
+                }
+                self.status = Some(status);
+                self.answered = Some(now);
+                self.rtt_us = rtt_us;
+                self.failure = None;
+                self.timeouts = 0;
+            }
+            Err(failure) => {
+                let timeout = failure.kind == FailureKind::Timeout;
+                self.timeouts = if timeout { self.timeouts + 1 } else { 0 };
+                self.failure = Some(failure);
+            }
+        }
+    }
+}
+
+impl Cluster {
+    /// The status of the node at this URL, as the supervisor knows it.
+    fn reported_status(&self, url: &str) -> Option<MemberStatus> {
+        let leader = self.view.leader().and_then(|node| node.member_id).unwrap_or(0);
+        let node = self.nodes().iter().find(|node| node.client_url == url)?;
+        status_of(node, leader)
+    }
+
+    /// Whether the member list of this member is up to date. A member that lags or was removed may
+    /// hold an old list: the leader's counts and, without a leader, that of the member that has
+    /// applied most.
+    fn is_current_list(&self, from: u64) -> bool {
+        if self.members.is_empty() {
+            return true;
+        }
+        let answer = |id: u64| self.answers().find(move |status| status.member_id == id);
+        match self.leader() {
+            Some((leader, _)) if answer(leader).is_some() => leader == from,
+            _ => {
+                let most = self.answers().map(|status| status.applied_index).max();
+                answer(from).is_some_and(|status| Some(status.applied_index) >= most)
+            }
+        }
+    }
+}
+
+fn status_of(node: &NodeView, leader: u64) -> Option<MemberStatus> {
+    Some(MemberStatus {
+        member_id: node.member_id?,
+        revision: node.revision?,
+        term: node.term.unwrap_or(0),
+        version: node.version.clone().unwrap_or_default(),
+        leader: if node.role == Role::Unknown { 0 } else { leader },
+        commit_index: node.commit_index?,
+        applied_index: node.applied_index?,
+        db_size: node.db_size?,
+        db_in_use: node.db_size_in_use?,
+        learner: node.role == Role::Learner,
+        ..MemberStatus::default()
+    })
+}
+
+/// The differences between two member lists, one sentence each.
+fn membership_changes(before: &[Member], after: &[Member]) -> Vec<String> {
+    let mut texts = Vec::new();
+    for member in after {
+        let (name, id) = (&member.name, member.id);
+        match before.iter().find(|old| old.id == id) {
+            None => {
+                let kind = if member.learner { "learner" } else { "voter" };
+                let name = if name.is_empty() { "member" } else { name };
+                texts.push(format!("{name} {id:x} was added as a {kind}"));
+            }
+            Some(old) if old.learner && !member.learner => {
+                texts.push(format!("{name} was promoted to voter"));
+            }
+            Some(old) if old.name.is_empty() && !name.is_empty() => {
+                texts.push(format!("{name} {id:x} has joined"));
+            }
+            Some(_) => {}
+        }
+    }
+    for old in before.iter().filter(|old| after.iter().all(|member| member.id != old.id)) {
+        let name = if old.name.is_empty() { "member" } else { &old.name };
+        texts.push(format!("{name} {:x} was removed", old.id));
+    }
+    texts
+}

@@ -1,0 +1,43 @@
+//! Records changes of the cluster that change no keys. They are made even if nothing can be recorded:
+//! the disk of this machine must not stop the rescue of a cluster.
+
+use super::EditContext;
+use crate::edits::EditOutcome;
+use crate::maintenance::{self, Answer, Maintenance};
+use client::{Failure, FailureKind};
+
+impl EditContext {
+    /// Carries out a maintenance request, and writes an entry if it changes the cluster.
+    pub async fn maintain(self, request: Maintenance) -> Result<Answer, Failure> {
+        let changes = request.writes() && !matches!(request, Maintenance::TestWrite { .. });
+        let command = request.etcdctl();
+        let text = command.strip_prefix("etcdctl ").unwrap_or(&command).to_owned();
+        let recorded = changes.then_some((text, command));
+        self.recorded(recorded, maintenance::perform(&self.pool, request)).await
+    }
+
+    /// Does the work, and writes an entry with this text, the command that does the same, and the
+    /// outcome.
+    pub async fn recorded<T>(
+        &self,
+        entry: Option<(String, String)>,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let (Some(journal), Some((text, command))) = (self.journal.clone(), entry) else {
+            return work.await;
+        };
+        let begun = super::entry(self, &text).await.ok();
+        let answer = work.await;
+        // A compaction is asked for again until the members have removed everything.
+        let repeated = answer.as_ref().is_err_and(|it| it.kind == FailureKind::Compacted);
+        if let Some((header, mut entry)) = begun.filter(|_| !repeated) {
+            let failure = answer.as_ref().err().map(|failure| failure.text.clone());
+            entry.command = command;
+            entry.outcome = Some(EditOutcome { failure, ..EditOutcome::default() });
+            let write =
+                move || journal.prepare().and_then(|()| journal.write(header.cluster_id, &entry));
+            let _ = tokio::task::spawn_blocking(write).await;
+        }
+        answer
+    }
+}

@@ -1,0 +1,454 @@
+//! Executes edits.
+//!
+//! The present contents are read and saved first, with an entry in the journal; then the keys are
+//! written in transactions that are made only if none of their keys has changed since. So an edit
+//! can be undone even if the program was killed while it was under way.
+
+mod bulk;
+mod compare;
+mod comparison;
+mod etcdctl;
+mod key_change;
+mod maintenance;
+
+mod plan;
+#[cfg(test)]
+mod real_tests;
+mod request;
+mod saved_file;
+mod transaction;
+mod write;
+
+use crate::history;
+use crate::journal::{Journal, JournalEntry};
+use client::keys::kv;
+use client::{Credentials, Failure, FailureKind, Pool, members, within};
+use futures::future::BoxFuture;
+use key_change::{KeyChange, conflicts};
+use plan::Planner;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use proto::etcdserverpb::{ResponseHeader, StatusRequest, TxnRequest, TxnResponse};
+use saved_file::{Reader, SavedFile, Writer};
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::{Notify, mpsc};
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
+use transaction::{OPERATIONS_MOST, found, read};
+
+pub use comparison::*;
+pub use request::*;
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// Time between two reports of progress.
+const REPORT_EVERY: Duration = Duration::from_millis(100);
+
+/// What every edit needs.
+#[derive(Clone)]
+pub struct EditContext {
+    pub pool: Arc<Pool>,
+    /// `None` if there is no state directory.
+    pub journal: Option<Journal>,
+    /// The name of the cluster in the journal.
+    pub cluster: String,
+    pub others: Option<ReachOther>,
+}
+
+/// Finds the endpoints and the user of another cluster by its name. The second argument says whether
+/// it is to be changed. The error is a sentence for the user.
+pub type ReachOther = Arc<
+    dyn Fn(String, bool) -> BoxFuture<'static, Result<(Vec<String>, Credentials), String>>
+        + Send
+        + Sync,
+>;
+
+/// An edit that was planned. Its file is removed if it is not made.
+struct Plan {
+    cluster: u64,
+    entry: JournalEntry,
+    file: SavedFile,
+    /// How many changes must have been made before the others: the copies of renamed keys.
+    first: u64,
+}
+
+/// An edit that waits for the user's decision, or is being made.
+pub struct PlannedEdit {
+    make: Arc<Notify>,
+    stop: Arc<AtomicBool>,
+    is_made: bool,
+    task: Option<AbortHandle>,
+}
+
+impl PlannedEdit {
+    pub fn with_task(self, task: AbortHandle) -> Self {
+        Self { task: Some(task), ..self }
+    }
+
+    pub fn make(&mut self) {
+        self.is_made = true;
+        self.make.notify_one();
+    }
+
+    /// Discards the plan. If the edit is being made, the transactions under way are the last.
+    pub fn stop(&self) {
+        self.stop.store(true, Ordering::Relaxed);
+        if let Some(task) = self.task.as_ref().filter(|_| !self.is_made) {
+            task.abort();
+        }
+    }
+}
+
+impl EditContext {
+    /// Makes a short edit: all changes or none.
+    pub async fn edit(self, mut edit: EditRequest) -> Result<ShortEdit, Failure> {
+        if let EditSource::Versions { versions, replace } = &edit.source {
+            let edits = history::edits(&self.pool, versions, *replace).await?;
+            if edits.is_empty() {
+                let text = "the keys exist again, so nothing is to be put back";
+                return Err(Failure::local(text));
+            }
+            edit.source = EditSource::Keys(edits);
+        }
+        let EditSource::Keys(edits) = &edit.source else {
+            return Err(Failure::local("this edit needs a preview"));
+        };
+        let keys = edits.iter().map(|edit| edit.key.as_slice());
+        let now = found(send(&self.pool, read(keys)).await?);
+        let changed = conflicts(edits, &now);
+        if !changed.is_empty() {
+            return Ok(ShortEdit::Conflict(changed));
+        }
+        let changes = edits.iter().zip(now);
+        let changes: Vec<KeyChange> =
+            changes.map(|(edit, now)| KeyChange::new(&edit.key, now, edit.new.clone())).collect();
+        let (header, mut entry, writer) = self.begin(&edit.title).await?;
+        let mut planner = Planner::new(&self.pool, writer, &edit.title, None);
+        changes.iter().try_for_each(|change| planner.save(change))?;
+        entry.command = planner.first.command(&edit.source);
+        entry.keys = changes.len() as u64;
+        let (file, _) = planner.finish().await?;
+        let mut plan = Plan { cluster: header.cluster_id, entry, file, first: 0 };
+        self.record(&mut plan, None).await?;
+        let written = write::write(&self.pool, changes, true, write::SHORT_PATIENCE).await;
+        let mut outcome = EditOutcome {
+            done: written.done,
+            total: plan.entry.keys,
+            revision: written.revision,
+            unknown: written.unknown,
+            failure: written.failure.as_ref().map(|failure| failure.text.clone()),
+            ..EditOutcome::default()
+        };
+        written.changed.iter().for_each(|now| outcome.changed.add(&now.key));
+        self.record(&mut plan, Some(outcome)).await?;
+        match written.failure {
+            Some(failure) => Err(failure),
+            None if !written.changed.is_empty() => Ok(ShortEdit::Conflict(written.changed)),
+            None => Ok(ShortEdit::Written { revision: written.revision }),
+        }
+    }
+
+    /// Plans an edit, and makes it when the user has decided so.
+    pub fn plan_and_make(
+        self,
+        edit: EditRequest,
+        recent: Option<i64>,
+        updates: mpsc::Sender<EditUpdate>,
+    ) -> (PlannedEdit, impl Future<Output = ()> + Send + 'static) {
+        let (make, stop) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+        let planned =
+            PlannedEdit { make: make.clone(), stop: stop.clone(), is_made: false, task: None };
+        let task = async move {
+            let mut progress = Progress { updates, sent: Instant::now(), before: 0 };
+            if let EditSource::Export(ranges, path) = &edit.source {
+                let exported = bulk::export(&self.pool, ranges, path, &mut progress).await;
+                return progress.send(exported.unwrap_or_else(EditUpdate::Refused)).await;
+            }
+            let target = match &edit.source {
+                EditSource::Copy { cluster: Some(other), .. } => {
+                    match self.elsewhere(other, true).await {
+                        Ok(target) => target,
+                        Err(failure) => return progress.send(EditUpdate::Refused(failure)).await,
+                    }
+                }
+                _ => self.clone(),
+            };
+            let plan = target.plan(&self.pool, &edit, recent, &mut progress).await;
+            let plan = match plan {
+                Ok((plan, preview)) => {
+                    progress.send(EditUpdate::Planned(preview)).await;
+                    plan
+                }
+                Err(failure) => return progress.send(EditUpdate::Refused(failure)).await,
+            };
+            make.notified().await;
+            let outcome = target.make(plan, &stop, &mut progress).await;
+            progress.send(EditUpdate::Ended(outcome)).await;
+        };
+        (planned, task)
+    }
+
+    /// The same for another cluster. One with a name is reached as it was saved. A URL gets the TLS
+    /// files of this session, but never its password or token: it may be mistyped, or without TLS.
+    async fn elsewhere(&self, cluster: &str, writes: bool) -> Result<Self, Failure> {
+        let (endpoints, credentials) = match &self.others {
+            Some(reach) if !cluster.contains("://") => {
+                let reached = reach(cluster.to_owned(), writes).await;
+                reached.map_err(|text| Failure::new(FailureKind::Address, text))?
+            }
+            _ => {
+                let anonymous =
+                    Credentials { session: Arc::default(), ..self.pool.credentials().clone() };
+                (vec![cluster.to_owned()], anonymous)
+            }
+        };
+        let pool = Arc::new(Pool::new(credentials));
+        // No polling ranks these endpoints, so the first one that answers is used.
+        for endpoint in &endpoints {
+            pool.set_endpoints(std::slice::from_ref(endpoint));
+            if members::status(&pool, endpoint).await.1.is_ok() {
+                break;
+            }
+        }
+        Ok(Self { pool, cluster: cluster.to_owned(), ..self.clone() })
+    }
+
+    /// Plans an edit of this cluster. Copied keys come from `source`.
+    async fn plan(
+        &self,
+        source: &Pool,
+        edit: &EditRequest,
+        recent: Option<i64>,
+        progress: &mut Progress,
+    ) -> Result<(Plan, EditPreview), Failure> {
+        let (header, mut entry, writer) = self.begin(&edit.title).await?;
+        let undone = match (&edit.source, &self.journal) {
+            (EditSource::Undo(id), Some(journal)) => {
+                let undone = find_undone(journal, &header, id.as_deref())?;
+                entry.text = undo_text(&undone.text);
+                entry.undoes = Some(undone.id.clone());
+                Some((journal, undone))
+            }
+            _ => None,
+        };
+        let mut planner = Planner::new(&self.pool, writer, &entry.text, recent);
+        let mut first = 0;
+        match (&edit.source, undone) {
+            (EditSource::Keys(edits), _) => planner.change(edits, progress).await?,
+            (EditSource::Versions { versions, replace }, _) => {
+                for (index, part) in versions.chunks(OPERATIONS_MOST).enumerate() {
+                    let edits = history::edits(&self.pool, part, *replace).await?;
+                    planner.change(&edits, progress).await?;
+                    let read = (index * OPERATIONS_MOST) as u64;
+                    progress.report(read, versions.len() as u64).await;
+                }
+            }
+            (EditSource::Delete(ranges), _) => planner.delete(ranges, 0, progress).await?,
+            (EditSource::Copy { ranges, from, to, moves, .. }, _) => {
+                let revision = planner.copy(source, ranges, from, to, progress).await?;
+                if *moves {
+                    first = planner.preview.total();
+                    planner.delete(ranges, revision, progress).await?;
+                }
+            }
+            (EditSource::Import(path), _) => planner.import(path, progress).await?,
+            (EditSource::Undo(_), Some((journal, undone))) => {
+                planner.undo(journal, &undone, progress).await?;
+            }
+            (EditSource::Undo(_) | EditSource::Export(..), _) => return Err(no_directory()),
+        }
+        entry.command = planner.first.command(&edit.source);
+        let (file, preview) = planner.finish().await?;
+        entry.keys = preview.total();
+        Ok((Plan { cluster: header.cluster_id, entry, file, first }, preview))
+    }
+
+    async fn make(
+        &self,
+        mut plan: Plan,
+        stop: &Arc<AtomicBool>,
+        progress: &mut Progress,
+    ) -> EditOutcome {
+        let total = plan.entry.keys;
+        let failed =
+            |text: String| EditOutcome { total, failure: Some(text), ..EditOutcome::default() };
+        let open = || Reader::open(&plan.file.path);
+        let (first, rest) = match open().and_then(|first| Ok((first, open()?))) {
+            Ok(readers) => readers,
+            Err(error) => return failed(disk_failure("read", &error).text),
+        };
+        if let Err(failure) = self.record(&mut plan, None).await {
+            return failed(failure.text);
+        }
+        let count = plan.first as usize;
+        let mut outcome = EditOutcome { total, ..EditOutcome::default() };
+        if count > 0 {
+            let first = first.take(count);
+            outcome = write::write_all(&self.pool, first, total, stop, progress).await;
+        }
+        if outcome.done == plan.first {
+            let rest = rest.skip(count);
+            progress.before = outcome.done;
+            let rest = write::write_all(&self.pool, rest, total, stop, progress).await;
+            outcome = EditOutcome { done: outcome.done + rest.done, ..rest };
+        } else if outcome.failure.is_none() && !stop.load(Ordering::Relaxed) {
+            let text = "not every key could be copied, so no old key was deleted";
+            outcome.failure = Some(text.to_owned());
+        }
+        outcome.stopped = outcome.failure.is_none() && !outcome.is_complete();
+        if let Err(failure) = self.record(&mut plan, Some(outcome.clone())).await {
+            // What was done is known all the same, and can be undone.
+            return EditOutcome { failure: Some(failure.text), ..outcome };
+        }
+        outcome
+    }
+
+    fn new_entry(&self, text: &str) -> JournalEntry {
+        static ENTRIES: AtomicU64 = AtomicU64::new(0);
+        let (unix_ms, number) = (crate::time::unix_ms(), ENTRIES.fetch_add(1, Ordering::Relaxed));
+        JournalEntry {
+            id: format!("{unix_ms:013}-{}-{number}", std::process::id()),
+            unix_ms,
+            cluster: self.cluster.clone(),
+            text: text.to_owned(),
+            ..JournalEntry::default()
+        }
+    }
+
+    /// Begins the entry and the saved file of an edit.
+    async fn begin(&self, title: &str) -> Result<(ResponseHeader, JournalEntry, Writer), Failure> {
+        let journal = self.journal.as_ref().ok_or_else(no_directory)?;
+        let (header, entry) = entry(self, title).await?;
+        let writer = journal.prepare().and_then(|()| Writer::create(journal.saved_file(&entry.id)));
+        Ok((header, entry, writer.map_err(|error| disk_failure("write", &error))?))
+    }
+
+    /// Writes the entry of an edit to the journal, when it begins and when it has ended.
+    async fn record(&self, plan: &mut Plan, outcome: Option<EditOutcome>) -> Result<(), Failure> {
+        let journal = self.journal.clone().ok_or_else(no_directory)?;
+        plan.file.kept = outcome.as_ref().is_none_or(|it| it.done + it.unknown > 0);
+        plan.entry.outcome = outcome;
+        let (cluster, entry) = (plan.cluster, plan.entry.clone());
+        let written = tokio::task::spawn_blocking(move || journal.write(cluster, &entry)).await;
+        let written = written.unwrap_or_else(|error| Err(io::Error::other(error)));
+        written.map_err(|error| disk_failure("write", &error))
+    }
+
+    /// Records a change that is not one of keys.
+    pub async fn note(self, text: String, command: String) {
+        let Some(journal) = self.journal.clone() else { return };
+        // Of a cluster that does not answer, the last known id.
+        let cluster = match self.pool.cluster_id() {
+            0 => header(&self.pool).await.map_or(0, |header| header.cluster_id),
+            id => id,
+        };
+        let entry = JournalEntry { command, ..self.new_entry(&text) };
+        let write = move || journal.prepare().and_then(|()| journal.write(cluster, &entry));
+        // The change itself does not depend on the journal.
+        let _ = tokio::task::spawn_blocking(write).await;
+    }
+
+    /// The entries of this cluster, oldest first.
+    pub async fn entries(self) -> Result<Vec<JournalEntry>, Failure> {
+        let journal = self.journal.as_ref().ok_or_else(no_directory)?;
+        let entries = journal.entries(header(&self.pool).await?.cluster_id);
+        entries.map_err(|error| disk_failure("read", &error))
+    }
+}
+
+/// A new entry for a change of the cluster as it is now.
+async fn entry(
+    context: &EditContext,
+    title: &str,
+) -> Result<(ResponseHeader, JournalEntry), Failure> {
+    let header = header(&context.pool).await?;
+    let entry = JournalEntry { revision: header.revision, ..context.new_entry(title) };
+    Ok((header, entry))
+}
+
+/// The entry to undo: the one with this id, or the last that can be undone.
+fn find_undone(
+    journal: &Journal,
+    header: &ResponseHeader,
+    id: Option<&str>,
+) -> Result<JournalEntry, Failure> {
+    let refuse = |text: String| Failure::local(text);
+    let entries = journal.entries(header.cluster_id);
+    let mut entries = entries.map_err(|error| disk_failure("read", &error))?.into_iter().rev();
+    let entry = match id {
+        Some(id) => entries.find(|entry| entry.id == id),
+        None => entries.find(|it| it.undoes.is_none() && it.undo_refusal().is_none()),
+    };
+    let entry = entry.ok_or_else(|| refuse("there is no change to undo".to_owned()))?;
+    if let Some(reason) = entry.undo_refusal() {
+        return Err(refuse(reason.to_owned()));
+    }
+    if entry.revision > header.revision {
+        let text = format!(
+            "{} was at revision {}, and the cluster is at {} now: it was restored or created anew",
+            entry.text, entry.revision, header.revision
+        );
+        return Err(refuse(text));
+    }
+    Ok(entry)
+}
+
+/// What undoing an entry is called.
+fn undo_text(text: &str) -> String {
+    match text.strip_prefix("undo: ") {
+        Some(undone) => format!("redo: {undone}"),
+        None => format!("undo: {}", text.strip_prefix("redo: ").unwrap_or(text)),
+    }
+}
+
+/// Reports the progress of an edit to the user.
+pub struct Progress {
+    updates: mpsc::Sender<EditUpdate>,
+    sent: Instant,
+    /// What was done before the present part.
+    before: u64,
+}
+
+impl Progress {
+    async fn report(&mut self, done: u64, total: u64) {
+        if self.sent.elapsed() >= REPORT_EVERY {
+            self.sent = Instant::now();
+            self.send(EditUpdate::Progress { done: self.before + done, total }).await;
+        }
+    }
+
+    async fn send(&self, update: EditUpdate) {
+        // Fails only when the session has ended.
+        let _ = self.updates.send(update).await;
+    }
+}
+
+async fn send(pool: &Pool, request: TxnRequest) -> Result<TxnResponse, Failure> {
+    let channel = pool.any()?;
+    pool.within(ANSWER_WITHIN, kv(channel).txn(request)).await
+}
+
+/// The id and the revision of the cluster.
+async fn header(pool: &Pool) -> Result<ResponseHeader, Failure> {
+    let channel = pool.any()?;
+    let mut client = MaintenanceClient::new(channel);
+    let status = within(ANSWER_WITHIN, client.status(StatusRequest {})).await?;
+    Ok(status.header.unwrap_or_default())
+}
+
+fn no_directory() -> Failure {
+    let text = "there is no directory to save the present contents in: set ETCD_TUI_HOME";
+    Failure::local(text)
+}
+
+fn disk_failure(what: &str, error: &io::Error) -> Failure {
+    if error.get_ref().is_some_and(|cause| cause.is::<protocol::LaterFormat>()) {
+        return Failure::local(error.to_string());
+    }
+    let text = format!(
+        "cannot {what} the saved contents: {error}; is there space in the state directory? \
+         ETCD_TUI_HOME names another one"
+    );
+    Failure::local(text)
+}

@@ -1,0 +1,205 @@
+//! Makes changes in transactions, each repeated until its outcome is known.
+//!
+//! A transaction without an answer may have been made. It is sent again: its condition prevents
+//! that it is made twice. If it then fails and the keys are as it leaves them, it was made before.
+
+use super::key_change::{KeyChange, key_now, revision};
+use super::transaction::{self, BYTES_MOST, OPERATIONS_MOST, found};
+use super::{Progress, disk_failure, send};
+use crate::edits::{EditOutcome, KeyNow};
+use client::{Failure, Pool};
+use futures::{StreamExt, stream};
+use proto::mvccpb::KeyValue;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Time between two attempts.
+const PAUSE: Duration = Duration::from_millis(300);
+/// How long a transaction of a short edit is repeated.
+pub const SHORT_PATIENCE: Duration = Duration::from_secs(3);
+const LONG_PATIENCE: Duration = Duration::from_secs(60);
+/// Transactions of a long edit that are under way at once.
+const AT_ONCE: usize = 4;
+
+#[derive(Debug, Default)]
+pub struct Written {
+    pub done: u64,
+    pub revision: i64,
+    /// The keys that other clients wrote after they were read.
+    pub changed: Vec<KeyNow>,
+    pub unknown: u64,
+    pub failure: Option<Failure>,
+}
+
+/// Changes whose transaction is to be sent.
+struct Part {
+    changes: Vec<KeyChange>,
+    /// Whether an earlier attempt may have made them.
+    unsure: bool,
+}
+
+/// Makes the changes of one transaction. If `whole`, all or none; otherwise those of keys that were
+/// written after they were read are left out, and a transaction that is too large is divided.
+pub async fn write(
+    pool: &Pool,
+    changes: Vec<KeyChange>,
+    whole: bool,
+    patience: Duration,
+) -> Written {
+    let deadline = Instant::now() + patience;
+    let mut written = Written::default();
+    let mut parts = vec![Part { changes, unsure: false }];
+    while let Some(mut part) = parts.pop() {
+        let count = part.changes.len();
+        match send(pool, transaction::write(&part.changes)).await {
+            Ok(answer) if answer.succeeded => {
+                written.done += count as u64;
+                let revision = answer.header.map_or(0, |header| header.revision);
+                written.revision = written.revision.max(revision);
+            }
+            Ok(answer) => {
+                part.changes = written.sort_out(part.changes, found(answer), part.unsure);
+                if !part.changes.is_empty() && (!whole || written.changed.is_empty()) {
+                    parts.push(part);
+                }
+            }
+            Err(failure) if !whole && count > 1 && failure.kind.is_too_large() => {
+                let changes = part.changes.split_off(count / 2);
+                parts.extend([Part { changes, unsure: part.unsure }, part]);
+            }
+            Err(failure) => {
+                part.unsure |= failure.kind.may_have_applied();
+                if !failure.kind.is_temporary() || Instant::now() > deadline {
+                    written.unknown += if part.unsure { count as u64 } else { 0 };
+                    written.failure = Some(failure);
+                    return written;
+                }
+                parts.push(part);
+                sleep(PAUSE).await;
+            }
+        }
+    }
+    written
+}
+
+impl Written {
+    /// After a refused transaction: returns the changes that can still be made.
+    fn sort_out(
+        &mut self,
+        changes: Vec<KeyChange>,
+        now: Vec<Option<KeyValue>>,
+        unsure: bool,
+    ) -> Vec<KeyChange> {
+        let mut rest = Vec::new();
+        for (change, now) in changes.into_iter().zip(now) {
+            if revision(now.as_ref()) == change.before.mod_revision {
+                rest.push(change);
+            } else if unsure && change.is_made(now.as_ref()) {
+                self.done += 1;
+                self.revision = self.revision.max(revision(now.as_ref()));
+            } else {
+                self.changed.push(key_now(&change.before.key, now));
+            }
+        }
+        rest
+    }
+}
+
+/// The changes of a file, divided into transactions.
+struct Batches<I> {
+    changes: I,
+    next: Option<KeyChange>,
+}
+
+impl<I: Iterator<Item = io::Result<KeyChange>>> Iterator for Batches<I> {
+    type Item = io::Result<Vec<KeyChange>>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (mut batch, mut size) = (Vec::new(), 0);
+        while let Some(change) = self.next.take().map(Ok).or_else(|| self.changes.next()) {
+            let change = match change {
+                Ok(change) => change,
+                Err(error) => return Some(Err(error)),
+            };
+            size += change.size();
+            if !batch.is_empty() && (size > BYTES_MOST || batch.len() == OPERATIONS_MOST) {
+                self.next = Some(change);
+                break;
+            }
+            batch.push(change);
+        }
+        (!batch.is_empty()).then_some(Ok(batch))
+    }
+}
+
+/// Makes all changes of a saved file. When `stop` is set, the transactions under way are the last.
+pub async fn write_all(
+    pool: &Arc<Pool>,
+    changes: impl Iterator<Item = io::Result<KeyChange>>,
+    total: u64,
+    stop: &Arc<AtomicBool>,
+    progress: &mut Progress,
+) -> EditOutcome {
+    let stopped = stop.clone();
+    let batches = Batches { changes, next: None };
+    let batches = batches.take_while(move |_| !stopped.load(Ordering::Relaxed));
+    let attempt = |batch: io::Result<Vec<KeyChange>>| {
+        let pool = pool.clone();
+        async move {
+            match batch {
+                Ok(changes) => write(&pool, changes, false, LONG_PATIENCE).await,
+                Err(error) => {
+                    Written { failure: Some(disk_failure("read", &error)), ..Written::default() }
+                }
+            }
+        }
+    };
+    let mut results = stream::iter(batches).map(attempt).buffer_unordered(AT_ONCE);
+    let mut outcome = EditOutcome { total, ..EditOutcome::default() };
+    while let Some(written) = results.next().await {
+        outcome.done += written.done;
+        outcome.unknown += written.unknown;
+        outcome.revision = outcome.revision.max(written.revision);
+        written.changed.iter().for_each(|now| outcome.changed.add(&now.key));
+        if let Some(failure) = written.failure {
+            outcome.failure.get_or_insert(failure.text);
+            stop.store(true, Ordering::Relaxed);
+        }
+        progress.report(outcome.done + outcome.changed.count, total).await;
+    }
+    outcome
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::edits::Content;
+
+    fn kv(version: i64, value: &str) -> KeyValue {
+        KeyValue {
+            key: b"k".to_vec().into(),
+            mod_revision: 10 + version,
+            version,
+            value: value.as_bytes().to_vec().into(),
+            ..KeyValue::default()
+        }
+    }
+
+    #[test]
+    fn after_a_lost_answer_the_keys_tell_whether_the_change_was_made() {
+        let new = Some(Content { value: b"b".to_vec(), lease: 0 });
+        let change = KeyChange::new(b"k", Some(kv(1, "a")), new);
+        let sort_out = |now: KeyValue, unsure| {
+            let mut written = Written::default();
+            let rest = written.sort_out(vec![change.clone()], vec![Some(now)], unsure);
+            (rest.len(), written.done, written.changed.len())
+        };
+        assert_eq!(sort_out(kv(1, "a"), true), (1, 0, 0), "not made: it is sent again");
+        assert_eq!(sort_out(kv(2, "b"), true), (0, 1, 0), "made by the first attempt");
+        assert_eq!(sort_out(kv(2, "b"), false), (0, 0, 1), "made by another client");
+        assert_eq!(sort_out(kv(3, "b"), true), (0, 0, 1), "written since");
+    }
+}

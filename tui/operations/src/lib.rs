@@ -1,0 +1,17 @@
+//! What can be done to any etcd, without a terminal: edits and undo, import and export, history, and
+//! plans with their steps. The screens and the commands are two thin users of it.
+//!
+//! Invariant: progress and results are plain data, and every call goes through the crate `client`.
+
+pub mod cluster;
+pub mod connection_test;
+pub mod edits;
+pub mod exchange;
+pub mod history;
+pub mod journal;
+pub mod level;
+pub mod maintenance;
+pub mod observer;
+pub mod plans;
+pub mod poll;
+pub mod time;

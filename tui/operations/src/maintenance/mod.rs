@@ -1,0 +1,139 @@
+//! Carries out maintenance requests.
+
+mod membership;
+mod request;
+
+pub use request::{Answer, Maintenance, MemberChange};
+
+use client::members::{self, Alarm};
+use client::{Failure, Pool, within};
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use proto::etcdserverpb::kv_client::KvClient;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::watch_client::WatchClient;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{
+    AlarmRequest, AlarmType, CompactionRequest, Compare, DefragmentRequest, HashKvRequest,
+    MoveLeaderRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
+    WatchRequest,
+};
+use std::time::Duration;
+use tokio_stream::StreamExt;
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// Compacting and defragmenting take longer the larger the database is. The step of the plan
+/// observes the member until they end.
+const WORK_WITHIN: Duration = Duration::from_secs(600);
+/// A compaction that takes longer goes on, and is asked for again.
+const COMPACT_WITHIN: Duration = Duration::from_secs(30);
+const MOVE_WITHIN: Duration = Duration::from_secs(8);
+/// How long a member may take to refuse a watch.
+const REFUSED_WITHIN: Duration = Duration::from_secs(1);
+/// The test write is for this key, which is never written.
+const TEST_KEY: &[u8] = b"/etcd-tui/probe";
+
+pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failure> {
+    match request {
+        Maintenance::Status { endpoint } => {
+            return members::status(pool, &endpoint).await.1.map(Answer::Status);
+        }
+        Maintenance::Alarms => return members::alarms(pool).await.map(Answer::Alarms),
+        Maintenance::History => {
+            let (compacted, keys) = history(pool).await?;
+            return Ok(Answer::History { compacted, keys });
+        }
+        Maintenance::HashKv { endpoint, revision } => {
+            let mut client = MaintenanceClient::new(pool.channel(&endpoint)?);
+            let answer = within(WORK_WITHIN, client.hash_kv(HashKvRequest { revision })).await?;
+            return Ok(Answer::Hash { hash: answer.hash, compacted: answer.compact_revision });
+        }
+        Maintenance::Compact { revision } => {
+            let channel = pool.any()?;
+            let request = CompactionRequest { revision, physical: true };
+            within(COMPACT_WITHIN, KvClient::new(channel).compact(request)).await?;
+        }
+        Maintenance::Defragment { endpoint } => {
+            let mut client = MaintenanceClient::new(pool.channel(&endpoint)?);
+            within(WORK_WITHIN, client.defragment(DefragmentRequest {})).await?;
+        }
+        Maintenance::MoveLeader { endpoint, target } => {
+            move_leader(pool, &endpoint, target).await?;
+        }
+        Maintenance::Disarm(alarm) => disarm(pool, &alarm).await?,
+        Maintenance::Members(change) => membership::change(pool, change).await?,
+        Maintenance::TestWrite { endpoint } => {
+            let mut client = KvClient::new(pool.channel(&endpoint)?);
+            within(ANSWER_WITHIN, client.txn(test_write())).await?;
+        }
+    }
+    Ok(Answer::Done)
+}
+
+/// The revision to which history was removed, and the number of keys. etcd names the revision that it has compacted to only to a watch that
+/// begins before.
+async fn history(pool: &Pool) -> Result<(i64, i64), Failure> {
+    let channel = pool.any()?;
+    let all = RangeRequest {
+        key: vec![0].into(),
+        range_end: vec![0].into(),
+        count_only: true,
+        ..RangeRequest::default()
+    };
+    let keys = within(ANSWER_WITHIN, KvClient::new(channel.clone()).range(all)).await?.count;
+    let create =
+        WatchCreateRequest { key: TEST_KEY.into(), start_revision: 1, ..Default::default() };
+    let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    // The stream of requests stays open: its end would end the watch.
+    let requests = tokio_stream::iter([create]).chain(tokio_stream::pending());
+    let mut client = WatchClient::new(channel);
+    let mut answers = within(ANSWER_WITHIN, client.watch(requests)).await?;
+    let compacted = async {
+        while let Ok(Some(answer)) = answers.message().await {
+            if answer.compact_revision > 0 {
+                return answer.compact_revision;
+            }
+        }
+        0
+    };
+    // A watch that is not refused begins: then nothing was compacted.
+    let compacted = tokio::time::timeout(REFUSED_WITHIN, compacted).await.unwrap_or(0);
+    Ok((compacted, keys))
+}
+
+async fn disarm(pool: &Pool, alarm: &Alarm) -> Result<(), Failure> {
+    let channel = pool.any()?;
+    let kind = match alarm.kind.as_str() {
+        "CORRUPT" => AlarmType::Corrupt,
+        _ => AlarmType::Nospace,
+    };
+    let request = AlarmRequest {
+        action: AlarmAction::Deactivate.into(),
+        member_id: alarm.member,
+        alarm: kind.into(),
+    };
+    within(ANSWER_WITHIN, MaintenanceClient::new(channel).alarm(request)).await.map(|_| ())
+}
+
+/// A transaction whose condition is never true. It is checked against the quota and the alarms and
+/// goes through the log like any write, and changes nothing.
+fn test_write() -> TxnRequest {
+    let compare = Compare {
+        result: CompareResult::Equal.into(),
+        target: CompareTarget::Version.into(),
+        key: TEST_KEY.into(),
+        target_union: Some(TargetUnion::Version(i64::MAX)),
+        ..Compare::default()
+    };
+    let put = PutRequest { key: TEST_KEY.into(), ..PutRequest::default() };
+    let put = RequestOp { request: Some(Request::RequestPut(put)) };
+    TxnRequest { compare: vec![compare], success: vec![put], failure: Vec::new() }
+}
+
+/// Asks the leader at `endpoint` to hand over. It waits until the target has caught up.
+pub async fn move_leader(pool: &Pool, endpoint: &str, target: u64) -> Result<(), Failure> {
+    let mut client = MaintenanceClient::new(pool.channel(endpoint)?);
+    let request = MoveLeaderRequest { target_id: target };
+    within(MOVE_WITHIN, client.move_leader(request)).await.map(drop)
+}

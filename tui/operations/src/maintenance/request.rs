@@ -1,0 +1,139 @@
+//! Maintenance requests: what the steps of a plan ask of one member or of the cluster.
+//!
+//! Each can be repeated: a step whose request was lost finds out what has happened by asking again.
+
+use client::members::{Alarm, MemberStatus};
+
+/// The answer to a [`Maintenance`] request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// The change was made.
+    Done,
+    Status(MemberStatus),
+    Alarms(Vec<Alarm>),
+    /// The oldest revision that can be read, and the number of keys now.
+    History {
+        compacted: i64,
+        keys: i64,
+    },
+    /// The hash of all keys. It depends on the revision that the member has compacted to.
+    Hash {
+        hash: u32,
+        compacted: i64,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Maintenance {
+    /// The status of one member, now and not at the next round of polling.
+    Status {
+        endpoint: String,
+    },
+    /// The alarms that are raised.
+    Alarms,
+    /// How much history the cluster keeps.
+    History,
+    /// The hash of all keys at a revision, as the member stores them.
+    HashKv {
+        endpoint: String,
+        revision: i64,
+    },
+    /// Remove all revisions below this one that are not current, and wait until that is done.
+    Compact {
+        revision: i64,
+    },
+    /// Write the member's database anew, without free pages.
+    Defragment {
+        endpoint: String,
+    },
+    /// Transfer leadership; the request goes to the leader.
+    MoveLeader {
+        endpoint: String,
+        target: u64,
+    },
+    Disarm(Alarm),
+    /// Change the members of the cluster.
+    Members(MemberChange),
+    /// Ask a member for a write that changes nothing, to see whether it is accepted.
+    TestWrite {
+        endpoint: String,
+    },
+}
+
+/// A change of the cluster's members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberChange {
+    /// Add a member that does not vote yet. Its name is only for the reader: the member brings it
+    /// along when it starts.
+    AddLearner {
+        name: String,
+        peer_urls: Vec<String>,
+    },
+    /// Make a learner a voter. The leader refuses while it is behind.
+    Promote {
+        member: u64,
+    },
+    Remove {
+        member: u64,
+    },
+    /// Change the URLs at which the others reach a member.
+    SetPeerUrls {
+        member: u64,
+        peer_urls: Vec<String>,
+    },
+}
+
+impl MemberChange {
+    /// The command that does the same.
+    fn etcdctl(&self) -> String {
+        match self {
+            Self::AddLearner { name, peer_urls } => {
+                let (name, urls) = (advice::quoted(name), peer_urls.join(","));
+                format!("etcdctl member add {name} --learner --peer-urls={}", advice::quoted(&urls))
+            }
+            Self::Promote { member } => format!("etcdctl member promote {member:x}"),
+            Self::Remove { member } => format!("etcdctl member remove {member:x}"),
+            Self::SetPeerUrls { member, peer_urls } => {
+                let urls = peer_urls.join(",");
+                format!("etcdctl member update {member:x} --peer-urls={}", advice::quoted(&urls))
+            }
+        }
+    }
+}
+
+impl Maintenance {
+    /// Whether it changes the cluster.
+    pub fn writes(&self) -> bool {
+        match self {
+            Self::Status { .. } | Self::Alarms | Self::History | Self::HashKv { .. } => false,
+            Self::Compact { .. }
+            | Self::Defragment { .. }
+            | Self::MoveLeader { .. }
+            | Self::Disarm(_)
+            | Self::Members(_)
+            | Self::TestWrite { .. } => true,
+        }
+    }
+
+    /// The command that does the same.
+    pub fn etcdctl(&self) -> String {
+        match self {
+            Self::Status { endpoint } => format!("etcdctl --endpoints={endpoint} endpoint status"),
+            Self::Alarms => "etcdctl alarm list".to_owned(),
+            Self::History => "etcdctl watch --rev 1 KEY".to_owned(),
+            Self::HashKv { endpoint, revision } => {
+                format!("etcdctl --endpoints={endpoint} endpoint hashkv --rev {revision}")
+            }
+            Self::Compact { revision } => format!("etcdctl compact --physical {revision}"),
+            Self::Defragment { endpoint } => format!("etcdctl --endpoints={endpoint} defrag"),
+            Self::MoveLeader { endpoint, target } => {
+                format!("etcdctl --endpoints={endpoint} move-leader {target:x}")
+            }
+            Self::Members(change) => change.etcdctl(),
+            Self::Disarm(_) => "etcdctl alarm disarm".to_owned(),
+            Self::TestWrite { endpoint } => {
+                format!("etcdctl --endpoints={endpoint} put /etcd-tui/probe ''")
+            }
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! Plans that change the members of a remote cluster: add, replace, remove, promote, and move one to
+//! other peer URLs.
+//!
+//! A new member joins as a learner, which does not vote, and is promoted when it has the data. A dead
+//! one is removed before: etcd refuses new members while a voter is not connected.
+
+pub mod start_command;
+mod steps;
+
+use super::step::{Plan, Step};
+use crate::level::Level;
+use crate::plans::{MemberPlan, Situation};
+use client::members::Member;
+use steps::{AddLearner, Promote, Remove, StartProcess, UpdatePeerUrls};
+
+/// A plan for one member.
+#[derive(Debug)]
+pub struct ChangeMembers {
+    kind: MemberPlan,
+    /// The member that exists, as it was when the plan was opened.
+    old: Option<Member>,
+    new: Newcomer,
+}
+
+/// The member to add.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Newcomer {
+    pub name: String,
+    pub peer_urls: Vec<String>,
+    /// The member that it replaces, which may have had the same URLs.
+    pub replaces: Option<Member>,
+}
+
+impl Newcomer {
+    /// The new member, if it is in the member list.
+    pub fn find<'a>(&self, seen: &'a Situation<'_>) -> Option<&'a Member> {
+        let old = self.replaces.as_ref().map(|old| old.id);
+        let mut members = seen.cluster.members.iter().filter(|member| Some(member.id) != old);
+        members.find(|member| member.peer_urls == self.peer_urls)
+    }
+}
+
+/// A member's name, or its id if it has never started.
+pub fn name(member: &Member) -> String {
+    match member.name.as_str() {
+        "" => format!("member {}", text::member_id(member.id)),
+        name => name.to_owned(),
+    }
+}
+
+/// URLs as members advertise them.
+fn peer_urls(text: &str) -> Result<Vec<String>, String> {
+    let urls = text.split(',').map(|url| url.trim().trim_end_matches('/').to_owned());
+    let mut urls: Vec<String> = urls.filter(|url| !url.is_empty()).collect();
+    let is_valid = |url: &String| {
+        let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
+        let port = address.and_then(|address| address.rsplit_once(':'));
+        port.is_some_and(|(host, port)| {
+            !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0)
+        })
+    };
+    match urls.iter().find(|url| !is_valid(url)) {
+        Some(url) => Err(format!("{url} is no peer URL: write http://HOST:2380")),
+        None if urls.is_empty() => Err("write a peer URL, such as http://HOST:2380".to_owned()),
+        None => {
+            // etcd keeps them in this order.
+            urls.sort();
+            Ok(urls)
+        }
+    }
+}
+
+impl ChangeMembers {
+    pub fn new(seen: &Situation<'_>, kind: &MemberPlan) -> Self {
+        let member = |id| seen.cluster.members.iter().find(|member| member.id == id).cloned();
+        let old = match kind {
+            MemberPlan::Add => None,
+            MemberPlan::Replace(id)
+            | MemberPlan::Remove(id)
+            | MemberPlan::Promote(id)
+            | MemberPlan::Move(id) => member(*id),
+        };
+        let replaces = old.clone().filter(|_| matches!(kind, MemberPlan::Replace(_)));
+        // By default the new one takes the place of the old one, on the same machine.
+        let new = old.as_ref().map_or_else(Newcomer::default, |old| Newcomer {
+            name: old.name.clone(),
+            peer_urls: old.peer_urls.clone(),
+            replaces,
+        });
+        Self { kind: kind.clone(), old, new }
+    }
+
+    fn old_name(&self) -> String {
+        self.old.as_ref().map_or_else(|| "the member".to_owned(), name)
+    }
+}
+
+impl Plan for ChangeMembers {
+    fn title(&self, seen: &Situation<'_>) -> String {
+        let (old, cluster) = (self.old_name(), &seen.title);
+        match self.kind {
+            MemberPlan::Add => format!("Add a member to {cluster}"),
+            MemberPlan::Replace(_) => format!("Replace {old} of {cluster}"),
+            MemberPlan::Remove(_) => format!("Remove {old} from {cluster}"),
+            MemberPlan::Promote(_) => format!("Promote {old} of {cluster}"),
+            MemberPlan::Move(_) => format!("Change the peer URLs of {old}"),
+        }
+    }
+
+    fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
+        let voters = seen.cluster.voters();
+        let spare = match (voters.has_quorum(), voters.spare()) {
+            (false, _) => "there is no quorum".to_owned(),
+            (true, 0) => "one more failure stops writes".to_owned(),
+            (true, spare) => format!("{spare} may fail"),
+        };
+        let level = if voters.spare() > 0 { Level::Good } else { Level::Warn };
+        let now = format!("Now {} of {} voters serve: {spare}.", voters.healthy, voters.total);
+        let mut facts = vec![(level, now)];
+        if matches!(self.kind, MemberPlan::Replace(_)) {
+            let old = self.old_name();
+            let text = format!(
+                "{old} is removed for good and its data is of no use any more. The new member gets \
+                 all data from the leader."
+            );
+            facts.push((Level::Text, text));
+        }
+        facts
+    }
+
+    fn steps(&self, _seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
+        let old = self.old.clone().unwrap_or_default();
+        let new = || self.new.clone();
+        match self.kind {
+            MemberPlan::Add => vec![
+                Box::new(AddLearner(new())),
+                Box::new(StartProcess(new())),
+                Box::new(Promote(new())),
+            ],
+            MemberPlan::Replace(_) => vec![
+                Box::new(Remove(old)),
+                Box::new(AddLearner(new())),
+                Box::new(StartProcess(new())),
+                Box::new(Promote(new())),
+            ],
+            MemberPlan::Remove(_) => vec![Box::new(Remove(old))],
+            MemberPlan::Promote(_) => vec![Box::new(Promote(new()))],
+            MemberPlan::Move(_) => {
+                vec![Box::new(UpdatePeerUrls { member: old, urls: self.new.peer_urls.clone() })]
+            }
+        }
+    }
+
+    fn setting(&self, _seen: &Situation<'_>) -> Option<(&'static str, String)> {
+        let urls = self.new.peer_urls.join(",");
+        match self.kind {
+            MemberPlan::Add | MemberPlan::Replace(_) if urls.is_empty() => {
+                Some(("new member (NAME=http://HOST:2380)", String::new()))
+            }
+            MemberPlan::Add | MemberPlan::Replace(_) => {
+                Some(("new member", format!("{}={urls}", self.new.name)))
+            }
+            MemberPlan::Move(_) => Some(("peer URLs", urls)),
+            MemberPlan::Remove(_) | MemberPlan::Promote(_) => None,
+        }
+    }
+
+    fn set(&mut self, seen: &Situation<'_>, text: &str) -> Result<(), String> {
+        if matches!(self.kind, MemberPlan::Move(_)) {
+            self.new.peer_urls = peer_urls(text)?;
+            return Ok(());
+        }
+        let usage = || "write name and peer URL, such as d=http://HOST:2380".to_owned();
+        let (name, urls) = text.split_once('=').ok_or_else(usage)?;
+        let name = name.trim();
+        if name.is_empty() || name.contains(|c: char| c.is_whitespace() || c == ',') {
+            return Err(usage());
+        }
+        let urls = peer_urls(urls)?;
+        let old = self.new.replaces.as_ref().map(|old| old.id);
+        let mut others = seen.cluster.members.iter().filter(|member| Some(member.id) != old);
+        if let Some(other) = others.find(|other| {
+            other.peer_urls != urls
+                && (other.name == name || other.peer_urls.iter().any(|url| urls.contains(url)))
+        }) {
+            let other = self::name(other);
+            return Err(format!("{other} has this name or URL already: choose another"));
+        }
+        (self.new.name, self.new.peer_urls) = (name.to_owned(), urls);
+        Ok(())
+    }
+}

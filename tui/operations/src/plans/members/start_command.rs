@@ -1,0 +1,104 @@
+//! The command that starts the process of a new member.
+
+use super::Newcomer;
+use crate::plans::Situation;
+use advice::quoted;
+use client::members::Member;
+use std::net::IpAddr;
+
+/// Parts of an URL: scheme, host and port.
+fn parts(url: &str) -> Option<(&str, &str, u16)> {
+    let (scheme, address) = url.split_once("://")?;
+    let (host, port) = address.rsplit_once(':')?;
+    Some((scheme, host, port.parse().ok()?))
+}
+
+/// The URL to listen on: etcd takes addresses there, but no names.
+fn listen_url(url: &str) -> String {
+    match parts(url) {
+        Some((scheme, host, port))
+            if host != "localhost" && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err() =>
+        {
+            format!("{scheme}://0.0.0.0:{port}")
+        }
+        _ => url.to_owned(),
+    }
+}
+
+/// The client URL of the new member: as far from its peer URL as that of another member.
+fn client_url(new: &Newcomer, members: &[Member]) -> Option<String> {
+    if let Some(url) = new.replaces.as_ref().and_then(|old| {
+        let same = old.peer_urls == new.peer_urls;
+        old.client_urls.first().filter(|_| same)
+    }) {
+        return Some(url.clone());
+    }
+    let (_, host, port) = parts(new.peer_urls.first()?)?;
+    let known = members.iter().find_map(|member| {
+        let (_, _, peer) = parts(member.peer_urls.first()?)?;
+        let (scheme, _, client) = parts(member.client_urls.first()?)?;
+        Some((scheme, i32::from(client) - i32::from(peer)))
+    });
+    let (scheme, distance) = known.unwrap_or(("http", -1));
+    let port = u16::try_from(i32::from(port) + distance).ok().filter(|port| *port > 0)?;
+    Some(format!("{scheme}://{host}:{port}"))
+}
+
+/// The quota of etcd if its flag is not given.
+const DEFAULT_QUOTA: i64 = 2 * 1024 * 1024 * 1024;
+
+/// The flag for the quota that the other members have. With a smaller one, the new member would make
+/// the cluster refuse writes.
+fn quota_flag(seen: &Situation<'_>) -> Option<String> {
+    let quota = seen.cluster.answers().filter_map(|status| status.quota).max()?;
+    let is_set = quota > 0 && quota != DEFAULT_QUOTA;
+    is_set.then(|| format!("--quota-backend-bytes {quota}"))
+}
+
+/// The command, once the new member has a name. Each member stands in `--initial-cluster`.
+pub fn of(new: &Newcomer, seen: &Situation<'_>) -> Option<String> {
+    let members = &seen.cluster.members;
+    let name = &new.name;
+    let peer_urls = new.peer_urls.join(",");
+    let listen_urls: Vec<String> = new.peer_urls.iter().map(|url| listen_url(url)).collect();
+    if name.is_empty() || peer_urls.is_empty() {
+        return None;
+    }
+    let client_url = client_url(new, members)?;
+    let old = new.replaces.as_ref().map(|old| old.id);
+    let others = members.iter().filter(|it| Some(it.id) != old && it.peer_urls != new.peer_urls);
+    let mut cluster: Vec<String> = others
+        .flat_map(|other| {
+            let name = match other.name.as_str() {
+                "" => format!("{:x}", other.id),
+                name => name.to_owned(),
+            };
+            other.peer_urls.iter().map(move |url| format!("{name}={url}"))
+        })
+        .collect();
+    cluster.extend(new.peer_urls.iter().map(|url| format!("{name}={url}")));
+    let mut words = vec![
+        format!("etcd --name {}", quoted(name)),
+        // Not that of the old member, whose data must not be used again.
+        format!("--data-dir {}", quoted(&format!("{name}-new.etcd"))),
+        format!("--listen-peer-urls {}", quoted(&listen_urls.join(","))),
+        format!("--initial-advertise-peer-urls {}", quoted(&peer_urls)),
+        format!("--listen-client-urls {}", quoted(&listen_url(&client_url))),
+        format!("--advertise-client-urls {}", quoted(&client_url)),
+        format!("--initial-cluster {}", quoted(&cluster.join(","))),
+        "--initial-cluster-state existing".to_owned(),
+    ];
+    words.extend(quota_flag(seen));
+    if client_url.starts_with("https") {
+        words.push("--cert-file SERVER.crt --key-file SERVER.key".into());
+        if seen.with_certificate {
+            // Members with this flag refuse clients without a certificate.
+            words.push("--trusted-ca-file CA.crt".into());
+        }
+    }
+    if peer_urls.starts_with("https") {
+        words.push("--peer-cert-file PEER.crt --peer-key-file PEER.key".into());
+        words.push("--peer-trusted-ca-file CA.crt".into());
+    }
+    Some(words.join(" "))
+}

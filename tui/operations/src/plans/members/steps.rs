@@ -1,0 +1,321 @@
+//! The steps that change members. Each asks the member list what has happened, because an answer can
+//! be lost.
+
+use super::{Newcomer, name, start_command};
+use crate::cluster::quorum::{self, Consequence, Severity, Target};
+use crate::maintenance::{Maintenance, MemberChange};
+use crate::plans::Situation;
+use crate::plans::step::{Check, Context, Event, Next, Step};
+use client::members::Member;
+use client::{Failure, FailureKind};
+
+/// Time after which a request without an answer is sent again, if it had no effect.
+const REPEAT_MS: u64 = 10_000;
+
+/// An error of etcd, with what to do about it.
+fn advise(failure: &Failure) -> String {
+    let advice = match failure.kind {
+        FailureKind::Unhealthy => {
+            "a voter is down or was connected less than 5 s ago: wait, or remove it first (D)"
+        }
+        FailureKind::NotStarted => {
+            "a member that was added has not started yet: start it, or remove it (D)"
+        }
+        FailureKind::TooManyLearners => {
+            "only one learner at a time: promote (P) or remove (D) the other first"
+        }
+        FailureKind::PeerUrlTaken => {
+            "another member has this URL: remove it (D), or choose another URL (e)"
+        }
+        FailureKind::Denied => "only root may do this: connect with --user root",
+        _ => return failure.text.clone(),
+    };
+    format!("{}; {advice}", failure.text)
+}
+
+/// The next move after an event of a step that is one request. `is_done` tells from the member list
+/// whether it has been carried out, and the result.
+fn one_request(
+    context: &Context<'_>,
+    event: Event,
+    request: Maintenance,
+    is_done: impl Fn(&Situation<'_>) -> Option<String>,
+) -> Next {
+    if let Some(result) = is_done(context.seen) {
+        return Next::Done(result);
+    }
+    let ask = |text: &str| Next::Ask(request, text.to_owned());
+    match event {
+        Event::Started => ask("asking the leader"),
+        Event::Answered(Err(failure)) if !failure.kind.is_temporary() => {
+            Next::Failed(advise(&failure))
+        }
+        Event::Polled if !context.awaiting && context.running_ms > REPEAT_MS => ask("asking again"),
+        // The next member list shows it, also if the answer was lost.
+        Event::Answered(_) | Event::Polled => Next::Wait("waiting for the member list".to_owned()),
+    }
+}
+
+fn listed<'a>(seen: &Situation<'a>, id: u64) -> Option<&'a Member> {
+    seen.cluster.members.iter().find(|member| member.id == id)
+}
+
+fn target(seen: &Situation<'_>, id: u64) -> Target {
+    let leader = seen.cluster.leader().map(|(leader, _)| leader);
+    let row = seen.cluster.rows().into_iter().find(|row| row.id == Some(id));
+    Target {
+        voter: row.as_ref().is_some_and(|row| row.voter),
+        healthy: row.is_some_and(|row| row.serves(leader.is_some())),
+        leader: leader == Some(id),
+    }
+}
+
+fn check(effect: Consequence) -> Check {
+    match effect.severity {
+        Severity::Refused => Check::Blocked(effect.sentence),
+        _ => Check::Ready(effect),
+    }
+}
+
+/// Removes a member.
+#[derive(Debug)]
+pub struct Remove(pub Member);
+
+impl Remove {
+    fn request(&self) -> Maintenance {
+        Maintenance::Members(MemberChange::Remove { member: self.0.id })
+    }
+}
+
+impl Step for Remove {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("remove {}", name(&self.0))
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        match listed(seen, self.0.id) {
+            None => Check::Done(format!("{} is no longer a member", name(&self.0))),
+            Some(_) => check(quorum::removal(seen.cluster.voters(), target(seen, self.0.id))),
+        }
+    }
+
+    fn warning(&self, seen: &Situation<'_>) -> Option<String> {
+        let name = name(&self.0);
+        target(seen, self.0.id).healthy.then(|| {
+            format!("{name} is healthy, and cannot come back with its data: again to remove it")
+        })
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        vec![self.request().etcdctl()]
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let request = self.request();
+        one_request(context, event, request, |seen| {
+            listed(seen, self.0.id).is_none().then(|| "removed".to_owned())
+        })
+    }
+}
+
+/// Adds the new member, which does not vote yet.
+#[derive(Debug)]
+pub struct AddLearner(pub Newcomer);
+
+impl AddLearner {
+    fn request(&self) -> Maintenance {
+        let Newcomer { name, peer_urls, .. } = self.0.clone();
+        Maintenance::Members(MemberChange::AddLearner { name, peer_urls })
+    }
+}
+
+impl Step for AddLearner {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        match self.0.name.as_str() {
+            "" => "add the new member as a learner".to_owned(),
+            name => format!("add {name} as a learner"),
+        }
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        if self.0.name.is_empty() || self.0.peer_urls.is_empty() {
+            return Check::Blocked("name the new member first (e)".to_owned());
+        }
+        match self.0.find(seen) {
+            Some(_) => Check::Done(format!("{} is a member", self.0.name)),
+            None => check(quorum::addition(seen.cluster.voters())),
+        }
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        if self.0.peer_urls.is_empty() { Vec::new() } else { vec![self.request().etcdctl()] }
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        one_request(context, event, self.request(), |seen| {
+            self.0.find(seen).map(|_| "added".to_owned())
+        })
+    }
+}
+
+/// The user starts the process of the new member; this waits until it has joined.
+#[derive(Debug)]
+pub struct StartProcess(pub Newcomer);
+
+impl Step for StartProcess {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("start {} on its machine", self.0.label())
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        match self.0.find(seen) {
+            Some(member) if !member.name.is_empty() => {
+                Check::Done(format!("{} has joined", member.name))
+            }
+            _ => Check::Ready(Consequence::new(
+                Severity::Harmless,
+                "run this there (c copies it), with any further flags of the other members; nodes of \
+                 etcd-tui begin with `etcd-tui node`",
+            )),
+        }
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        start_command::of(&self.0, seen).into_iter().collect()
+    }
+
+    fn next(&mut self, context: &Context<'_>, _event: Event) -> Next {
+        match self.0.find(context.seen) {
+            Some(member) if !member.name.is_empty() => Next::Done("it has joined".to_owned()),
+            _ => Next::Wait("waiting for it to join: run the command below".to_owned()),
+        }
+    }
+
+    fn writes(&self) -> bool {
+        false
+    }
+}
+
+/// Makes the new member a voter as soon as it has the data.
+#[derive(Debug)]
+pub struct Promote(pub Newcomer);
+
+impl Promote {
+    fn request(member: &Member) -> Maintenance {
+        Maintenance::Members(MemberChange::Promote { member: member.id })
+    }
+
+    /// How far the member is behind, as far as it can be seen from here.
+    fn lag(&self, seen: &Situation<'_>) -> String {
+        let id = self.0.find(seen).map(|member| member.id);
+        let row = seen.cluster.rows().into_iter().find(|row| id.is_some() && row.id == id);
+        match row.and_then(|row| row.lag) {
+            None => "it does not answer from here".to_owned(),
+            Some(0) => "it has all data".to_owned(),
+            Some(lag) => {
+                let entries = text::number(lag);
+                format!("it is {entries} log entries behind")
+            }
+        }
+    }
+}
+
+impl Step for Promote {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("make {} a voter when it has caught up", self.0.label())
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        match self.0.find(seen) {
+            None => Check::Blocked("it is not a member yet".to_owned()),
+            Some(member) if !member.learner => Check::Done("it votes".to_owned()),
+            Some(member) if member.name.is_empty() => {
+                Check::Blocked("it has not joined yet".to_owned())
+            }
+            Some(_) => {
+                let effect = quorum::promotion(seen.cluster.voters());
+                let sentence = format!("{}; {}", self.lag(seen), effect.sentence);
+                check(Consequence { sentence, ..effect })
+            }
+        }
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        let member = self.0.find(seen).into_iter();
+        member.map(|member| Self::request(member).etcdctl()).collect()
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let Some(member) = self.0.find(context.seen) else {
+            return Next::Failed("it is no longer a member".to_owned());
+        };
+        let ask = |text: String| Next::Ask(Self::request(member), text);
+        match event {
+            _ if !member.learner => Next::Done("it votes".to_owned()),
+            Event::Answered(Ok(_)) => Next::Done("it votes".to_owned()),
+            Event::Answered(Err(failure))
+                if !failure.kind.is_temporary() && failure.kind != FailureKind::LearnerBehind =>
+            {
+                Next::Failed(advise(&failure))
+            }
+            Event::Answered(Err(_)) => {
+                Next::Wait(format!("catching up: {}", self.lag(context.seen)))
+            }
+            Event::Polled if context.awaiting => Next::Wait("asking the leader".to_owned()),
+            Event::Started | Event::Polled => {
+                ask(format!("catching up: {}", self.lag(context.seen)))
+            }
+        }
+    }
+}
+
+/// Tells the others at which URLs they reach a member.
+#[derive(Debug)]
+pub struct UpdatePeerUrls {
+    pub member: Member,
+    pub urls: Vec<String>,
+}
+
+impl UpdatePeerUrls {
+    fn request(&self) -> Maintenance {
+        let (member, peer_urls) = (self.member.id, self.urls.clone());
+        Maintenance::Members(MemberChange::SetPeerUrls { member, peer_urls })
+    }
+
+    fn is_done(&self, seen: &Situation<'_>) -> bool {
+        listed(seen, self.member.id).is_some_and(|member| member.peer_urls == self.urls)
+    }
+}
+
+impl Step for UpdatePeerUrls {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("reach {} at {}", name(&self.member), self.urls.join(", "))
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        if self.urls == self.member.peer_urls {
+            return Check::Blocked("these are its URLs now: e changes them".to_owned());
+        }
+        if self.is_done(seen) {
+            return Check::Done("the others know them".to_owned());
+        }
+        let effect = quorum::relocation(seen.cluster.voters(), target(seen, self.member.id));
+        Check::Ready(effect)
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        vec![self.request().etcdctl()]
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        one_request(context, event, self.request(), |seen| {
+            self.is_done(seen).then(|| "the others know them".to_owned())
+        })
+    }
+}
+
+impl Newcomer {
+    fn label(&self) -> &str {
+        if self.name.is_empty() { "the new member" } else { &self.name }
+    }
+}

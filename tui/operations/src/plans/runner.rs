@@ -1,0 +1,208 @@
+//! Runs the steps of a plan, one after the other.
+//!
+//! Pure: events go in, orders come out. The condition of a step is checked right before it
+//! starts, and a step that would stop writes is started by its own key only.
+
+use super::step::{Check, Context, Event, Next, Step};
+use crate::cluster::quorum::Severity;
+use crate::maintenance::{Answer, Maintenance};
+use crate::plans::Situation;
+use crate::time::Now;
+use client::Failure;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum State {
+    Waiting,
+    /// Since when, and what it does now.
+    Running(Now, String),
+    Done(String),
+    Failed(String),
+    /// The user left it out.
+    Skipped,
+}
+
+/// What the runner wants done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// Only the answer to the latest request is to be passed on.
+    Ask(Maintenance),
+    PollNow,
+    /// The next step has not started, for this reason.
+    Halted(String),
+}
+
+#[derive(Debug)]
+pub struct Row {
+    pub step: Box<dyn Step>,
+    pub state: State,
+}
+
+/// The step that runs.
+#[derive(Debug)]
+struct Run {
+    index: usize,
+    /// Whether a request has no answer yet.
+    awaiting: bool,
+    /// Whether the steps after it are to run as well.
+    all: bool,
+    /// Whether the user wants it to end after this step.
+    stopping: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Runner {
+    pub rows: Vec<Row>,
+    run: Option<Run>,
+}
+
+impl Runner {
+    pub fn new(steps: Vec<Box<dyn Step>>) -> Self {
+        let rows = steps.into_iter().map(|step| Row { step, state: State::Waiting }).collect();
+        Self { rows, run: None }
+    }
+
+    pub fn running(&self) -> Option<usize> {
+        self.run.as_ref().map(|run| run.index)
+    }
+
+    /// Whether it stops after the step that runs.
+    pub fn is_stopping(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| run.stopping)
+    }
+
+    /// The first step that is still to be done.
+    pub fn next(&self) -> Option<usize> {
+        self.rows.iter().position(|row| !matches!(row.state, State::Done(_) | State::Skipped))
+    }
+
+    /// Whether some steps are done and others are not.
+    pub fn is_unfinished(&self) -> bool {
+        self.next().is_some() && self.rows.iter().any(|row| row.state != State::Waiting)
+    }
+
+    /// Starts one step, and with `all` those after it. The error says why it cannot start.
+    pub fn start(
+        &mut self,
+        seen: &Situation<'_>,
+        out: &mut Vec<Order>,
+        index: usize,
+        all: bool,
+    ) -> Result<(), String> {
+        let Some(row) = self.rows.get_mut(index).filter(|_| self.run.is_none()) else {
+            return Ok(());
+        };
+        if let Some(refusal) = seen.write_refusal.filter(|_| row.step.writes()) {
+            return Err(refusal.to_owned());
+        }
+        match row.step.check(seen) {
+            Check::Blocked(why) => {
+                row.state = State::Failed(why.clone());
+                return Err(why);
+            }
+            Check::Done(why) => {
+                row.state = State::Done(why);
+                if all {
+                    return self.go_on(seen, out, index + 1);
+                }
+            }
+            Check::Ready(_) => {
+                row.state = State::Running(seen.now, String::new());
+                self.run = Some(Run { index, awaiting: false, all, stopping: false });
+                self.event(seen, out, Event::Started);
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts all steps that are left, one after the other. One that would stop writes needs a key of
+    /// its own. The error says why the next one cannot start.
+    pub fn start_all(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>) -> Result<(), String> {
+        self.go_on(seen, out, 0)
+    }
+
+    /// Starts the first step from `index` on that is left.
+    fn go_on(
+        &mut self,
+        seen: &Situation<'_>,
+        out: &mut Vec<Order>,
+        index: usize,
+    ) -> Result<(), String> {
+        let is_left = |row: &Row| matches!(row.state, State::Waiting | State::Failed(_));
+        let next = (index..self.rows.len()).find(|index| is_left(&self.rows[*index]));
+        let Some(next) = next else { return Ok(()) };
+        match self.rows[next].step.check(seen) {
+            Check::Ready(effect) if effect.severity >= Severity::Outage => {
+                Err(format!("enter runs step {}: {}", next + 1, effect.sentence))
+            }
+            _ => self.start(seen, out, next, true),
+        }
+    }
+
+    /// Ends after the step that runs. Asked again, it does not wait for that step any longer.
+    pub fn stop(&mut self) {
+        let Some(run) = &mut self.run else { return };
+        run.all = false;
+        if std::mem::replace(&mut run.stopping, true) {
+            let index = run.index;
+            let text = "not waited for: it may still be carried out".to_owned();
+            self.rows[index].state = State::Failed(text);
+            self.run = None;
+        }
+    }
+
+    /// Leaves out a step that is still to be done.
+    pub fn skip(&mut self, index: usize) {
+        let running = self.running() == Some(index);
+        if let Some(row) = self.rows.get_mut(index).filter(|_| !running)
+            && !matches!(row.state, State::Done(_))
+        {
+            row.state = State::Skipped;
+        }
+    }
+
+    pub fn polled(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>) {
+        self.event(seen, out, Event::Polled);
+    }
+
+    /// Takes the answer to the latest request.
+    pub fn answered(
+        &mut self,
+        seen: &Situation<'_>,
+        out: &mut Vec<Order>,
+        answer: Result<Answer, Failure>,
+    ) {
+        if self.run.as_mut().is_some_and(|run| std::mem::take(&mut run.awaiting)) {
+            self.event(seen, out, Event::Answered(answer));
+        }
+    }
+
+    fn event(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>, event: Event) {
+        let Some(run) = &mut self.run else { return };
+        let row = &mut self.rows[run.index];
+        let State::Running(since, progress) = &mut row.state else { return };
+        let running_ms = seen.now.since(*since);
+        let context = Context { seen, running_ms, awaiting: run.awaiting };
+        match row.step.next(&context, event) {
+            Next::Ask(request, text) => {
+                out.push(Order::Ask(request));
+                run.awaiting = true;
+                *progress = text;
+            }
+            Next::Wait(text) => *progress = text,
+            Next::Failed(why) => {
+                row.state = State::Failed(why);
+                self.run = None;
+                out.push(Order::PollNow);
+            }
+            Next::Done(result) => {
+                row.state = State::Done(result);
+                let (index, all) = (run.index, run.all);
+                self.run = None;
+                out.push(Order::PollNow);
+                if all && let Err(why) = self.go_on(seen, out, index + 1) {
+                    out.push(Order::Halted(why));
+                }
+            }
+        }
+    }
+}

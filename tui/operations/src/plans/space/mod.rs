@@ -1,0 +1,187 @@
+//! Plans that free space: remove old revisions, give their pages back, and clear the alarms.
+//!
+//! The quota counts the size of the file. Compaction only makes room inside of it, and the file
+//! shrinks when each member is defragmented.
+
+mod compact;
+mod defragment;
+mod hashes;
+mod writes;
+
+use super::step::{Plan, Step};
+use crate::cluster::member_row::MemberRow;
+use crate::level::Level;
+use crate::maintenance::{Answer, Maintenance};
+use crate::plans::{PlanKind, Situation};
+use compact::{Compact, Keep};
+use defragment::Defragment;
+pub use hashes::CompareHashes;
+use health::rules::QUOTA_HIGH;
+use protocol::Role;
+use writes::{Disarm, TestWrites, is_nospace};
+
+/// The whole plan, or one of its steps alone.
+#[derive(Debug)]
+pub struct Space {
+    kind: PlanKind,
+    keep: Keep,
+    /// Revisions that can be read besides the current one, and keys, once they are known.
+    history: Option<(i64, i64)>,
+    /// Bytes in use when that was found out.
+    in_use: i64,
+    /// Size of each member's database when the plan was opened.
+    before: Vec<(u64, i64)>,
+}
+
+impl Space {
+    pub fn new(seen: &Situation<'_>, kind: PlanKind) -> Self {
+        let size = |row: MemberRow| Some((row.id?, row.status?.db_size));
+        let before = seen.cluster.rows().into_iter().filter_map(size).collect();
+        let keep = match kind {
+            PlanKind::Compact(Some(revision)) => Keep::From(revision),
+            _ => Keep::default_for(seen, 0),
+        };
+        Self { kind, keep, history: None, in_use: 0, before }
+    }
+
+    /// Whether history is removed.
+    fn compacts(&self) -> bool {
+        matches!(self.kind, PlanKind::FreeSpace | PlanKind::Compact(_))
+    }
+
+    /// How much of what is in use is history. An estimate: all versions count the same, and each key
+    /// may have been written only once.
+    fn history(&self) -> Option<(Level, String)> {
+        let (revisions, keys) = self.history?;
+        let share = (revisions - keys).max(0) as f64 / revisions.max(1) as f64;
+        let size = match (self.in_use as f64 * share) as i64 {
+            0 => "its size is not known".to_owned(),
+            old => format!("at least {} of {}", text::size(old), text::size(self.in_use)),
+        };
+        let text = format!(
+            "History: {} revisions of {} keys, {size}.",
+            text::number(revisions.max(0) as u64),
+            text::number(keys.max(0) as u64),
+        );
+        Some((Level::Text, text))
+    }
+
+    /// What helps if the data in use is close to the quota.
+    fn advice(&self, seen: &Situation<'_>) -> Option<&'static str> {
+        let mut members = seen.cluster.answers();
+        members.find(|it| it.quota.is_some_and(|quota| it.db_in_use > quota / 10 * 9))?;
+        Some(match self.keep {
+            Keep::Last(0) => {
+                "Nearly full. If the steps do not change that, delete keys or raise --quota-backend-bytes."
+            }
+            _ => {
+                "Nearly full. If the steps do not change that, keep no history: e, 0, then a again."
+            }
+        })
+    }
+
+    /// The size of a member's database, before and now.
+    fn size(&self, row: &MemberRow) -> (Level, String) {
+        let Some(status) = row.status.as_ref().filter(|_| row.healthy()) else {
+            return (Level::Dim, format!("{}: size unknown, it does not answer", row.name));
+        };
+        let now = text::size(status.db_size);
+        let before = self.before.iter().find(|(id, _)| row.id == Some(*id));
+        let size = match before.map(|(_, before)| *before) {
+            Some(before) if before - status.db_size > before / 20 => {
+                let won = text::size(before - status.db_size);
+                format!("{} → {now}, {won} won", text::size(before))
+            }
+            _ => now,
+        };
+        let (level, quota) = match (status.quota, status.quota_percent()) {
+            (Some(quota), Some(percent)) => {
+                let level = if percent >= QUOTA_HIGH { Level::Warn } else { Level::Text };
+                (level, format!("{percent} % of the quota of {}", text::size(quota)))
+            }
+            _ => (Level::Text, "quota unknown".to_owned()),
+        };
+        let in_use = text::size(status.db_in_use);
+        (level, format!("{}: {size}, {in_use} in use; {quota}", row.name))
+    }
+}
+
+impl Plan for Space {
+    fn title(&self, seen: &Situation<'_>) -> String {
+        let cluster = &seen.title;
+        match self.kind {
+            PlanKind::Compact(_) => format!("Remove history of {cluster}"),
+            PlanKind::Defragment(id) => format!("Defragment {}", seen.cluster.member_name(id)),
+            PlanKind::Disarm => format!("Clear the alarm of {cluster}"),
+            _ => format!("Free space on {cluster}"),
+        }
+    }
+
+    fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
+        let mut facts = Vec::new();
+        if let Some(alarm) = seen.cluster.alarms.iter().find(|alarm| is_nospace(alarm)) {
+            let name = seen.cluster.member_name(alarm.member);
+            let text = format!("Writes are refused: {name} has reached its quota.");
+            facts.push((Level::Bad, text));
+        } else if self.compacts() {
+            facts.extend(self.advice(seen).map(|text| (Level::Warn, text.to_owned())));
+        }
+        let history = self.history().filter(|_| self.compacts());
+        facts.extend(history);
+        facts.extend(seen.cluster.rows().iter().map(|row| self.size(row)));
+
+        facts
+    }
+
+    /// Followers first, the leader last.
+    fn steps(&self, seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
+        let compact = Compact::new(self.keep);
+        match self.kind {
+            PlanKind::Compact(_) => return vec![Box::new(compact)],
+            PlanKind::Defragment(id) => return vec![Box::new(Defragment::new(id, true))],
+            PlanKind::Disarm => return vec![Box::new(Disarm), Box::new(TestWrites::default())],
+            PlanKind::FreeSpace | PlanKind::CompareHashes | PlanKind::Members(_) => {}
+        }
+        let mut rows = seen.cluster.rows();
+        rows.sort_by_key(|row| row.role == Role::Leader);
+        let mut steps: Vec<Box<dyn Step>> = vec![Box::new(compact)];
+        for id in rows.into_iter().filter_map(|row| row.id) {
+            steps.push(Box::new(Defragment::new(id, false)));
+        }
+        if seen.cluster.alarms.iter().any(is_nospace) {
+            steps.push(Box::new(Disarm));
+            steps.push(Box::new(TestWrites::default()));
+        }
+        steps
+    }
+
+    fn survey(&self) -> Option<Maintenance> {
+        self.compacts().then_some(Maintenance::History)
+    }
+
+    fn surveyed(&mut self, seen: &Situation<'_>, answer: Answer) {
+        let Answer::History { compacted, keys } = answer else { return };
+        let revisions = seen.cluster.revision().unwrap_or(0) - compacted;
+        self.history = Some((revisions, keys));
+
+        self.in_use = seen.cluster.answers().map(|it| it.db_in_use).max().unwrap_or(0);
+        if !matches!(self.kind, PlanKind::Compact(Some(_))) {
+            self.keep = Keep::default_for(seen, compacted);
+        }
+    }
+
+    fn is_any_order(&self) -> bool {
+        true
+    }
+
+    fn setting(&self, _seen: &Situation<'_>) -> Option<(&'static str, String)> {
+        self.compacts().then(|| ("history to keep", self.keep.to_string()))
+    }
+
+    fn set(&mut self, seen: &Situation<'_>, text: &str) -> Result<(), String> {
+        let keep: Keep = text.parse()?;
+        keep.revision(seen)?;
+        self.keep = keep;
+        Ok(())
+    }
+}

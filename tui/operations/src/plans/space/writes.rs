@@ -1,0 +1,135 @@
+//! The end of the plan: clear the alarms, and check that writes work again.
+
+use crate::cluster::quorum::{Consequence, Severity};
+use crate::maintenance::{Answer, Maintenance};
+use crate::plans::Situation;
+use crate::plans::step::{Check, Context, Event, Next, Step};
+use client::members::{Alarm, MemberStatus};
+use std::collections::VecDeque;
+
+/// How long a cluster that gives no clear answer is asked.
+const ANSWER_WITHIN_MS: u64 = 30_000;
+
+pub fn is_nospace(alarm: &Alarm) -> bool {
+    alarm.kind == "NOSPACE"
+}
+
+/// Clears the NOSPACE alarms of all members.
+#[derive(Debug)]
+pub struct Disarm;
+
+impl Disarm {
+    fn list() -> Next {
+        Next::Ask(Maintenance::Alarms, "reads the alarms".to_owned())
+    }
+}
+
+impl Step for Disarm {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        "clear the NOSPACE alarm".to_owned()
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        let full =
+            |status: &&MemberStatus| status.quota.is_some_and(|quota| status.db_size >= quota);
+        if let Some(status) = seen.cluster.answers().find(full) {
+            let name = seen.cluster.member_name(status.member_id);
+            return Check::Blocked(format!(
+                "{name} must get below its quota first, or it raises the alarm again"
+            ));
+        }
+        let text = "the cluster accepts writes again";
+        Check::Ready(Consequence::new(Severity::Harmless, text))
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        let alarm = Alarm { member: 0, kind: "NOSPACE".to_owned() };
+        vec![Maintenance::Disarm(alarm).etcdctl()]
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        match event {
+            Event::Started | Event::Answered(Ok(Answer::Done)) => Self::list(),
+            Event::Answered(Ok(Answer::Alarms(alarms))) => {
+                match alarms.into_iter().find(is_nospace) {
+                    Some(alarm) => {
+                        let name = context.seen.cluster.member_name(alarm.member);
+                        let request = Maintenance::Disarm(alarm);
+                        Next::Ask(request, format!("clears the alarm of {name}"))
+                    }
+                    None => Next::Done("no member has this alarm".to_owned()),
+                }
+            }
+            Event::Answered(Err(failure)) if !failure.kind.is_temporary() => {
+                Next::Failed(failure.text)
+            }
+            Event::Answered(Err(failure)) => Next::Wait(failure.text),
+            Event::Answered(Ok(_)) => Next::Failed("the answer cannot be read".to_owned()),
+            Event::Polled if context.awaiting => Next::Wait("waiting for an answer".to_owned()),
+            Event::Polled if context.running_ms > ANSWER_WITHIN_MS => {
+                Next::Failed("the cluster does not answer".to_owned())
+            }
+            Event::Polled => Self::list(),
+        }
+    }
+}
+
+/// Has every member accept a write that changes nothing.
+#[derive(Debug, Default)]
+pub struct TestWrites {
+    /// Members still to be asked, with their endpoints.
+    left: VecDeque<(String, String)>,
+    accepted: Vec<String>,
+}
+
+impl TestWrites {
+    fn ask(&mut self) -> Next {
+        let Some((name, endpoint)) = self.left.front().cloned() else {
+            return Next::Done(format!("{} accept writes", self.accepted.join(", ")));
+        };
+        let request = Maintenance::TestWrite { endpoint };
+        Next::Ask(request, format!("asks {name}"))
+    }
+}
+
+impl Step for TestWrites {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        "check that writes work".to_owned()
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        match seen.cluster.answers().next() {
+            Some(_) => {
+                let text = "a write whose condition is never true: changes nothing";
+                Check::Ready(Consequence::new(Severity::Harmless, text))
+            }
+            None => Check::Blocked("no member answers".to_owned()),
+        }
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        // Every command that shows it would write.
+        Vec::new()
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        match event {
+            Event::Started => {
+                let rows = context.seen.cluster.rows().into_iter();
+                let members = rows.filter(|row| row.voter && row.healthy());
+                self.left = members.filter_map(|row| Some((row.name, row.endpoint?))).collect();
+                self.accepted.clear();
+                self.ask()
+            }
+            Event::Answered(Ok(_)) => {
+                self.accepted.extend(self.left.pop_front().map(|(name, _)| name));
+                self.ask()
+            }
+            Event::Answered(Err(failure)) => {
+                let name = self.left.front().map_or("", |(name, _)| name.as_str());
+                Next::Failed(format!("{name} refuses: {}", failure.text))
+            }
+            Event::Polled => Next::Wait("waiting for an answer".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! What a plan and its steps are.
+//!
+//! A step is a small state machine: it gets an event and says what is to happen next. It does not
+//! assume how a lost request ended, but asks the cluster. Every step can be started again, after a
+//! failure or in a new session: [`Step::check`] finds out what is done already.
+
+use crate::cluster::Cluster;
+use crate::cluster::quorum::Consequence;
+use crate::level::Level;
+use crate::maintenance::{Answer, Maintenance};
+use crate::time::Now;
+use client::Failure;
+use std::fmt::Debug;
+
+/// What a plan decides by.
+#[derive(Clone, Copy, Debug)]
+pub struct Situation<'a> {
+    /// The name of the cluster.
+    pub title: &'a str,
+    pub cluster: &'a Cluster,
+    pub now: Now,
+    /// Why nothing can be changed; `None` if something can.
+    pub write_refusal: Option<&'static str>,
+    /// Whether the connection has a client certificate.
+    pub with_certificate: bool,
+}
+
+/// An operation of several steps.
+pub trait Plan: Debug {
+    fn title(&self, seen: &Situation<'_>) -> String;
+
+    /// Why the plan is useful now and what it has achieved; one paragraph each.
+    fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)>;
+
+    fn steps(&self, seen: &Situation<'_>) -> Vec<Box<dyn Step>>;
+
+    /// A request whose answer the plan needs to decide what its steps do.
+    fn survey(&self) -> Option<Maintenance> {
+        None
+    }
+
+    fn surveyed(&mut self, _seen: &Situation<'_>, _answer: Answer) {}
+
+    /// Whether a step makes sense without those before it. Then the user can choose which to run.
+    fn is_any_order(&self) -> bool {
+        false
+    }
+
+    /// What the user can change before the steps run: its name, and its value now.
+    fn setting(&self, _seen: &Situation<'_>) -> Option<(&'static str, String)> {
+        None
+    }
+
+    /// Takes a new value of the setting. Afterwards all steps are to be done again.
+    fn set(&mut self, _seen: &Situation<'_>, _text: &str) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// Whether a step can run now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Check {
+    /// It can, and this is its effect on clients.
+    Ready(Consequence),
+    /// There is nothing to do, because of this.
+    Done(String),
+    /// It cannot, because of this, with what to do about it.
+    Blocked(String),
+}
+
+/// What a step reacts to.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Event {
+    /// The user starts the step, possibly again.
+    Started,
+    Answered(Result<Answer, Failure>),
+    /// The members were polled. Sent once a second, also while a request is under way.
+    Polled,
+}
+
+/// What a step wants.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// Send a request, and show this until it is answered. An earlier request without an answer is
+    /// forgotten.
+    Ask(Maintenance, String),
+    /// Wait for the next event, and show this until then.
+    Wait(String),
+    /// The step is done, with this result.
+    Done(String),
+    /// The step has failed, because of this.
+    Failed(String),
+}
+
+/// What a step can use to decide.
+#[derive(Clone, Copy, Debug)]
+pub struct Context<'a> {
+    pub seen: &'a Situation<'a>,
+    /// How long the step has been running.
+    pub running_ms: u64,
+    /// Whether a request is under way.
+    pub awaiting: bool,
+}
+
+pub trait Step: Debug {
+    /// What it does, such as `defragment n2`.
+    fn title(&self, seen: &Situation<'_>) -> String;
+
+    /// Whether it can run now, and its effect on clients. Checked again right before it starts.
+    fn check(&self, seen: &Situation<'_>) -> Check;
+
+    /// Why the key that starts it must be pressed twice.
+    fn warning(&self, _seen: &Situation<'_>) -> Option<String> {
+        None
+    }
+
+    /// The commands that do the same, for a shell.
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String>;
+
+    /// Reacts to an event.
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next;
+
+    /// Whether it changes the cluster. A read-only session does not start it.
+    fn writes(&self) -> bool {
+        true
+    }
+}
