@@ -431,7 +431,10 @@ fn a_time_limit(engine: Engine) {
     let headers = [("Grpc-Timeout", "300m")];
     let body = r#"{"name":"bQ==","lease":2}"#;
     let mut answer = http::send(&url, "POST", "/v3/lock/lock", &headers, body);
-    assert_eq!((answer.status, &answer.json()["code"]), (504, &json!(4)));
+    let error = (answer.status, answer.json()["code"].clone());
+    // In etcd, the gateway and the server have the same deadline, and either may notice it first.
+    let is_of_server = engine != Engine::Ours && error == (500, json!(2));
+    assert!(is_of_server || error == (504, json!(4)), "{error:?}");
     // A client that gave up has left the wait queue.
     crate::support::eventually("only the holder's key", || {
         let left = done(&url, "/v3/kv/range", r#"{"key":"bS8=","range_end":"bTA="}"#);

@@ -107,6 +107,9 @@ async fn real_etcd_a_deleted_prefix_comes_back_even_after_a_kill() {
     assert!(session.keys().await == before);
     // Killed in the middle.
     let (_, outcome) = session.run(everything(), Some(1_000)).await;
+    // The transactions that were under way are applied before a later one.
+    session.context.clone().edit(put("later", "", 0)).await.expect("written");
+    session.run(EditSource::Undo(None), None).await;
     let left = session.keys().await.len();
     assert!(left < 20_000 && left > 0, "{left} left, {} done", outcome.done);
     let (preview, _) = session.run(EditSource::Undo(None), None).await;
