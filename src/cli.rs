@@ -3,37 +3,34 @@
 //! The flags of `node` and of the proxies are etcd's and not parsed by clap (`crate::etcd_flags`).
 //! Only [`with_etcd_flags`] adds them here, for completions and man pages.
 
+use crate::client_arguments;
 use clap::parser::ValueSource;
 use clap::{
     Arg, ArgMatches, Command as Definition, CommandFactory, FromArgMatches, Parser, Subcommand,
 };
 
-use crate::commands::{
-    app,
-    arguments::{ClusterName, Nodes},
-    attach::Attach,
-    backup::Restore,
-    bench,
-    completions::Completions,
-    connect::Connect,
-    context::Context,
-    down::Down,
-    drill,
-    fault::Fault,
-    learn::Learn,
-    links::NetworkFault,
-    login::Login,
-    logs::Logs,
-    ls::Ls,
-    man::Man,
-    membership::Resize,
-    node_action::NodeAction,
-    open::Open,
-    ps::Ps,
-    snapshot,
-    up::Up,
-};
-use crate::etcd_flags::{self, Kind, Section, proxies::Proxy};
+use crate::commands::arguments::{ClusterName, Nodes};
+use crate::commands::attach::Attach;
+use crate::commands::backup::Restore;
+use crate::commands::completions::Completions;
+use crate::commands::connect::Connect;
+use crate::commands::context::Context;
+use crate::commands::down::Down;
+use crate::commands::fault::Fault;
+use crate::commands::learn::Learn;
+use crate::commands::links::NetworkFault;
+use crate::commands::login::Login;
+use crate::commands::logs::Logs;
+use crate::commands::ls::Ls;
+use crate::commands::man::Man;
+use crate::commands::membership::Resize;
+use crate::commands::node_action::NodeAction;
+use crate::commands::open::Open;
+use crate::commands::ps::Ps;
+use crate::commands::up::Up;
+use crate::commands::{app, bench, drill, snapshot};
+use crate::etcd_flags::proxies::Proxy;
+use crate::etcd_flags::{self, Kind, Section};
 use crate::{settings, version};
 
 /// Local raft clusters that speak etcd's v3 API, and a terminal UI for any etcd
@@ -174,14 +171,17 @@ pub fn definition() -> Definition {
 
 /// The arguments of this process; wrong ones end it with a message.
 pub fn parse() -> Cli {
-    let matches = definition().get_matches();
-    let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    if let (Command::Connect(connect), Some((_, matches))) =
-        (&mut cli.command, matches.subcommand())
-    {
-        connect.typed = typed(matches);
+    let matches = definition().try_get_matches().unwrap_or_else(|error| exit(&error));
+    let mut innermost = &matches;
+    while let Some((_, inner)) = innermost.subcommand() {
+        innermost = inner;
     }
-    cli
+    client_arguments::set_typed(typed(innermost));
+    Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit(&error))
+}
+
+fn exit(error: &clap::Error) -> ! {
+    error.exit()
 }
 
 /// The arguments that are on the command line, and do not come from variables or defaults.

@@ -5,7 +5,7 @@
 
 use client::{ConnectOptions, Connector};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::{ArgAction, Args};
@@ -18,17 +18,24 @@ use crate::etcd_flags::values;
 
 const ENDPOINT: &str = "127.0.0.1:2379";
 
+/// The arguments that are on the command line, and do not come from variables or defaults.
+static TYPED: OnceLock<Vec<String>> = OnceLock::new();
+
+/// Called once, when the command line is parsed.
+pub fn set_typed(arguments: Vec<String>) {
+    TYPED.get_or_init(|| arguments);
+}
+
+pub fn is_typed(argument: &str) -> bool {
+    TYPED.get().is_some_and(|typed| typed.iter().any(|it| it == argument))
+}
+
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Connection (as in etcdctl)")]
 pub struct ClientArguments {
     /// Client URLs of the members: host:port, http://, https://, unix:// or unixs://
-    #[arg(
-        long,
-        env = "ETCDCTL_ENDPOINTS",
-        value_name = "URL,URL…",
-        value_delimiter = ',',
-        default_value = ENDPOINT
-    )]
+    /// [default: 127.0.0.1:2379]
+    #[arg(long, env = "ETCDCTL_ENDPOINTS", value_name = "URL,URL…", value_delimiter = ',')]
     pub endpoints: Vec<String>,
     /// CA certificates to verify the members with, in PEM [default: the system's]
     #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE")]
@@ -113,6 +120,18 @@ impl ClientArguments {
     /// Only endpoints: neither flags nor variables are set.
     pub fn of_endpoints(endpoints: Vec<String>) -> Self {
         Self { endpoints, insecure_transport: true, insecure_discovery: true, ..Self::default() }
+    }
+
+    /// Whether a flag or a variable names the members.
+    pub fn names_members(&self) -> bool {
+        self.endpoints.iter().any(|it| !it.trim().is_empty()) || text(&self.discovery_srv).is_some()
+    }
+
+    /// The same with the timeouts of `other`.
+    pub fn with_timeouts_of(self, other: &Self) -> Self {
+        let Self { dial_timeout, command_timeout, keepalive_time, keepalive_timeout, .. } =
+            other.clone();
+        Self { dial_timeout, command_timeout, keepalive_time, keepalive_timeout, ..self }
     }
 
     /// Whether endpoints without a scheme use TLS.

@@ -12,21 +12,6 @@ use crate::contexts::{self, Connection, Contexts, SavedContext};
 use crate::state_dir;
 use crate::tui_bridge::{self, UiExit};
 
-/// Flags that a saved context has values for.
-const OF_CONTEXTS: [&str; 11] = [
-    "save",
-    "endpoints",
-    "cacert",
-    "cert",
-    "key",
-    "insecure_transport",
-    "insecure_skip_tls_verify",
-    "discovery_srv",
-    "auth_jwt_token",
-    "password_from",
-    "color",
-];
-
 #[derive(Debug, Args)]
 pub struct Connect {
     /// Name of a saved context, or client URLs of the members
@@ -47,9 +32,6 @@ pub struct Connect {
     pub frame: Frame,
     #[command(flatten)]
     pub client: ClientArguments,
-    /// The flags that are on the command line, and not only in variables.
-    #[arg(skip)]
-    pub typed: Vec<String>,
 }
 
 pub async fn run(arguments: Connect) -> anyhow::Result<ExitCode> {
@@ -76,7 +58,8 @@ async fn connection(arguments: Connect) -> anyhow::Result<Connection> {
     if let [name] = arguments.target.as_slice()
         && contexts::is_name(name)
     {
-        return saved(name, &arguments).await;
+        let connection = Connection::of_context_with(name, &arguments.client).await?;
+        return Ok(Connection { write: connection.write || arguments.write, ..connection });
     }
     let Connect { target, save, write, options, mut client, .. } = arguments;
     if !target.is_empty() {
@@ -89,28 +72,6 @@ async fn connection(arguments: Connect) -> anyhow::Result<Connection> {
     let context = options.apply(SavedContext::of_arguments(&client).await?, write);
     Contexts::open()?.save(&name, &context)?;
     Connection::open(Some(&name), client, &context).await
-}
-
-/// To a saved context, possibly as another user.
-async fn saved(name: &str, arguments: &Connect) -> anyhow::Result<Connection> {
-    let is_typed = |flag: &str| arguments.typed.iter().any(|typed| typed == flag);
-    if let Some(flag) = OF_CONTEXTS.into_iter().find(|flag| is_typed(flag)) {
-        let (flag, change) = (flag.replace('_', "-"), advice::context_add(name));
-        let text =
-            format!("--{flag} does not apply to the saved context {name}: {change} changes it");
-        return Err(PlaygroundError::Usage(text).into());
-    }
-    let mut context = Contexts::open()?.load(name)?;
-    context.write |= arguments.write;
-    let mut client = context.arguments();
-    if is_typed("user") {
-        client.user.clone_from(&arguments.client.user);
-        context.password_from = Default::default();
-    }
-    if is_typed("password") {
-        client.password.clone_from(&arguments.client.password);
-    }
-    Connection::open(Some(name), client, &context).await
 }
 
 /// The `--user` of commands for local clusters. The password may be in `ETCDCTL_PASSWORD`, which

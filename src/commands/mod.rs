@@ -33,6 +33,7 @@ pub mod proxy;
 pub mod ps;
 pub mod snapshot;
 pub mod supervise;
+pub mod target;
 pub mod up;
 
 use std::process::ExitCode;

@@ -1,9 +1,26 @@
-//! What the terminal UI needs to open a remote cluster.
+//! What the terminal UI and the commands need to reach a remote cluster.
 
+use crate::client_arguments::is_typed;
+use playground::PlaygroundError;
 use tui::ContextColor;
 
 use super::{Contexts, SavedContext, password};
 use crate::client_arguments::ClientArguments;
+
+/// Flags that a saved context has values for.
+const OF_CONTEXTS: [&str; 11] = [
+    "save",
+    "endpoints",
+    "cacert",
+    "cert",
+    "key",
+    "insecure_transport",
+    "insecure_skip_tls_verify",
+    "discovery_srv",
+    "auth_jwt_token",
+    "password_from",
+    "color",
+];
 
 #[derive(Clone, Debug)]
 pub struct Connection {
@@ -23,6 +40,26 @@ impl Connection {
     pub async fn of_context(name: &str) -> anyhow::Result<Self> {
         let context = Contexts::open()?.load(name)?;
         let client = context.arguments();
+        Self::open(Some(name), client, &context).await
+    }
+
+    /// The same with the user and the timeouts of the command line. Variables name no other user.
+    pub async fn of_context_with(name: &str, given: &ClientArguments) -> anyhow::Result<Self> {
+        if let Some(flag) = OF_CONTEXTS.into_iter().find(|flag| is_typed(flag)) {
+            let (flag, change) = (flag.replace('_', "-"), advice::context_add(name));
+            let text =
+                format!("--{flag} does not apply to the saved context {name}: {change} changes it");
+            return Err(PlaygroundError::Usage(text).into());
+        }
+        let mut context = Contexts::open()?.load(name)?;
+        let mut client = context.arguments().with_timeouts_of(given);
+        if is_typed("user") {
+            client.user.clone_from(&given.user);
+            context.password_from = Default::default();
+        }
+        if is_typed("password") {
+            client.password.clone_from(&given.password);
+        }
         Self::open(Some(name), client, &context).await
     }
 

@@ -1,9 +1,11 @@
 //! Opens connections to members, and describes those that fail: the step, the cause, and what to do.
 
 use crate::failure::{DialFailure, Failure, FailureKind};
+use futures::TryFutureExt as _;
+use futures::future::{BoxFuture, try_join};
 use net::go_tls_errors::{HandshakeFailure, handshake_failure};
 use net::tls::{Tls, TlsError, TlsOptions};
-use net::{DialError, DialStep, Dialer, PageError, SocketAddress, Url};
+use net::{DialError, DialStep, Dialer, Dialling, PageError, SocketAddress, Url};
 use std::time::Duration;
 use tonic::transport::Channel;
 
@@ -51,12 +53,26 @@ impl Connector {
 
     /// A channel that connects when it is first used, and again after a loss.
     pub fn channel(&self, url: &str) -> Result<Channel, Failure> {
+        self.checked_channel(url, || Box::pin(std::future::ready(Ok(()))))
+    }
+
+    /// The same, and no call is sent over a new connection before `verify` has succeeded.
+    pub(crate) fn checked_channel(
+        &self,
+        url: &str,
+        verify: impl Fn() -> BoxFuture<'static, Result<(), Failure>> + Send + 'static,
+    ) -> Result<Channel, Failure> {
         check(url)?;
         let ConnectOptions { dial_timeout, keepalive_time, keepalive_timeout, .. } = self.options;
+        let finish = move |url: Url, dialling: Dialling| {
+            let dialling = dialling.map_err(move |error| explain(&url, error));
+            let verified = verify().map_err(|failure| DialFailure { failure, source: None });
+            try_join(dialling, verified).map_ok(|(connection, ())| connection)
+        };
         let channel = self.grpc.connect_lazily(
             url,
             dial_timeout.unwrap_or(DIAL_TIMEOUT),
-            explain,
+            finish,
             |endpoint| {
                 endpoint
                     .http2_keep_alive_interval(
@@ -111,7 +127,7 @@ fn explain(url: &Url, error: DialError) -> DialFailure {
         DialStep::Connect => (FailureKind::Refused, format!("TCP: {}", connect_error(url, cause))),
         DialStep::Tls => (FailureKind::Tls, format!("TLS: {}", tls_error(host, cause))),
     };
-    DialFailure { failure: Failure::new(kind, text), source: error.cause }
+    DialFailure { failure: Failure::new(kind, text), source: Some(error.cause) }
 }
 
 fn connect_error(url: &Url, cause: &std::io::Error) -> String {

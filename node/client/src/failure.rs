@@ -238,7 +238,7 @@ impl From<&Status> for Failure {
 #[error("{failure}")]
 pub(crate) struct DialFailure {
     pub failure: Failure,
-    pub source: io::Error,
+    pub source: Option<io::Error>,
 }
 
 fn sources(status: &Status) -> impl Iterator<Item = &(dyn Error + 'static)> {
@@ -295,11 +295,12 @@ pub async fn within<T>(
 ) -> Result<T, Failure> {
     match tokio::time::timeout(limit, call).await {
         Ok(answer) => Ok(answer?.into_inner()),
-        Err(_) => {
-            let text = format!("no answer within {:.1} s", limit.as_secs_f32());
-            Err(Failure::new(FailureKind::Timeout, text))
-        }
+        Err(_) => Err(late(limit)),
     }
+}
+
+pub(crate) fn late(limit: Duration) -> Failure {
+    Failure::new(FailureKind::Timeout, format!("no answer within {:.1} s", limit.as_secs_f32()))
 }
 
 #[cfg(test)]
@@ -314,7 +315,7 @@ mod tests {
     fn a_failure_survives_the_way_through_grpc() {
         let failure = Failure::new(FailureKind::Tls, "step: do this");
         assert_eq!(Failure::from(Status::from(failure.clone())), failure);
-        let source = io::Error::from(io::ErrorKind::ConnectionRefused);
+        let source = Some(io::Error::from(io::ErrorKind::ConnectionRefused));
         let dialled = DialFailure { failure: failure.clone(), source };
         assert_eq!(Failure::from(Status::from_error(Box::new(dialled))), failure);
     }

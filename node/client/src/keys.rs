@@ -1,10 +1,14 @@
 //! Calls about keys: ranges, transactions, and the leases of keys.
 
 use crate::pool::{MESSAGE_BYTES_MOST, no_endpoint};
-use crate::{Failure, Pool, Wire};
+use crate::{Failure, FailureKind, Pool, Wire};
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::lease_client::LeaseClient;
-use proto::etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest, RangeResponse};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::response_op::Response;
+use proto::etcdserverpb::{
+    LeaseTimeToLiveRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
+};
 use proto::mvccpb::KeyValue;
 use std::time::Duration;
 
@@ -18,6 +22,9 @@ pub const LONG_ANSWER_WITHIN: Duration = Duration::from_secs(20);
 
 /// How many endpoints a read tries.
 const TRIES: usize = 2;
+
+/// A key that is read but never written.
+pub const PROBE_KEY: &[u8] = b"/etcd-tui/probe";
 
 /// A key without its value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,4 +76,51 @@ pub async fn lease(pool: &Pool, lease: i64) -> Result<(i64, i64), Failure> {
     let mut client = LeaseClient::new(pool.any()?);
     let answer = pool.within(ANSWER_WITHIN, client.lease_time_to_live(request)).await?;
     Ok((answer.ttl, answer.granted_ttl))
+}
+
+/// Sends reads in as few transactions as the member accepts, and repeats those that fail for a passing
+/// reason.
+pub async fn read_all(pool: &Pool, reads: &[RangeRequest]) -> Result<Vec<RangeResponse>, Failure> {
+    let mut answers = Vec::with_capacity(reads.len());
+    let mut most = pool.operations_most();
+    while answers.len() < reads.len() {
+        let part = &reads[answers.len()..reads.len().min(answers.len() + most)];
+        let operation =
+            |read: &RangeRequest| RequestOp { request: Some(Request::RequestRange(read.clone())) };
+        let send = |wire| async move {
+            let success = part.iter().map(operation).collect();
+            kv(wire).txn(TxnRequest { success, ..TxnRequest::default() }).await
+        };
+        match pool.patiently(LONG_ANSWER_WITHIN, send).await {
+            Ok(answer) if answer.responses.len() == part.len() => answers.extend(ranges(answer)),
+            Ok(_) => {
+                return Err(Failure::new(
+                    FailureKind::NotEtcd,
+                    "the answer to a transaction is incomplete",
+                ));
+            }
+            Err(failure) if pool.wants_fewer(&failure, part.len()) => most = part.len() / 2,
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(answers)
+}
+
+/// The present versions of some keys, in their order.
+pub async fn versions(pool: &Pool, keys: Vec<&[u8]>) -> Result<Vec<Option<KeyValue>>, Failure> {
+    let read = |key: &[u8]| RangeRequest { key: key.to_vec().into(), ..RangeRequest::default() };
+    let reads: Vec<RangeRequest> = keys.into_iter().map(read).collect();
+    Ok(read_all(pool, &reads)
+        .await?
+        .into_iter()
+        .map(|answer| answer.kvs.into_iter().next())
+        .collect())
+}
+
+/// What the reads of a transaction have found.
+pub fn ranges(answer: TxnResponse) -> impl Iterator<Item = RangeResponse> {
+    answer.responses.into_iter().map(|operation| match operation.response {
+        Some(Response::ResponseRange(range)) => range,
+        _ => RangeResponse::default(),
+    })
 }

@@ -13,7 +13,9 @@
 
 mod connector;
 mod credentials;
+mod deadline;
 pub mod failure;
+mod identity;
 pub mod key_range;
 pub mod key_walk;
 pub mod keys;

@@ -1,6 +1,8 @@
 //! What members say about themselves and about their cluster, and the calls that ask them.
 
-use crate::{Failure, FailureKind, Pool, within};
+use crate::failure::suggest_https;
+use crate::pool::Rank;
+use crate::{Failure, FailureKind, Pool};
 use proto::etcdserverpb::cluster_client::ClusterClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{
@@ -9,7 +11,7 @@ use proto::etcdserverpb::{
 use std::time::Duration;
 use tokio::time::Instant;
 
-const ANSWER_WITHIN: Duration = Duration::from_millis(900);
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// A member's answer to Status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,19 +57,42 @@ pub struct Alarm {
     pub kind: String,
 }
 
-/// The status, and its latency in microseconds without the login.
+/// The status, and its latency in microseconds without the login. The answer ranks the endpoint.
 pub async fn status(pool: &Pool, url: &str) -> (u64, Result<MemberStatus, Failure>) {
-    let channel = match pool.channel(url) {
-        Ok(channel) => channel,
-        Err(failure) => return (0, Err(failure)),
+    let mut took = Duration::ZERO;
+    let call = async {
+        let wire = pool.channel(url)?;
+        wire.ready().await?;
+        let asked = Instant::now();
+        let answer = MaintenanceClient::new(wire).status(StatusRequest {}).await;
+        took = asked.elapsed();
+        answer
     };
-    if let Err(status) = channel.ready().await {
-        return (0, Err(Failure::from(&status)));
+    let identity = pool.identity();
+    let mut outcome = pool.within(ANSWER_WITHIN, call).await.and_then(member_status);
+    if let Ok(status) = &outcome {
+        identity.deadlines.measured(took);
+        // A proxy keeps its connection when the cluster behind it changes.
+        if let Err(failure) = identity.accept(status.cluster_id) {
+            pool.distrust(url);
+            outcome = Err(failure);
+        }
     }
-    let asked = Instant::now();
-    let mut client = MaintenanceClient::new(channel);
-    let answer = within(ANSWER_WITHIN, client.status(StatusRequest {})).await;
-    (asked.elapsed().as_micros() as u64, answer.and_then(member_status))
+    if let (Err(failure), None) = (&mut outcome, identity.id()) {
+        suggest_https(failure, url);
+    }
+    pool.set_rank(
+        url,
+        match &outcome {
+            Ok(status) if status.learner => Rank::Learner,
+            Ok(status) if status.leader == 0 => Rank::Leaderless,
+            Ok(status) if status.leader == status.member_id => Rank::Leader,
+            Ok(_) => Rank::Follower,
+            Err(failure) if failure.kind.is_about_rights() => Rank::Denied,
+            Err(_) => Rank::Silent,
+        },
+    );
+    (took.as_micros() as u64, outcome)
 }
 
 fn member_status(answer: StatusResponse) -> Result<MemberStatus, Failure> {
@@ -97,7 +122,7 @@ pub async fn member_list(pool: &Pool, url: &str) -> Result<Vec<Member>, Failure>
     let mut client = ClusterClient::new(pool.channel(url)?);
     // The member's own view: the linearizable list waits for a quorum.
     let request = MemberListRequest { linearizable: false };
-    let answer = within(ANSWER_WITHIN, client.member_list(request)).await?;
+    let answer = pool.within(ANSWER_WITHIN, client.member_list(request)).await?;
     let members = answer.members.into_iter().map(|member| Member {
         id: member.id,
         name: member.name,
@@ -113,7 +138,7 @@ pub async fn alarms(pool: &Pool) -> Result<Vec<Alarm>, Failure> {
     let channel = pool.any()?;
     let mut client = MaintenanceClient::new(channel);
     let request = AlarmRequest::default();
-    let answer = within(ANSWER_WITHIN, client.alarm(request)).await?;
+    let answer = pool.within(ANSWER_WITHIN, client.alarm(request)).await?;
     let alarms = answer.alarms.into_iter().filter(|alarm| alarm.alarm != 0);
     let alarms = alarms.map(|alarm| Alarm {
         member: alarm.member_id,

@@ -69,8 +69,9 @@ impl Pages {
                 revision: self.revision,
                 ..RangeRequest::default()
             };
-            let channel = pool.any()?;
-            let answer = match pool.within(ANSWER_WITHIN, kv(channel).range(request)).await {
+            let request = &request;
+            let read = |wire| async move { kv(wire).range(request.clone()).await };
+            let answer = match pool.patiently(ANSWER_WITHIN, read).await {
                 Err(failure) if self.limit > 1 && failure.kind.is_too_large() => {
                     self.limit = 1;
                     continue;

@@ -1,63 +1,134 @@
-//! One connection for each endpoint, and the order in which endpoints are used.
+//! The connections to one cluster, and the order in which they are used.
 //!
-//! A connection is opened when it is first used, and again after it broke. Polling ranks the
-//! endpoints.
+//! A connection is opened when it is first used, and again after it broke. Each answer to Status ranks
+//! its endpoint.
+//!
+//! Invariant: no call goes to an endpoint that has not shown the cluster id of the session.
 
+use crate::identity::Identity;
 use crate::key_range::{KeyRange, first_part};
 use crate::{Credentials, Failure, FailureKind, User, Wire};
-use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Larger than any page of keys and values that is requested here.
 pub const MESSAGE_BYTES_MOST: usize = 256 * 1024 * 1024;
+/// What etcd accepts in one transaction, unless `--max-txn-ops` says otherwise.
+pub const OPERATIONS_MOST: usize = 128;
+/// How long a long operation repeats a read: an election, or the restart of a member.
+const PATIENCE: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_millis(300);
 
 /// How suitable an endpoint is; the best sorts first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     Leader,
     Follower,
+    /// An answer is overdue.
+    Slow,
     /// Answers, but reports no leader.
     Leaderless,
+    /// Answers, but not this user's question for its status.
+    Denied,
+    Learner,
     #[default]
     Unknown,
     Silent,
 }
 
-#[derive(Default)]
-struct Known {
-    order: Vec<String>,
-    channels: HashMap<String, Result<Wire, Failure>>,
-    ranks: HashMap<String, Rank>,
+struct Endpoint {
+    url: String,
+    wire: Result<Wire, Failure>,
+    rank: Rank,
 }
 
 pub struct Pool {
+    identity: Mutex<Arc<Identity>>,
     credentials: Credentials,
-    known: Mutex<Known>,
+    endpoints: Mutex<Vec<Endpoint>>,
     /// The ranges that the user may read, if those are known not to be all keys.
     readable: Mutex<Option<Vec<KeyRange>>>,
-    /// 0 until a member has answered.
-    cluster_id: AtomicU64,
+    operations_most: AtomicUsize,
 }
 
 impl Pool {
     pub fn new(credentials: Credentials) -> Self {
         Self {
+            identity: Mutex::new(Identity::new(credentials.clone())),
             credentials,
-            known: Mutex::default(),
+            endpoints: Mutex::default(),
             readable: Mutex::default(),
-            cluster_id: AtomicU64::default(),
+            operations_most: AtomicUsize::new(OPERATIONS_MOST),
         }
     }
 
-    /// Runs a call within the timeout that the user set, or else within the usual one.
+    /// Closes all connections, and belongs to the next cluster that answers. The caller has ended all
+    /// work on the old one.
+    pub fn forget_cluster(&self) {
+        self.endpoints.lock().clear();
+        *self.identity.lock() = Identity::new(self.credentials.clone());
+        self.set_readable(None);
+    }
+
+    pub(crate) fn identity(&self) -> Arc<Identity> {
+        self.identity.lock().clone()
+    }
+
+    /// Runs a call within the timeout that the user set, or else within the usual one and some round
+    /// trips.
     pub async fn within<T>(
         &self,
         usual: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     ) -> Result<T, Failure> {
-        crate::within(self.credentials.request_timeout.unwrap_or(usual), call).await
+        self.identity().deadlines.within(usual, call).await
+    }
+
+    /// The time that [`Self::within`] waits now.
+    pub fn limit(&self, usual: Duration) -> Duration {
+        self.identity().deadlines.limit(usual)
+    }
+
+    /// How long the slowest of the recent small calls took.
+    pub fn round_trip(&self) -> Duration {
+        self.identity().deadlines.round_trip()
+    }
+
+    /// Repeats a read on the best endpoint while it fails for a passing reason.
+    pub async fn patiently<T, F>(
+        &self,
+        usual: Duration,
+        read: impl Fn(Wire) -> F,
+    ) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    {
+        let until = Instant::now() + PATIENCE;
+        loop {
+            match self.within(usual, read(self.any()?)).await {
+                Err(failure) if failure.kind.is_temporary() && Instant::now() < until => {
+                    tokio::time::sleep(PAUSE).await
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// How many operations a transaction may have, as far as is known.
+    pub fn operations_most(&self) -> usize {
+        self.operations_most.load(Ordering::Relaxed)
+    }
+
+    /// Learns from the refusal of a transaction with this many operations. Returns whether one with
+    /// half of them may succeed.
+    pub fn wants_fewer(&self, failure: &Failure, operations: usize) -> bool {
+        if failure.kind == FailureKind::TooManyOperations {
+            self.operations_most.fetch_min((operations / 2).max(1), Ordering::Relaxed);
+        }
+        operations > 1 && failure.kind.is_too_large()
     }
 
     pub fn credentials(&self) -> &Credentials {
@@ -69,13 +140,9 @@ impl Pool {
         self.best().into_iter().next().map(|(_, wire)| wire).ok_or_else(no_endpoint)
     }
 
-    /// The id of the cluster that answered last.
+    /// The id of the cluster; 0 until a member has shown it.
     pub fn cluster_id(&self) -> u64 {
-        self.cluster_id.load(Ordering::Relaxed)
-    }
-
-    pub fn set_cluster_id(&self, id: u64) {
-        self.cluster_id.store(id, Ordering::Relaxed);
+        self.identity().id().unwrap_or(0)
     }
 
     /// The user of the requests.
@@ -101,11 +168,11 @@ impl Pool {
     }
 
     pub fn readable(&self) -> Option<Vec<KeyRange>> {
-        self.readable.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.readable.lock().clone()
     }
 
     pub fn set_readable(&self, ranges: Option<Vec<KeyRange>>) {
-        *self.readable.lock().unwrap_or_else(PoisonError::into_inner) = ranges;
+        *self.readable.lock() = ranges;
     }
 
     /// The first part of a range that may be read in one request.
@@ -116,77 +183,78 @@ impl Pool {
         }
     }
 
-    fn known(&self) -> std::sync::MutexGuard<'_, Known> {
-        // No panic leaves this half changed.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
+    /// The first endpoints are those that the user gave; later ones come from the member list.
     pub fn set_endpoints(&self, urls: &[String]) {
-        let mut known = self.known();
-        known.order = urls.to_vec();
-        known.channels.retain(|url, _| urls.contains(url));
-        known.ranks.retain(|url, _| urls.contains(url));
+        let mut endpoints = self.endpoints.lock();
+        let mut old = std::mem::take(&mut *endpoints);
+        let is_given = old.is_empty();
         for url in urls {
-            if !known.channels.contains_key(url) {
-                let channel = self.credentials.connector.channel(url);
-                let wire =
-                    channel.map(|channel| Wire::new(channel, self.credentials.session.clone()));
-                known.channels.insert(url.clone(), wire);
-            }
+            endpoints.push(match old.iter().position(|endpoint| endpoint.url == *url) {
+                Some(at) => old.swap_remove(at),
+                None => Endpoint {
+                    url: url.clone(),
+                    wire: self.wire(url, is_given),
+                    rank: Rank::Unknown,
+                },
+            });
         }
     }
 
+    fn wire(&self, url: &str, is_given: bool) -> Result<Wire, Failure> {
+        let (identity, address) = (self.identity(), url.to_owned());
+        let channel = self.credentials.connector.checked_channel(url, move || {
+            Box::pin(identity.clone().verify(address.clone(), is_given))
+        });
+        Ok(Wire::new(channel?, self.credentials.session.clone()))
+    }
+
     pub fn endpoints(&self) -> Vec<String> {
-        self.known().order.clone()
+        self.endpoints.lock().iter().map(|endpoint| endpoint.url.clone()).collect()
     }
 
     pub fn set_rank(&self, url: &str, rank: Rank) {
-        let mut known = self.known();
-        if let Some(old) = known.ranks.get_mut(url) {
-            *old = rank;
-        } else {
-            known.ranks.insert(url.to_owned(), rank);
+        if let Some(endpoint) = self.endpoints.lock().iter_mut().find(|it| it.url == url) {
+            endpoint.rank = rank;
+        }
+    }
+
+    /// Replaces the connection to an endpoint, so that its cluster is checked again.
+    pub(crate) fn distrust(&self, url: &str) {
+        if let Some(endpoint) = self.endpoints.lock().iter_mut().find(|it| it.url == url) {
+            endpoint.wire = self.wire(url, false);
         }
     }
 
     pub fn rank(&self, url: &str) -> Rank {
-        self.known().ranks.get(url).copied().unwrap_or_default()
+        self.endpoints.lock().iter().find(|it| it.url == url).map(|it| it.rank).unwrap_or_default()
     }
 
     pub fn leader_known(&self) -> bool {
-        let known = self.known();
-        known.ranks.values().any(|rank| *rank <= Rank::Follower)
+        self.endpoints.lock().iter().any(|endpoint| endpoint.rank <= Rank::Follower)
     }
 
-    /// Whether a watch on this endpoint would miss changes: it is silent, or partitioned.
+    /// Whether a watch on this endpoint would miss changes that another one has.
     pub fn is_cut_off(&self, url: &str) -> bool {
         match self.rank(url) {
             Rank::Silent => true,
-            Rank::Leaderless => self.leader_known(),
+            Rank::Slow | Rank::Leaderless => self.leader_known(),
             _ => false,
         }
     }
 
     pub fn channel(&self, url: &str) -> Result<Wire, Failure> {
-        match self.known().channels.get(url) {
-            Some(wire) => wire.clone(),
+        match self.endpoints.lock().iter().find(|it| it.url == url) {
+            Some(endpoint) => endpoint.wire.clone(),
             None => Err(Failure::new(FailureKind::Address, "this endpoint is not used any more")),
         }
     }
 
     /// The endpoints with a valid address, best first.
     pub fn best(&self) -> Vec<(String, Wire)> {
-        let known = self.known();
-        let mut found: Vec<(Rank, String, Wire)> = known
-            .order
-            .iter()
-            .filter_map(|url| {
-                let channel = known.channels.get(url)?.as_ref().ok()?.clone();
-                Some((known.ranks.get(url).copied().unwrap_or_default(), url.clone(), channel))
-            })
-            .collect();
-        found.sort_by_key(|(rank, ..)| *rank);
-        found.into_iter().map(|(_, url, channel)| (url, channel)).collect()
+        let endpoints = self.endpoints.lock();
+        let mut ranked: Vec<&Endpoint> = endpoints.iter().collect();
+        ranked.sort_by_key(|endpoint| endpoint.rank);
+        ranked.into_iter().filter_map(|it| Some((it.url.clone(), it.wire.clone().ok()?))).collect()
     }
 }
 

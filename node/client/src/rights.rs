@@ -2,8 +2,8 @@
 //!
 //! They are requested only after a read was denied.
 
+use crate::Pool;
 use crate::key_range::{KeyRange, merge};
-use crate::{Pool, within};
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::auth_client::AuthClient;
 use proto::etcdserverpb::{AuthRoleGetRequest, AuthUserGetRequest};
@@ -18,14 +18,15 @@ pub async fn readable(pool: &Pool) -> Option<Vec<KeyRange>> {
     let name = pool.user_name()?;
     let (_, channel) = pool.best().into_iter().next()?;
     let mut client = AuthClient::new(channel);
-    let user = within(ANSWER_WITHIN, client.user_get(AuthUserGetRequest { name })).await.ok()?;
+    let user =
+        pool.within(ANSWER_WITHIN, client.user_get(AuthUserGetRequest { name })).await.ok()?;
     let mut ranges = Vec::new();
     for role in user.roles {
         if role == ROOT {
             return None;
         }
         let role =
-            within(ANSWER_WITHIN, client.role_get(AuthRoleGetRequest { role })).await.ok()?;
+            pool.within(ANSWER_WITHIN, client.role_get(AuthRoleGetRequest { role })).await.ok()?;
         let reads = role.perm.iter().filter(|permission| permission.perm_type() != Type::Write);
         ranges.extend(reads.map(|it| KeyRange::of_permission(&it.key, &it.range_end)));
     }

@@ -25,6 +25,9 @@ const HANDSHAKE: Duration = Duration::from_secs(10);
 /// tonic requires a URI even for a Unix socket.
 const PLACEHOLDER: &str = "http://localhost";
 
+/// A connection that is being opened.
+pub type Dialling = std::pin::Pin<Box<dyn Future<Output = Result<Connection, DialError>> + Send>>;
+
 /// Opens connections to other members.
 #[derive(Clone)]
 pub struct Dialer {
@@ -112,28 +115,27 @@ impl Dialer {
     }
 
     /// A channel that connects on first use and reconnects after a loss; `configure` adds settings
-    /// to the endpoint. If connecting fails, the error of the request has the result of `explain`
-    /// among its sources.
-    pub fn connect_lazily<E>(
+    /// to the endpoint. `finish` gets each attempt to connect, and may add checks of its own. Its error
+    /// is among the sources of the request's error.
+    pub fn connect_lazily<E, F>(
         &self,
         url: &str,
         within: Duration,
-        explain: fn(&Url, DialError) -> E,
+        finish: impl Fn(Url, Dialling) -> F + Send + 'static,
         configure: impl FnOnce(Endpoint) -> Endpoint,
     ) -> Result<Channel, String>
     where
         E: std::error::Error + Send + Sync + 'static,
+        F: Future<Output = Result<Connection, E>> + Send + 'static,
     {
         let url = Url::parse(url).map_err(|error| error.to_string())?;
         let endpoint = endpoint(&url).map_err(|error| error.to_string())?;
         let dialer = self.clone();
         let connector = tower::service_fn(move |_: Uri| {
-            let (dialer, url) = (dialer.clone(), url.clone());
-            async move {
-                let due = Instant::now() + within;
-                let opened = dialer.open_by_steps(url.clone(), due, due + HANDSHAKE).await;
-                opened.map(TokioIo::new).map_err(|error| explain(&url, error))
-            }
+            let due = Instant::now() + within;
+            let opening = dialer.clone().open_by_steps(url.clone(), due, due + HANDSHAKE);
+            let finished = finish(url.clone(), Box::pin(opening));
+            async move { finished.await.map(TokioIo::new) }
         });
         Ok(configure(endpoint).connect_with_connector_lazy(connector))
     }

@@ -174,7 +174,11 @@ impl Facts {
         if total == 0 {
             // The voters are not known, and a read still needs most of them.
             let read = self.read.is_some_and(|age| age < PROOF_FOR);
-            return if read { State::Working } else { State::Unknown };
+            return match (self.alarms.is_empty(), read) {
+                (false, _) => State::WritesRefused,
+                (true, true) => State::Working,
+                (true, false) => State::Unknown,
+            };
         }
         if serving < quorum && !proven {
             return match total - self.lost() < quorum {

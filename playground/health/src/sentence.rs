@@ -11,6 +11,7 @@ impl Facts {
         let needed = quorum(total);
         if total == 0 {
             return match state {
+                State::WritesRefused => return self.alarm(),
                 State::Working => "a quorum answers; the members are not shown to this user",
                 _ => "no member has answered yet",
             }
@@ -19,6 +20,12 @@ impl Facts {
         let meaning = match state {
             State::WritesRefused => return self.alarm(),
             State::Working | State::Unknown => return self.unseen_from_here(state),
+            State::NoLeader if serving < needed => {
+                let unseen = total - serving;
+                return format!(
+                    "{serving} of {total} voters answer, without a leader: writes fail there; {unseen} cannot be seen from here"
+                );
+            }
             State::NoLeader => {
                 return format!(
                     "{serving} of {total} voters answer; requests wait for an election"
@@ -73,7 +80,7 @@ impl Facts {
         };
         match state {
             State::Working => format!(
-                "reads and writes work; {names} cannot be seen from here ({why}), so how many \
+                "a quorum answers; {names} cannot be seen from here ({why}), so how many \
                  may fail is not known"
             ),
             _ => format!("{names} cannot be seen from here ({why}), and no read was answered"),

@@ -17,7 +17,7 @@ use playground::{Engine, PlaygroundError};
 use tokio::sync::watch;
 
 use super::{interrupt, supervisor};
-use crate::{download, output, state_dir};
+use crate::{output, state_dir};
 
 /// Default of `--command-timeout`, as in etcdctl.
 const TIMEOUT: Duration = Duration::from_secs(5);

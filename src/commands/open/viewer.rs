@@ -9,7 +9,6 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -17,8 +16,6 @@ use anyhow::{Context, bail};
 use node::Server;
 use node::backup::{self, Progress, file::Hash};
 use node::config::{Config, Listen};
-use node::net::Dialer;
-use node::net::tls::{Tls, TlsOptions};
 use playground::dirs::{ClusterDirs, create_dir};
 use playground::{Home, PlaygroundError, owner_session};
 use tokio::runtime::Runtime;

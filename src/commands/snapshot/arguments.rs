@@ -3,11 +3,11 @@
 //! Names, defaults and syntax are etcdutl's; boolean flags take an optional value
 //! (`--skip-hash-check=false`).
 
+use crate::commands::target::Target;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, Subcommand, ValueEnum};
 
-use crate::client_arguments::ClientArguments;
 
 /// Commands that need only a file; etcdutl has the same.
 #[derive(Debug, Subcommand)]
@@ -33,7 +33,7 @@ pub struct Save {
     /// Snapshot file; an existing one is replaced
     pub file: PathBuf,
     #[command(flatten)]
-    pub client: ClientArguments,
+    pub target: Target,
 }
 
 /// Output formats of `status`.

@@ -5,7 +5,7 @@
 
 use client::failure::suggest_https;
 use client::rights::readable;
-use client::{Credentials, Failure, FailureKind, Pool, Session, Wire, within};
+use client::{Credentials, Failure, FailureKind, Pool, Session, Wire};
 use futures::future::join_all;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -88,7 +88,8 @@ async fn test(endpoint: &str, credentials: Credentials) -> Result<String, Failed
     let user = credentials.user_name();
     // The first steps need no user.
     let anonymous = Credentials { session: Session::new(None), ..credentials.clone() };
-    connect(endpoint, wire(endpoint, anonymous)?.1).await?;
+    let (pool, anonymous) = wire(endpoint, anonymous)?;
+    connect(&pool, endpoint, anonymous).await?;
     let (pool, wire) = wire(endpoint, credentials)?;
     if let Err(status) = wire.ready().await {
         let user = user.unwrap_or_default();
@@ -102,7 +103,7 @@ async fn test(endpoint: &str, credentials: Credentials) -> Result<String, Failed
         keys_only: true,
         ..RangeRequest::default()
     };
-    match within(ANSWER_WITHIN, KvClient::new(wire).range(request)).await {
+    match pool.within(ANSWER_WITHIN, KvClient::new(wire).range(request)).await {
         Ok(_) => Ok("all keys can be read".to_owned()),
         Err(failure) => read_in_part(&pool, failure, user.as_deref()).await,
     }
@@ -116,21 +117,20 @@ fn wire(endpoint: &str, credentials: Credentials) -> Result<(Pool, Wire), Failed
 }
 
 /// Opens the connection and sends a first request.
-async fn connect(endpoint: &str, wire: Wire) -> Result<(), Failed> {
+async fn connect(pool: &Pool, endpoint: &str, wire: Wire) -> Result<(), Failed> {
     let mut client = MaintenanceClient::new(wire);
-    let answer = tokio::time::timeout(ANSWER_WITHIN, client.status(StatusRequest {})).await;
-    let status = match answer {
-        Ok(Ok(_)) => return Ok(()),
-        Ok(Err(status)) => status,
-        Err(_) => return Err((GRPC, "no answer; is the member overloaded or suspended?".into())),
+    let Err(mut failure) = pool.within(ANSWER_WITHIN, client.status(StatusRequest {})).await else {
+        return Ok(());
     };
-    let mut failure = Failure::from(&status);
     let step = match failure.kind {
         FailureKind::Address => RESOLVE,
         FailureKind::Refused => TCP,
         FailureKind::Tls => TLS,
         // The member has answered.
         kind if kind.is_about_rights() => return Ok(()),
+        FailureKind::Timeout => {
+            return Err((GRPC, "no answer; is the member overloaded or suspended?".into()));
+        }
         _ => GRPC,
     };
     suggest_https(&mut failure, endpoint);
@@ -175,7 +175,7 @@ mod tests {
         let tests = test_connection(vec![closed, "http://x".into()], Credentials::default()).await;
         let failed: Vec<_> = tests.iter().map(ConnectionTest::failed).collect();
         // Without the program's own client, a refused connection is known from its text alone.
-        assert_eq!(failed, [Some("gRPC"), Some("resolve")], "{tests:?}");
+        assert_eq!(failed, [Some("TCP"), Some("resolve")], "{tests:?}");
         assert!(tests[1].text.contains("port"), "{tests:?}");
     }
 

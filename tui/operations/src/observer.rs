@@ -3,18 +3,22 @@
 use crate::cluster::{Cluster, PollResult, Polling};
 use crate::poll;
 use crate::time::{Clock, Now};
-use client::{Credentials, Pool};
+use client::{Credentials, Failure, FailureKind, Pool};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 
 const RESULTS_WAITING: usize = 64;
+const SURVEY_ROUNDS_MIN: u64 = 4;
+const SURVEY_ROUNDS_MAX: u64 = 60;
 
 /// Polls until it is dropped.
 pub struct Observer {
     pub pool: Arc<Pool>,
     pub cluster: Cluster,
+    /// Why the cluster is not the one that was observed first. All calls of the pool fail from then on.
+    pub gone: Option<String>,
     clock: Clock,
     poll_now: Arc<Notify>,
     results: mpsc::Receiver<PollResult>,
@@ -31,8 +35,15 @@ impl Observer {
         let first = cluster.sync_endpoints();
         let mut polling = JoinSet::new();
         polling.spawn(poll::run(pool.clone(), sender, poll_now.clone(), every));
-        let observer =
-            Self { pool, cluster, clock: Clock::default(), poll_now, results, _polling: polling };
+        let mut observer = Self {
+            pool,
+            cluster,
+            gone: None,
+            clock: Clock::default(),
+            poll_now,
+            results,
+            _polling: polling,
+        };
         observer.follow(first);
         observer
     }
@@ -50,10 +61,43 @@ impl Observer {
         is_last
     }
 
-    pub fn follow(&self, polling: Vec<Polling>) {
+    /// Waits until a member answers, and fails when all endpoints have.
+    pub async fn connect(&mut self) -> Result<(), Failure> {
+        loop {
+            self.next().await;
+            let is_voter = self.cluster.answers().any(|status| !status.learner);
+            match self.cluster.unreachable() {
+                // Keys may be readable nevertheless.
+                Some(failure) if failure.kind == FailureKind::Denied => return Ok(()),
+                Some(failure) => return Err(failure.clone()),
+                None if is_voter || self.cluster.is_surveyed() => return Ok(()),
+                None => {}
+            }
+        }
+    }
+
+    /// Waits until all members were asked everything once. A cluster that is not healthy gets some more
+    /// rounds, in which an election ends.
+    pub async fn survey(&mut self) {
+        let mut rounds = 0;
+        while rounds < SURVEY_ROUNDS_MAX {
+            rounds += u64::from(self.next().await);
+            let is_healthy = self.cluster.health().state == health::State::Healthy;
+            if self.cluster.is_surveyed() && (is_healthy || rounds >= SURVEY_ROUNDS_MIN) {
+                return;
+            }
+        }
+    }
+
+    pub fn follow(&mut self, polling: Vec<Polling>) {
         for order in polling {
-            if let Polling::Endpoints(urls) = order {
-                self.pool.set_endpoints(&urls);
+            match order {
+                Polling::Endpoints(urls) if self.gone.is_none() => self.pool.set_endpoints(&urls),
+                Polling::Anew { why, .. } => {
+                    self.pool.set_endpoints(&[]);
+                    self.gone = Some(why);
+                }
+                Polling::Endpoints(_) | Polling::Now => {}
             }
             self.poll_now.notify_one();
         }

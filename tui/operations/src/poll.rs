@@ -1,155 +1,284 @@
 //! Polls the members once a second: the status of every endpoint, and the latency of two reads.
 //!
-//! Requests that need a leader are sent only while one is known.
+//! Invariant: a slow endpoint delays no other. Each question waits for its own answer, is reported as
+//! overdue in the rounds between, and is not asked again before it has ended.
 
 use crate::cluster::PollResult;
-use client::failure::suggest_https;
-use client::members::{alarms, member_list, status};
-use client::pool::{MESSAGE_BYTES_MOST, Rank};
-use client::{FailureKind, Pool, within};
-use futures::future::{join, join_all};
+use client::keys::{PROBE_KEY, kv};
+use client::members::{MemberStatus, alarms, member_list, status};
+use client::pool::Rank;
+use client::{FailureKind, Pool};
+use futures::StreamExt as _;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
 use proto::etcdserverpb::RangeRequest;
-use proto::etcdserverpb::kv_client::KvClient;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 /// Time between two rounds, if the user has not chosen another one.
 pub const ROUND: Duration = Duration::from_secs(1);
-/// Shorter than a round, so that rounds do not overlap.
-const ANSWER_WITHIN: Duration = Duration::from_millis(900);
+/// A round ends after this time, without the answers that are missing.
+const ROUND_MAX: Duration = Duration::from_millis(900);
+/// An answer is overdue after this time and two round trips.
+const OVERDUE_AFTER: Duration = Duration::from_millis(1_500);
+/// etcd's own limit for a read that waits for the leader is 7 s.
+const READ_WITHIN: Duration = Duration::from_secs(5);
 /// Several requests to poll now within this time are one.
 const ROUNDS_APART: Duration = Duration::from_millis(150);
 /// How often what rarely changes is polled.
 const ROUNDS_PER_MEMBER_LIST: u64 = 2;
 const ROUNDS_PER_ALARM_LIST: u64 = 5;
-/// A key that is read but never written.
-const PROBE_KEY: &[u8] = b"/etcd-tui/probe";
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Question {
+    Status(String),
+    Members(String),
+    /// Whether this endpoint answers a linearizable read.
+    Read(String),
+    Latency {
+        linearizable: bool,
+    },
+    Alarms,
+}
+
+/// How far the cluster has come. Only a restore takes it back.
+#[derive(Clone, Copy, Debug, Default)]
+struct Progress {
+    revision: i64,
+    index: u64,
+}
+
+impl Progress {
+    fn is_ahead_of(self, status: &MemberStatus) -> bool {
+        // A member may report its index a little late. A restore begins a new log.
+        let index = status.commit_index.max(status.applied_index);
+        status.revision < self.revision || index + index / 4 + 2 < self.index
+    }
+}
+
+struct Poller {
+    pool: Arc<Pool>,
+    asked: HashMap<Question, Instant>,
+    answers: FuturesUnordered<BoxFuture<'static, (Question, Vec<PollResult>)>>,
+    round: u64,
+    wants_members: bool,
+    wants_alarms: bool,
+    /// The errors in the last status of each endpoint. They change with the alarms.
+    errors: HashMap<String, Vec<String>>,
+    progress: Progress,
+}
 
 /// Polls until the receiver is gone.
 pub async fn run(
     pool: Arc<Pool>,
-    messages: mpsc::Sender<PollResult>,
+    results: mpsc::Sender<PollResult>,
     now: Arc<Notify>,
     every: Duration,
 ) {
+    let mut poller = Poller {
+        pool,
+        asked: HashMap::new(),
+        answers: FuturesUnordered::new(),
+        round: 0,
+        wants_members: true,
+        wants_alarms: true,
+        errors: HashMap::new(),
+        progress: Progress::default(),
+    };
     let mut clock = interval(every);
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut round = 0u64;
+    let (mut ends, mut extra): (Option<Instant>, Option<Instant>) = (None, None);
     loop {
-        // An extra round does not count, because the samples of the charts are a second apart.
-        let regular = tokio::select! {
-            _ = clock.tick() => true,
-            () = now.notified() => {
-                tokio::time::sleep(ROUNDS_APART).await;
-                false
+        let mut found = Vec::new();
+        tokio::select! {
+            biased;
+            Some((question, answers)) = poller.answers.next() => {
+                poller.asked.remove(&question);
+                answers.iter().for_each(|answer| poller.follow_up(answer));
+                found = answers;
             }
-        };
-        let endpoints = pool.endpoints();
-        if endpoints.is_empty() {
-            continue;
+            () = until(ends) => {}
+            // An extra round does not count, because the samples of the charts are a second apart.
+            () = until(extra) => {
+                extra = None;
+                if poller.begin(true) && poller.round == 0 {
+                    ends.get_or_insert(Instant::now() + ROUND_MAX);
+                }
+            }
+            _ = clock.tick(), if ends.is_none() => {
+                ends = poller.begin(false).then(|| Instant::now() + ROUND_MAX.min(every));
+            }
+            () = now.notified() => drop(extra.get_or_insert(Instant::now() + ROUNDS_APART)),
         }
-        let members = !regular || round.is_multiple_of(ROUNDS_PER_MEMBER_LIST);
-        let statuses = endpoints.iter().map(|url| poll(&pool, &messages, url, members));
-        join(join_all(statuses), measure_reads(&pool, &messages, regular)).await;
-        let due = !regular || round.is_multiple_of(ROUNDS_PER_ALARM_LIST);
-        if due
-            && pool.leader_known()
-            && let Ok(alarms) = alarms(&pool).await
-        {
-            // A closed channel is handled at the end of the round.
-            let _ = messages.send(PollResult::Alarms(alarms)).await;
+        if ends.take_if(|ends| poller.asked.is_empty() || *ends <= Instant::now()).is_some() {
+            found.extend(poller.end_round());
         }
-        // The first round counts in any case.
-        if regular || round == 0 {
-            round += 1;
-            if messages.send(PollResult::RoundEnded).await.is_err() {
+        for result in found {
+            if results.send(result).await.is_err() {
                 return;
             }
         }
     }
 }
 
-/// Polls one endpoint: status, member list if it is due, and a linearizable read.
-async fn poll(pool: &Pool, messages: &mpsc::Sender<PollResult>, url: &str, members: bool) {
-    let report = |report: PollResult| messages.send(report);
-    let (rtt_us, mut outcome) = status(pool, url).await;
-    let rank = match &outcome {
-        Ok(status) if status.leader == status.member_id => Rank::Leader,
-        Ok(status) if status.leader == 0 => Rank::Leaderless,
-        Ok(_) => Rank::Follower,
-        Err(_) => Rank::Silent,
-    };
-    pool.set_rank(url, rank);
-    match &mut outcome {
-        Ok(status) => pool.set_cluster_id(status.cluster_id),
-        Err(failure) if pool.cluster_id() == 0 => suggest_https(failure, url),
-        Err(_) => {}
+async fn until(time: Option<Instant>) {
+    match time {
+        Some(time) => sleep_until(time).await,
+        None => std::future::pending().await,
     }
-    let from = outcome.as_ref().ok().map(|status| status.member_id);
-    let votes = outcome.as_ref().is_ok_and(|status| status.leader != 0 && !status.learner);
-    // A closed channel is handled at the end of the round.
-    let _ = report(PollResult::Status { endpoint: url.to_owned(), rtt_us, outcome }).await;
-    let list = async {
-        if let Some(from) = from.filter(|_| members)
-            && let Ok(members) = member_list(pool, url).await
-        {
-            let _ = report(PollResult::Members { from, members }).await;
+}
+
+impl Poller {
+    fn ask(
+        &mut self,
+        question: Question,
+        answer: impl Future<Output = Vec<PollResult>> + Send + 'static,
+    ) {
+        if !self.asked.contains_key(&question) {
+            self.asked.insert(question.clone(), Instant::now());
+            self.answers.push(Box::pin(async move { (question, answer.await) }));
         }
-    };
-    let read = async {
-        if votes {
-            let left = ANSWER_WITHIN.saturating_sub(Duration::from_micros(rtt_us));
-            let answered = answers_read(pool, url, left).await;
-            let endpoint = url.to_owned();
-            let _ = report(PollResult::LinearizableRead { endpoint, answered }).await;
+    }
+
+    /// Begins a round; returns whether there is an endpoint.
+    fn begin(&mut self, is_extra: bool) -> bool {
+        self.wants_members = is_extra || self.round.is_multiple_of(ROUNDS_PER_MEMBER_LIST);
+        self.wants_alarms |= is_extra || self.round.is_multiple_of(ROUNDS_PER_ALARM_LIST);
+        let endpoints = self.pool.endpoints();
+        for endpoint in endpoints.iter().cloned() {
+            let pool = self.pool.clone();
+            self.ask(Question::Status(endpoint.clone()), async move {
+                let (rtt_us, outcome) = status(&pool, &endpoint).await;
+                vec![PollResult::Status { endpoint, rtt_us, outcome }]
+            });
         }
-    };
-    join(list, read).await;
+        for linearizable in [false, true].into_iter().filter(|_| !is_extra) {
+            self.ask(Question::Latency { linearizable }, latency(self.pool.clone(), linearizable));
+        }
+        !endpoints.is_empty()
+    }
+
+    /// Asks what a member can answer, now that its status is known.
+    fn follow_up(&mut self, result: &PollResult) {
+        let PollResult::Status { endpoint, outcome: Ok(status), .. } = result else { return };
+        let (url, from) = (endpoint.clone(), status.member_id);
+        let errors = self.errors.insert(url.clone(), status.errors.clone());
+        self.wants_alarms |= errors.is_some_and(|errors| errors != status.errors);
+        if self.wants_members {
+            let (pool, url) = (self.pool.clone(), url.clone());
+            self.ask(Question::Members(url.clone()), async move {
+                vec![match member_list(&pool, &url).await {
+                    Ok(members) => PollResult::Members { from, members },
+                    Err(failure) => PollResult::NoMembers(failure),
+                }]
+            });
+        }
+        if status.leader != 0 && !status.learner {
+            let suspect = self.progress.is_ahead_of(status).then_some((from, self.progress));
+            self.ask(Question::Read(url.clone()), read(self.pool.clone(), url, suspect));
+            if std::mem::take(&mut self.wants_alarms) {
+                let pool = self.pool.clone();
+                self.ask(Question::Alarms, async move {
+                    vec![alarms(&pool).await.map_or_else(PollResult::NoAlarms, PollResult::Alarms)]
+                });
+            }
+        }
+        self.progress.revision = self.progress.revision.max(status.revision);
+        self.progress.index = self.progress.index.max(status.commit_index);
+    }
+
+    fn end_round(&mut self) -> Vec<PollResult> {
+        self.round += 1;
+        let limit = OVERDUE_AFTER + 2 * self.pool.round_trip();
+        let mut results = Vec::new();
+        for (question, _) in self.asked.iter().filter(|(_, since)| since.elapsed() > limit) {
+            let (Question::Status(url) | Question::Read(url)) = question else { continue };
+            if self.pool.rank(url) < Rank::Slow {
+                self.pool.set_rank(url, Rank::Slow);
+            }
+            let is_read = matches!(question, Question::Read(_));
+            results.push(PollResult::Overdue { endpoint: url.clone(), is_read });
+        }
+        results.push(PollResult::RoundEnded);
+        results
+    }
+}
+
+fn probe(serializable: bool) -> RangeRequest {
+    RangeRequest { key: PROBE_KEY.into(), serializable, count_only: true, ..Default::default() }
 }
 
 /// Whether a member answers a linearizable read. A member that receives heartbeats but cannot reach
 /// the leader reports a normal status, and fails only here. A refusal is an answer as well, because
 /// etcd checks permissions after the ReadIndex round.
-async fn answers_read(pool: &Pool, url: &str, limit: Duration) -> bool {
-    let Ok(channel) = pool.channel(url) else { return true };
-    let request = RangeRequest { key: PROBE_KEY.into(), count_only: true, ..Default::default() };
-    match within(limit, KvClient::new(channel).range(request)).await {
-        Ok(_) => true,
-        Err(failure) => !matches!(failure.kind, FailureKind::Timeout | FailureKind::NoLeader),
+///
+/// After such a read a member has all that was committed before. A `suspect` that is still behind was
+/// restored.
+async fn read(
+    pool: Arc<Pool>,
+    endpoint: String,
+    suspect: Option<(u64, Progress)>,
+) -> Vec<PollResult> {
+    let Ok(wire) = pool.channel(&endpoint) else { return Vec::new() };
+    let outcome = pool.within(READ_WITHIN, kv(wire).range(probe(false))).await;
+    let (answered, is_current) = match (outcome, suspect) {
+        (Ok(answer), Some((member, _))) => {
+            (true, answer.header.is_some_and(|it| it.member_id == member))
+        }
+        (Ok(_), None) => (true, true),
+        (Err(it), _) => (
+            !matches!(it.kind, FailureKind::Timeout | FailureKind::NoLeader),
+            it.kind.proves_quorum(),
+        ),
+    };
+    let mut results = Vec::new();
+    if let Some((member, before)) = suspect.filter(|_| is_current)
+        && let (_, Ok(now)) = status(&pool, &endpoint).await
+        && now.member_id == member
+        && before.is_ahead_of(&now)
+    {
+        results.push(PollResult::Restored { before: before.revision, now: now.revision });
     }
+    results.push(PollResult::LinearizableRead { endpoint, answered });
+    results
 }
 
-/// Measures a linearizable and a serializable read.
-async fn measure_reads(pool: &Pool, messages: &mpsc::Sender<PollResult>, regular: bool) {
-    let Some((_, channel)) = pool.best().into_iter().next() else { return };
-    if !regular {
-        return;
-    }
-    // The login is not part of the latency. If it fails, the read reports that.
-    let _ = channel.ready().await;
-    let read = |serializable: bool| {
-        let mut client =
-            KvClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MOST);
-        async move {
-            let request = RangeRequest {
-                key: PROBE_KEY.into(),
-                serializable,
-                keys_only: true,
-                ..RangeRequest::default()
-            };
-            let started = Instant::now();
-            let outcome = within(ANSWER_WITHIN, client.range(request)).await;
-            let took = started.elapsed().as_micros() as u64;
-            // A refusal is an answer, too: permissions are checked when the read is served.
-            let outcome = match outcome {
-                Err(failure) if failure.kind != FailureKind::Denied => Err(failure),
-                _ => Ok(took),
-            };
-            let report = PollResult::ReadLatency { linearizable: !serializable, outcome };
-            let _ = messages.send(report).await;
-        }
+/// Measures a read through the best endpoint.
+async fn latency(pool: Arc<Pool>, linearizable: bool) -> Vec<PollResult> {
+    let Ok(wire) = pool.any() else { return Vec::new() };
+    let mut took = Duration::ZERO;
+    let read = async {
+        // The login is not part of the latency.
+        wire.ready().await?;
+        let started = Instant::now();
+        let answer = kv(wire).range(probe(!linearizable)).await;
+        took = started.elapsed();
+        answer
     };
-    join(read(true), read(false)).await;
+    let outcome = match pool.within(READ_WITHIN, read).await {
+        Err(failure) if failure.kind == FailureKind::Learner => return Vec::new(),
+        // A refusal is an answer, too: permissions are checked when the read is served.
+        Err(failure) if failure.kind != FailureKind::Denied => Err(failure),
+        _ => Ok(took.as_micros() as u64),
+    };
+    vec![PollResult::ReadLatency { linearizable, outcome }]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_shows_in_the_revision_or_in_the_log() {
+        let seen = Progress { revision: 500, index: 600 };
+        let is_behind = |revision, commit_index| {
+            seen.is_ahead_of(&MemberStatus { revision, commit_index, ..Default::default() })
+        };
+        assert!(!is_behind(500, 599));
+        assert!(is_behind(499, 600));
+        assert!(is_behind(1_000_000_000, 8), "restored with --bump-revision");
+    }
 }

@@ -4,7 +4,7 @@ use super::model::Model;
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Reply, RequestId};
 use crate::widgets::theme::Tone;
-use client::{Failure, FailureKind};
+use client::Failure;
 use operations::edits::{EditRequest, KeyNow};
 
 /// How many keys a message names.
@@ -39,7 +39,7 @@ impl Model {
                 }
                 self.notify(Tone::Good, format!("done: {title}; U undoes it"));
             }
-            Err(failure) if failure.kind == FailureKind::Timeout => {
+            Err(failure) if failure.kind.may_have_applied() => {
                 self.notify(Tone::Bad, format!("no answer: it may or may not be done: {title}"));
             }
             Err(failure) => {

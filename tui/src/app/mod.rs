@@ -9,6 +9,7 @@ mod hints;
 mod lists;
 mod model;
 pub mod palette;
+mod polling;
 pub mod runtime;
 #[cfg(test)]
 mod tests;

@@ -357,7 +357,8 @@ fn unreachable(model: &Model) -> Option<String> {
 /// Whether the first answers have arrived. The second round has the rate of writes and the leader's
 /// member list.
 fn is_settled(model: &Model) -> bool {
-    model.shared.cluster.rounds >= 2 && model.screen().is_loaded(&model.shared)
+    let cluster = &model.shared.cluster;
+    cluster.rounds >= 2 && !cluster.is_connecting() && model.screen().is_loaded(&model.shared)
 }
 
 /// The characters of a frame, without blanks at the end of lines.

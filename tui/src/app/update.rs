@@ -7,7 +7,7 @@
 use super::help::Help;
 use super::model::{Model, Overlay, Toast};
 use super::palette::Palette;
-use crate::cluster::shared::{Shared, effects};
+use crate::cluster::shared::Shared;
 use crate::commands::dialog::{Confirm, Purpose, Question, Subject};
 use crate::commands::{Command, Outbox};
 use crate::keymap::Mode;
@@ -21,8 +21,8 @@ use crate::screens::Screen;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
-use operations::cluster::PollResult;
 use operations::cluster::quorum::Severity;
+use operations::cluster::{PollResult, Polling};
 use operations::edits::{Comparison, EditRequest};
 use operations::level::Level;
 use operations::time::Now;
@@ -40,7 +40,8 @@ impl Model {
     pub fn start(&mut self, now: Now) -> Vec<Effect> {
         self.shared.now = now;
         self.shared.cluster.given.clone_from(&self.shared.session.endpoints);
-        self.out.effects = effects(self.shared.cluster.sync_endpoints());
+        let polling = self.shared.cluster.sync_endpoints();
+        self.follow(polling);
         if self.shared.session.course {
             self.out.send(Effect::StartLiveRequests);
         }
@@ -87,8 +88,8 @@ impl Model {
             }
             Msg::Poll(result) => {
                 let round_ended = result == PollResult::RoundEnded;
-                let effects = effects(self.shared.cluster.on_poll(self.shared.now, result));
-                self.out.effects.extend(effects);
+                let polling = self.shared.cluster.on_poll(self.shared.now, result);
+                self.follow(polling);
                 if round_ended {
                     for screen in self.screens.all_mut() {
                         screen.polled(&self.shared, &mut self.out);
@@ -99,9 +100,8 @@ impl Model {
             Msg::Supervisor(update) => self.on_supervisor(update),
             Msg::SupervisorGone => {
                 let text = self.shared.supervisor_gone_text();
-                let effects =
-                    effects(self.shared.cluster.on_supervisor_gone(self.shared.now, text));
-                self.out.effects.extend(effects);
+                let polling = self.shared.cluster.on_supervisor_gone(self.shared.now, text);
+                self.follow(polling);
             }
             Msg::LeaderMoved { name, outcome } => {
                 match outcome {
@@ -139,13 +139,9 @@ impl Model {
     }
 
     fn on_supervisor(&mut self, update: SupervisorUpdate) {
-        let effects = match update {
-            SupervisorUpdate::View(view) => {
-                effects(self.shared.cluster.on_view(self.shared.now, *view))
-            }
-            SupervisorUpdate::Event(event) => {
-                effects(self.shared.cluster.on_event(self.shared.now, event))
-            }
+        let polling = match update {
+            SupervisorUpdate::View(view) => self.shared.cluster.on_view(self.shared.now, *view),
+            SupervisorUpdate::Event(event) => self.shared.cluster.on_event(self.shared.now, event),
             SupervisorUpdate::Measurements(earlier) => {
                 self.shared.cluster.begin_charts(&earlier, self.shared.now);
                 Vec::new()
@@ -161,7 +157,7 @@ impl Model {
             SupervisorUpdate::Load(progress) => return self.shared.load = progress,
             SupervisorUpdate::DrillEnded(report) => {
                 self.on_drill_ended(*report);
-                vec![Effect::PollNow]
+                vec![Polling::Now]
             }
             SupervisorUpdate::CommandFailed(text) => {
                 self.shared.drills.on_refusal();
@@ -173,7 +169,7 @@ impl Model {
                 Vec::new()
             }
         };
-        self.out.effects.extend(effects);
+        self.follow(polling);
     }
 
     fn on_drill_ended(&mut self, report: DrillOutcome) {
@@ -379,7 +375,7 @@ impl Model {
         }
     }
 
-    fn with_screen(&mut self, work: impl FnOnce(&mut dyn Screen, &Shared, &mut Outbox)) {
+    pub(super) fn with_screen(&mut self, work: impl FnOnce(&mut dyn Screen, &Shared, &mut Outbox)) {
         let mut screens = self.screens.all_mut();
         work(screens.swap_remove(self.current), &self.shared, &mut self.out);
     }

@@ -5,9 +5,8 @@
 
 use super::drills::Drills;
 use crate::messages::access::Identity;
-use crate::messages::effect::Effect;
 use crate::widgets::theme::ContextColor;
-use operations::cluster::{Cluster, Polling};
+use operations::cluster::Cluster;
 use operations::plans::Situation;
 use operations::time::Now;
 
@@ -130,15 +129,7 @@ impl Shared {
     /// Whether reads must be serializable: without a leader only they are answered. Where Status is
     /// denied the leader is unknown, and reads are linearizable.
     pub fn reads_serializable(&self) -> bool {
-        self.cluster.leader().is_none() && !self.cluster.status_is_denied()
+        let cluster = &self.cluster;
+        cluster.has_only_learners() || (cluster.leader().is_none() && !cluster.status_is_denied())
     }
-}
-
-/// The effects that do what an update of the cluster asks for.
-pub fn effects(polling: Vec<Polling>) -> Vec<Effect> {
-    let effect = |it| match it {
-        Polling::Endpoints(urls) => Effect::Poll(urls),
-        Polling::Now => Effect::PollNow,
-    };
-    polling.into_iter().map(effect).collect()
 }

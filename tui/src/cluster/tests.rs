@@ -38,7 +38,7 @@ fn the_loss_of_the_leader_and_the_election_are_in_the_feed() {
 fn a_single_timeout_is_slow_and_two_are_silence() {
     let mut scene = Scene::remote(3, true);
     scene.report(3, Err(timeout()));
-    assert_eq!(cluster(&scene).health().state, State::Healthy);
+    assert_eq!(cluster(&scene).health().state, State::Working);
     assert_eq!(cluster(&scene).rows()[2].state_label(), "slow");
     scene.report(3, Err(timeout()));
     assert_eq!(cluster(&scene).health().state, State::AtRisk);

@@ -75,7 +75,7 @@ pub async fn execute(
         }
         AccessRequest::Enable(password) => enable(pool, password).await?,
         AccessRequest::Disable => {
-            within(CHANGE_WITHIN, auth(pool)?.auth_disable(AuthDisableRequest {})).await?;
+            pool.within(CHANGE_WITHIN, auth(pool)?.auth_disable(AuthDisableRequest {})).await?;
         }
     }
     let (enabled, _) = status(pool).await.unwrap_or_default();
@@ -90,7 +90,7 @@ async fn report(messages: &mpsc::Sender<Msg>, identity: Identity) {
 
 /// Whether authentication is on, and the auth revision.
 async fn status(pool: &Pool) -> Result<(Option<bool>, Option<u64>), Failure> {
-    match within(ANSWER_WITHIN, auth(pool)?.auth_status(AuthStatusRequest {})).await {
+    match pool.within(ANSWER_WITHIN, auth(pool)?.auth_status(AuthStatusRequest {})).await {
         Ok(answer) => Ok((Some(answer.enabled), Some(answer.auth_revision))),
         Err(failure) if matches!(failure.kind, FailureKind::Login | FailureKind::TokenRefused) => {
             without_user(pool).await.ok_or(failure)
@@ -103,7 +103,7 @@ async fn status(pool: &Pool) -> Result<(Option<bool>, Option<u64>), Failure> {
         Err(failure) if failure.kind == FailureKind::NotEtcd => {
             let mut auth = auth(pool)?;
             let login = auth.authenticate(AuthenticateRequest::default());
-            match within(CHANGE_WITHIN, login).await {
+            match pool.within(CHANGE_WITHIN, login).await {
                 Err(refusal) if refusal.kind == FailureKind::AuthenticationOff => {
                     Ok((Some(false), None))
                 }
@@ -124,7 +124,7 @@ async fn status(pool: &Pool) -> Result<(Option<bool>, Option<u64>), Failure> {
 async fn without_user(pool: &Pool) -> Option<(Option<bool>, Option<u64>)> {
     let (_, wire) = pool.best().into_iter().next()?;
     let mut auth = AuthClient::new(wire.within(Session::new(None)));
-    let answer = within(ANSWER_WITHIN, auth.auth_status(AuthStatusRequest {})).await.ok()?;
+    let answer = pool.within(ANSWER_WITHIN, auth.auth_status(AuthStatusRequest {})).await.ok()?;
     if answer.enabled {
         return None;
     }
@@ -153,10 +153,10 @@ fn is_unknown(failure: &Failure) -> bool {
 
 async fn user_roles(pool: &Pool, name: &str) -> Result<Vec<String>, Failure> {
     let request = || AuthUserGetRequest { name: name.to_owned() };
-    let answer = match within(ANSWER_WITHIN, auth(pool)?.user_get(request())).await {
+    let answer = match pool.within(ANSWER_WITHIN, auth(pool)?.user_get(request())).await {
         // The token is from before a change. The next request has a new one.
         Err(failure) if failure.kind == FailureKind::TokenRefused => {
-            within(ANSWER_WITHIN, auth(pool)?.user_get(request())).await?
+            pool.within(ANSWER_WITHIN, auth(pool)?.user_get(request())).await?
         }
         answer => answer?,
     };
@@ -165,7 +165,7 @@ async fn user_roles(pool: &Pool, name: &str) -> Result<Vec<String>, Failure> {
 
 async fn permissions(pool: &Pool, role: &str) -> Result<Vec<Permission>, Failure> {
     let request = AuthRoleGetRequest { role: role.to_owned() };
-    let answer = within(ANSWER_WITHIN, auth(pool)?.role_get(request)).await?;
+    let answer = pool.within(ANSWER_WITHIN, auth(pool)?.role_get(request)).await?;
     let permission = |it: authpb::Permission| Permission {
         kind: match it.perm_type() {
             Type::Read => PermissionKind::Read,
@@ -209,10 +209,10 @@ async fn read(
     let identity = identity(pool, enabled).await;
     report(messages, identity.clone()).await;
     let (users, roles, is_complete) =
-        match within(ANSWER_WITHIN, auth(pool)?.user_list(AuthUserListRequest {})).await {
+        match pool.within(ANSWER_WITHIN, auth(pool)?.user_list(AuthUserListRequest {})).await {
             Ok(answer) => {
                 let request = AuthRoleListRequest {};
-                let roles = within(ANSWER_WITHIN, auth(pool)?.role_list(request)).await?;
+                let roles = pool.within(ANSWER_WITHIN, auth(pool)?.role_list(request)).await?;
                 (answer.users, Some(roles.roles), true)
             }
             Err(failure)
@@ -293,7 +293,7 @@ async fn check_login(pool: &Pool, user: &User) -> Result<(), Failure> {
     let wire = wire.within(Session::new(Some(user.clone())));
     wire.ready().await.map_err(|status| Failure::from(&status))?;
     let request = AuthUserGetRequest { name: user.name.clone() };
-    within(ANSWER_WITHIN, AuthClient::new(wire).user_get(request)).await.map(drop)
+    pool.within(ANSWER_WITHIN, AuthClient::new(wire).user_get(request)).await.map(drop)
 }
 
 /// Creates root anew with this password. Only possible while authentication is off.
@@ -321,7 +321,7 @@ async fn prepare_root(pool: &Pool, password: &Secret) -> Result<(), Failure> {
 /// Enables authentication, and goes on as root.
 async fn enable(pool: &Pool, password: Secret) -> Result<(), Failure> {
     prepare_root(pool, &password).await?;
-    let enabled = within(CHANGE_WITHIN, auth(pool)?.auth_enable(AuthEnableRequest {})).await;
+    let enabled = pool.within(CHANGE_WITHIN, auth(pool)?.auth_enable(AuthEnableRequest {})).await;
     if let Err(failure) = enabled
         && (!failure.kind.is_temporary() || status(pool).await?.0 != Some(true))
     {
@@ -344,7 +344,7 @@ async fn enable(pool: &Pool, password: Secret) -> Result<(), Failure> {
 /// Disables authentication as the user of before, because root could not log in.
 async fn disable_again(pool: &Pool, refusal: &Failure) -> Failure {
     let disabled = async {
-        within(CHANGE_WITHIN, auth(pool)?.auth_disable(AuthDisableRequest {})).await.map(drop)
+        pool.within(CHANGE_WITHIN, auth(pool)?.auth_disable(AuthDisableRequest {})).await.map(drop)
     };
     let text = match disabled.await {
         Ok(()) => format!("root could not log in, so it is off again ({})", refusal.text),

@@ -365,7 +365,8 @@ async fn connect(
         let _ = requests.try_send(create);
     }
     let mut client = WatchClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MOST);
-    let opened = timeout(CREATED_WITHIN, client.watch(ReceiverStream::new(receiver))).await;
+    let opened =
+        timeout(pool.limit(CREATED_WITHIN), client.watch(ReceiverStream::new(receiver))).await;
     let answers = match opened {
         Ok(Ok(response)) => response.into_inner(),
         Ok(Err(status)) => return Err(Failure::from(&status).into()),

@@ -63,10 +63,14 @@ pub async fn follow(clusters: Arc<dyn Clusters>, name: String, messages: mpsc::S
             return;
         }
     };
-    let mut observer = Observer::start(endpoints, credentials, POLL_EVERY);
+    let observe = || Observer::start(endpoints.clone(), credentials.clone(), POLL_EVERY);
+    let mut observer = observe();
     let mut reported = None;
     loop {
         observer.next().await;
+        if observer.gone.is_some() {
+            observer = observe();
+        }
         let health = health_of(&observer.cluster);
         if reported.as_ref() != Some(&health) {
             reported = Some(health.clone());

@@ -128,6 +128,7 @@ impl KeyListing {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use client::key_range::range_start;
     use std::collections::BTreeSet;
 
     fn naive(store: &BTreeSet<Vec<u8>>, prefix: &[u8], flat: bool) -> Vec<Vec<u8>> {

@@ -43,7 +43,11 @@ pub struct Executor {
     pool: Arc<Pool>,
     messages: mpsc::Sender<Msg>,
     poll_now: Arc<Notify>,
+    /// Those that concern the cluster.
     tasks: Tasks,
+    /// Those that go on when another cluster takes its place.
+    lasting: Tasks,
+    every: Duration,
     watch: Option<AbortHandle>,
     change_feed: Option<AbortHandle>,
     scan: Option<AbortHandle>,
@@ -89,19 +93,18 @@ impl Executor {
         let every = refresh.unwrap_or(poll::ROUND);
         let pool = Arc::new(Pool::new(credentials));
         let poll_now = Arc::new(Notify::new());
-        let mut tasks = Tasks::default();
-        let polling = |results| poll::run(pool.clone(), results, poll_now.clone(), every);
-        tasks.spawn(forward(polling, messages.clone(), Msg::Poll));
         let others = clusters.clone().map(|clusters| -> ReachOther {
             Arc::new(move |name, writes| clusters.other(name, writes))
         });
-        Self {
+        let mut executor = Self {
             edits: EditContext { pool: pool.clone(), journal, cluster, others },
             comparison: None,
             pool,
             messages,
             poll_now,
-            tasks,
+            tasks: Tasks::default(),
+            lasting: Tasks::default(),
+            every,
             watch: None,
             change_feed: None,
             scan: None,
@@ -113,7 +116,15 @@ impl Executor {
             tails: HashMap::new(),
             clusters,
             followed: Vec::new(),
-        }
+        };
+        executor.poll();
+        executor
+    }
+
+    fn poll(&mut self) {
+        let polling =
+            |results| poll::run(self.pool.clone(), results, self.poll_now.clone(), self.every);
+        self.tasks.spawn(forward(polling, self.messages.clone(), Msg::Poll));
     }
 
     /// Executes an effect that concerns other clusters; returns any other.
@@ -154,7 +165,7 @@ impl Executor {
                 self.followed.drain(..).for_each(|task| task.abort());
                 for name in names {
                     let task = clusters::follow(clusters.clone(), name, self.messages.clone());
-                    self.followed.push(self.tasks.spawn(task));
+                    self.followed.push(self.lasting.spawn(task));
                 }
             }
             other => return Some(other),
@@ -295,6 +306,11 @@ impl Executor {
                 self.poll_now.notify_one();
             }
             Effect::PollNow => self.poll_now.notify_one(),
+            Effect::ForgetCluster => {
+                self.tasks = Tasks::default();
+                pool.forget_cluster();
+                self.poll();
+            }
             Effect::Compare(id, comparison) => {
                 stop(&mut self.comparison);
                 let compare = |found| self.edits.clone().compare(comparison, found);
@@ -321,7 +337,7 @@ impl Executor {
             }
             Effect::UnfollowChanges => stop(&mut self.change_feed),
             Effect::StartLiveRequests => {
-                self.tasks.spawn(live_requests::run(pool, messages));
+                self.lasting.spawn(live_requests::run(pool, messages));
             }
             Effect::Scan { generation, prefix, needle, revision, serializable } => {
                 let search = KeySearch::parse(&needle).unwrap_or_default();
@@ -343,7 +359,7 @@ impl Executor {
                 stop(&mut self.opening);
                 let open = self.open_snapshot.clone();
                 let task = snapshot::open(open, messages, (generation, file));
-                self.opening = Some(self.tasks.spawn(task));
+                self.opening = Some(self.lasting.spawn(task));
             }
             Effect::CancelOpening => stop(&mut self.opening),
             Effect::CompleteFile(typed) => self.complete_file(typed),
@@ -384,7 +400,7 @@ impl Executor {
             let (node, path) = file.clone();
             let messages = self.messages.clone();
             if let Entry::Vacant(vacant) = self.tails.entry(file) {
-                vacant.insert(self.tasks.spawn(tail::run(node, path, messages)));
+                vacant.insert(self.lasting.spawn(tail::run(node, path, messages)));
             }
         }
     }

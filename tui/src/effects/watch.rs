@@ -115,7 +115,8 @@ async fn follow(
         let _ = sender.try_send(request);
     }
     let mut client = WatchClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MOST);
-    let opened = timeout(CREATED_WITHIN, client.watch(ReceiverStream::new(receiver))).await;
+    let opened =
+        timeout(pool.limit(CREATED_WITHIN), client.watch(ReceiverStream::new(receiver))).await;
     let Ok(Ok(response)) = opened else { return Err(Lost::default()) };
     let mut stream: Streaming<WatchResponse> = response.into_inner();
     let mut gathered = Gathered::default();

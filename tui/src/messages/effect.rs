@@ -16,6 +16,8 @@ pub enum Effect {
     Poll(Vec<String>),
     /// Poll now, without waiting for the next round.
     PollNow,
+    /// End all work on the cluster, and belong to the one that answers next.
+    ForgetCluster,
     List(RequestId, ListQuery),
     Get {
         id: RequestId,
@@ -222,6 +224,7 @@ impl Effect {
             Self::Supervisor(command) => !matches!(command, SupervisorCommand::SaveCourse(_)),
             Self::Poll(_)
             | Self::PollNow
+            | Self::ForgetCluster
             | Self::List(..)
             | Self::PlanEdit { .. }
             | Self::StopEdit(_)

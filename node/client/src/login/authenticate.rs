@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 use super::{Login, PLACEHOLDER, User};
 
 /// Timeout of a login: the server hashes the password and needs a quorum.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(6);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Authenticates the user; a wrong name or password yields [`Login::Refused`].
 ///
@@ -41,16 +41,17 @@ fn refused(why: &str) -> Login {
     Login::Refused { why: why.to_owned(), since: Instant::now() }
 }
 
-/// Whether the connection or the quorum failed, rather than the user's credentials.
+/// Whether the connection, the quorum or a learner failed, rather than the user's credentials.
 fn is_temporary(status: &Status) -> bool {
-    matches!(
-        status.code(),
-        Code::Unavailable
-            | Code::DeadlineExceeded
-            | Code::Cancelled
-            | Code::Unknown
-            | Code::Internal
-            | Code::ResourceExhausted
-            | Code::Unimplemented
-    )
+    Failure::from(status).kind == FailureKind::Learner
+        || matches!(
+            status.code(),
+            Code::Unavailable
+                | Code::DeadlineExceeded
+                | Code::Cancelled
+                | Code::Unknown
+                | Code::Internal
+                | Code::ResourceExhausted
+                | Code::Unimplemented
+        )
 }

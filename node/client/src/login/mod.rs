@@ -93,6 +93,26 @@ impl Session {
         Arc::new(Self { user: RwLock::default(), login: watch::Sender::new(login) })
     }
 
+    /// A session with the present token, which never logs in.
+    pub(crate) fn without_password(&self) -> Arc<Self> {
+        match &*self.login.borrow() {
+            Login::Token { value, .. } => Self::with_token(value.clone()),
+            _ => Self::new(None),
+        }
+    }
+
+    /// Discards a token that was refused, as soon as it is old enough for that.
+    async fn renew(&self, token: &HeaderValue) {
+        let since = match &*self.login.borrow() {
+            Login::Token { value, since } if value == token && value != PLACEHOLDER => Some(*since),
+            _ => None,
+        };
+        if let Some(since) = since {
+            tokio::time::sleep_until(since + TOKEN_AGE_MIN).await;
+        }
+        self.discard(token);
+    }
+
     /// Whether requests carry a token or will log in: a user is configured and was not refused.
     pub fn has_login(&self) -> bool {
         matches!(&*self.login.borrow(), Login::Token { .. } | Login::Wanted)

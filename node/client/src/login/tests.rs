@@ -152,10 +152,9 @@ async fn every_request_has_a_token_even_if_authentication_is_enabled_later() {
 async fn requests_have_tokens(etcd: Arc<Mutex<Etcd>>, wire: Wire) {
     read(&wire).await.unwrap();
     etcd.lock().password = Some("secret");
-    assert!(read(&wire).await.unwrap_err().contains("invalid auth token"));
-    read(&wire).await.unwrap();
+    read(&wire).await.expect("a refused token is renewed, and the read is sent again");
     let tokens = etcd.lock().reads.clone();
-    assert!(tokens.iter().all(Option::is_some), "{tokens:?}");
+    assert_eq!(tokens.iter().flatten().count(), 3, "{tokens:?}");
     assert_eq!(tokens.last().unwrap().as_deref(), Some("alice.1"));
 }
 

@@ -1,9 +1,12 @@
 //! A connection to one member that adds the session's auth token to every request.
 
 use crate::FailureKind;
+use futures::{StreamExt as _, stream};
+use http_body_util::{BodyStream, Full, StreamBody};
 use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tower::ServiceExt as _;
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
@@ -18,6 +21,11 @@ use tower::Service;
 use super::{Login, Session, User, authenticate};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// The methods whose requests are a stream, which cannot be sent again.
+const STREAMS: [&str; 2] = ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseKeepAlive"];
+/// New logins for one request.
+const LOGINS_MAX: u32 = 2;
 
 /// A running login over this connection, shared by all requests that wait for it.
 type Attempt = Shared<BoxFuture<'static, Result<(), Status>>>;
@@ -74,6 +82,34 @@ impl Wire {
         }
     }
 
+    /// Sends a request, and sends it again after a new login if its token was refused. A member
+    /// applies no such request.
+    async fn call_with_logins(
+        self,
+        mut channel: Channel,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, Error> {
+        let (head, body) = request.into_parts();
+        let body = body.collect().await?.to_bytes();
+        let mut logins = 0;
+        loop {
+            let mut request = Request::from_parts(head.clone(), Body::new(Full::new(body.clone())));
+            let Some(token) = self.token().await? else { return Ok(channel.call(request).await?) };
+            request.headers_mut().insert("token", token.clone());
+            let (head, mut body) = channel.call(request).await?.into_parts();
+            // etcd 3.7 sends headers first, and the error behind them.
+            let first = body.frame().await;
+            let trailers = first.as_ref().and_then(|frame| frame.as_ref().ok()?.trailers_ref());
+            if logins == LOGINS_MAX || !is_token_refused(trailers.unwrap_or(&head.headers)) {
+                let frames = stream::iter(first).chain(BodyStream::new(body));
+                return Ok(Response::from_parts(head, Body::new(StreamBody::new(frames))));
+            }
+            logins += 1;
+            self.session.renew(&token).await;
+            channel.ready().await?;
+        }
+    }
+
     /// Joins the running login of this connection, or starts one.
     fn attempt(&self, user: User) -> Attempt {
         let mut running = self.attempt.lock();
@@ -116,6 +152,10 @@ impl Service<Request<Body>> for Wire {
         let wire = self.clone();
         // The channel that `poll_ready` checked must send the request; its clone stays here.
         let mut ready = std::mem::replace(&mut self.channel, wire.channel.clone());
+        let is_stream = STREAMS.contains(&request.uri().path());
+        if !is_stream && wire.session.user.read().is_some() {
+            return Box::pin(wire.call_with_logins(ready, request));
+        }
         Box::pin(async move {
             let token = wire.token().await?;
             if let Some(token) = &token {

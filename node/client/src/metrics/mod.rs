@@ -34,7 +34,7 @@ const FAILURES: [&str; 7] = [
 
 /// Reads the page of the member at this URL.
 pub async fn read(pool: &Pool, url: &str) -> Result<MetricsPage, Failure> {
-    let page = pool.credentials().connector.page(url, "/metrics", READ_WITHIN).await?;
+    let page = pool.credentials().connector.page(url, "/metrics", pool.limit(READ_WITHIN)).await?;
     // A large page takes some milliseconds.
     let parsed = tokio::task::spawn_blocking(move || parse(&String::from_utf8_lossy(&page))).await;
     match parsed {

@@ -149,7 +149,8 @@ async fn open(transport: &Transport, member: u64, urls: &[String]) -> Result<Acc
         written.map_err(|error| error.to_string())?;
     }
     let configure = |endpoint| configure(endpoint, limit, limit);
-    let channel = transport.dialer.connect_lazily(url, 2 * limit, |_, error| error, configure)?;
+    let channel =
+        transport.dialer.connect_lazily(url, 2 * limit, |_, dialling| dialling, configure)?;
     Ok(Accepted { stream, answers, channel, urls: urls.to_vec(), protocol })
 }
 

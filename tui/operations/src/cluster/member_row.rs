@@ -4,8 +4,8 @@
 
 use super::{Cluster, EndpointState};
 use crate::time::Now;
-use client::Failure;
 use client::members::{Member, MemberStatus};
+use client::{Failure, FailureKind};
 use health::Seen;
 use protocol::{NodeState, NodeView, Role};
 use text::natural;
@@ -52,6 +52,10 @@ impl MemberRow {
         matches!(self.reach, Reach::Answers | Reach::Slow) && !frozen
     }
 
+    fn is_foreign(&self) -> bool {
+        self.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::OtherCluster)
+    }
+
     fn is_denied(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.kind.is_about_rights())
     }
@@ -61,13 +65,17 @@ impl MemberRow {
     pub fn seen(&self, led: bool) -> Seen {
         let joined = self.endpoint.is_some() || self.named;
         match &self.failure {
+            _ if self.node.is_none() && self.reach == Reach::Slow && !self.cut_off => {
+                Seen::Unseen("an answer is overdue".to_owned())
+            }
             _ if self.serves(led) => Seen::Serves,
             _ if self.node.is_some() || !joined => Seen::Lost,
-            Some(failure) if self.status.is_none() || self.is_denied() => {
+            // Only a refused connection shows that a process has ended.
+            Some(failure) if self.status.is_none() || !failure.kind.is_about_connection() => {
                 Seen::Unseen(failure.text.clone())
             }
             None if self.endpoint.is_none() => {
-                Seen::Unseen("another member answers at its address".to_owned())
+                Seen::Unseen("it has no address of its own here".to_owned())
             }
             None if self.status.is_none() => Seen::Unseen("not asked yet".to_owned()),
             _ => Seen::Lost,
@@ -93,7 +101,9 @@ impl MemberRow {
             (None, Reach::Answers) => "up",
             (None, Reach::Slow) => "slow",
             (None, Reach::Silent) if self.is_denied() => "no access",
+            (None, Reach::Silent) if self.is_foreign() => "not seen",
             (None, Reach::Silent) => "unreachable",
+            (None, Reach::NotPolled) if self.endpoint.is_none() && self.named => "not seen",
             (None, Reach::NotPolled) if self.endpoint.is_none() => "not started",
             (None, Reach::NotPolled) => "asking",
         }
@@ -121,12 +131,14 @@ impl MemberRow {
     fn of_endpoint(endpoint: &EndpointState, node: Option<&NodeView>) -> Self {
         let reach = match (&endpoint.failure, endpoint.answers()) {
             (None, false) => Reach::NotPolled,
+            (None, true) if endpoint.overdue.contains(&true) => Reach::Slow,
             (None, true) => Reach::Answers,
             (Some(_), true) => Reach::Slow,
             (Some(_), false) => Reach::Silent,
         };
         Self {
             id: endpoint.status.as_ref().map(|s| s.member_id),
+            voter: endpoint.status.as_ref().is_some_and(|s| !s.learner),
             reach,
             status: endpoint.status.clone(),
             answered: endpoint.answered,

@@ -18,8 +18,8 @@ use crate::time::Now;
 use client::members::{Alarm, Member, MemberStatus};
 use client::{Failure, FailureKind};
 use growth::Growth;
-use health::{Facts, Health, State, Voter};
-use member_row::MemberRow;
+use health::{Facts, Health, Seen, State, Voter};
+use member_row::{MemberRow, Reach};
 use protocol::{ClusterView, LinkView, NodeView};
 use quorum::Voters;
 use revision_times::RevisionTimes;
@@ -52,6 +52,10 @@ pub struct EndpointState {
     pub timeouts: u32,
     /// Consecutive linearizable reads without an answer.
     pub failed_reads: u32,
+    /// Whether the answer to Status is overdue, and whether that to a read is.
+    pub overdue: [bool; 2],
+    /// Whether it has been asked for a linearizable read, with any outcome.
+    pub was_read: bool,
     /// Since when it has reported no leader.
     pub leaderless: Option<Now>,
 }
@@ -88,6 +92,14 @@ impl EndpointState {
     }
 }
 
+/// Why the members are not known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Unlisted {
+    /// etcd's gRPC proxy lists itself in their place.
+    Proxy,
+    Refused(Failure),
+}
+
 /// An entry of the event feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeedEvent {
@@ -106,7 +118,11 @@ pub struct Cluster {
     pub members: Vec<Member>,
     /// The member whose list this is.
     pub members_from: u64,
+    /// Why there is no member list, after a member was asked for it.
+    pub unlisted: Option<Unlisted>,
     pub alarms: Vec<Alarm>,
+    /// How the last question for the alarms has ended.
+    pub alarms_asked: Option<Result<(), Failure>>,
     /// The supervisor's view of a local cluster; empty for a remote one.
     pub view: ClusterView,
     /// Whether the supervisor has ended.
@@ -193,16 +209,6 @@ impl Cluster {
         self.answers().map(|s| s.term).max()
     }
 
-    /// The cluster ids that were reported. More than one means that the endpoints belong to
-    /// different clusters.
-    pub fn cluster_ids(&self) -> Vec<u64> {
-        let mut ids: Vec<u64> =
-            self.answers().map(|s| s.cluster_id).filter(|id| *id != 0).collect();
-        ids.sort_unstable();
-        ids.dedup();
-        ids
-    }
-
     pub fn voters(&self) -> Voters {
         let rows = self.rows_without_roles();
         let voters = || rows.iter().filter(|row| row.voter);
@@ -226,7 +232,23 @@ impl Cluster {
         {
             health.reason.clone_from(&refusal.text);
         }
-        health
+        match (&self.unlisted, self.answers().next()) {
+            (Some(_), Some(status)) if status.leader == 0 && health.state == State::Unknown => {
+                let reason =
+                    "the member that answers has no leader; the others are not known".into();
+                Health { state: State::NoLeader, reason }
+            }
+            (Some(Unlisted::Proxy), _) if health.state == State::Working => Health {
+                reason: "a quorum answers through a gRPC proxy, which hides the members".into(),
+                ..health
+            },
+            (Some(_), Some(status)) if status.learner && health.state == State::Unknown => Health {
+                reason: "only a learner answers, which refuses most calls: connect to a voter"
+                    .into(),
+                ..health
+            },
+            _ => health,
+        }
     }
 
     fn reported_health(&self) -> Option<Health> {
@@ -246,9 +268,37 @@ impl Cluster {
 
     /// Whether the first polls are still running: until then every count is too low.
     pub fn is_connecting(&self) -> bool {
-        let listed = !self.members.is_empty() || self.answers().next().is_none();
+        let listed = self.was_listed() || self.answers().next().is_none();
         let complete = listed && self.all_polled() && !self.is_starting();
         self.announced.health.is_none() && !complete
+    }
+
+    fn was_listed(&self) -> bool {
+        !self.members.is_empty() || self.unlisted.is_some()
+    }
+
+    /// Whether every question that can be asked has had an answer or has failed.
+    pub fn is_surveyed(&self) -> bool {
+        let is_led = |status: &MemberStatus| status.leader != 0 && !status.learner;
+        let was_asked = |it: &EndpointState| {
+            it.failure.is_some()
+                || it.status.as_ref().is_some_and(|status| it.was_read || !is_led(status))
+        };
+        self.endpoints.iter().all(was_asked)
+            && (self.was_listed() || self.answers().next().is_none())
+            && (self.alarms_asked.is_some() || !self.answers().any(is_led))
+    }
+
+    /// Why no member answers, if every endpoint has failed.
+    pub fn unreachable(&self) -> Option<&Failure> {
+        let is_silent = |it: &EndpointState| !it.answers() && it.failure.is_some();
+        let first = self.endpoints.first().filter(|_| self.endpoints.iter().all(is_silent))?;
+        self.refusal().or(first.failure.as_ref())
+    }
+
+    /// Whether only learners answer. They serve no linearizable reads.
+    pub fn has_only_learners(&self) -> bool {
+        self.answers().next().is_some() && self.answers().all(|status| status.learner)
     }
 
     /// The failure of a member that refuses this user.
@@ -265,11 +315,35 @@ impl Cluster {
             kind: alarm.kind.clone(),
             member: self.member_name(alarm.member),
         };
+        let listed = !self.members.is_empty() || !self.nodes().is_empty();
+        let mut voters: Vec<Voter> =
+            rows.iter().filter(|row| listed && row.voter).map(voter).collect();
+        self.weigh_silence(&rows, &mut voters);
         Facts {
-            voters: rows.iter().filter(|row| row.voter).map(voter).collect(),
+            voters,
             led,
             read: self.read_in.map(|round| Duration::from_secs(self.rounds - round)),
             alarms: self.alarms.iter().map(alarm).collect(),
+        }
+    }
+
+    /// A member that is silent here may serve others. It counts against the quorum only if one that
+    /// answers has no leader or cannot read.
+    fn weigh_silence(&self, rows: &[MemberRow], voters: &mut [Voter]) {
+        let is_failing =
+            rows.iter().any(|row| row.voter && row.healthy() && (row.cut_off || row.leaderless()));
+        let lost = voters.iter().filter(|voter| voter.seen == Seen::Lost).count();
+        let has_quorum = voters.len() - lost >= health::quorum(voters.len());
+        let is_leaderless = is_failing && self.leader().is_none();
+        for (voter, row) in voters.iter_mut().zip(rows.iter().filter(|row| row.voter)) {
+            let Some(failure) = row.failure.as_ref().filter(|_| row.node.is_none()) else {
+                continue;
+            };
+            if is_leaderless && row.status.is_some() && row.reach == Reach::Silent {
+                voter.seen = Seen::Lost;
+            } else if voter.seen == Seen::Lost && !has_quorum && !is_failing {
+                voter.seen = Seen::Unseen(failure.text.clone());
+            }
         }
     }
 

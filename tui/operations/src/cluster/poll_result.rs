@@ -20,12 +20,25 @@ pub enum PollResult {
         from: u64,
         members: Vec<Member>,
     },
+    /// Why a member did not list the members.
+    NoMembers(Failure),
     Alarms(Vec<Alarm>),
+    NoAlarms(Failure),
+    /// The endpoint has not answered Status, or a linearizable read, for longer than is usual.
+    Overdue {
+        endpoint: String,
+        is_read: bool,
+    },
+    /// The cluster has lost what it had committed: its revision before, and now.
+    Restored {
+        before: i64,
+        now: i64,
+    },
     /// The latency of a read through the best endpoint, in microseconds.
     ReadLatency {
         linearizable: bool,
         outcome: Result<u64, Failure>,
     },
-    /// Every endpoint has answered or timed out.
+    /// Every endpoint has answered, or the time of the round is over.
     RoundEnded,
 }

@@ -1,7 +1,7 @@
 //! Takes poll results and the supervisor's updates into the cluster, and writes the event
 //! feed.
 
-use super::{Cluster, EndpointState, normal_url};
+use super::{Cluster, EndpointState, Unlisted, normal_url};
 use crate::cluster::PollResult;
 use crate::cluster::samples::Sample;
 use crate::level::Level;
@@ -55,6 +55,9 @@ pub enum Polling {
     Endpoints(Vec<String>),
     /// Do not wait for the next round.
     Now,
+    /// The cluster that was observed is gone: see [`Cluster::begin_anew`]. `is_other` if the new one has
+    /// another id.
+    Anew { why: String, is_other: bool },
 }
 
 impl Cluster {
@@ -64,16 +67,35 @@ impl Cluster {
         match result {
             PollResult::Status { endpoint, rtt_us, outcome } => {
                 self.on_status(&endpoint, rtt_us, outcome);
+                return self.replaced().into_iter().collect();
             }
             PollResult::LinearizableRead { endpoint, answered } => {
                 let state = self.endpoints.iter_mut().find(|it| it.url == endpoint);
                 if let Some(state) = state {
                     state.failed_reads = if answered { 0 } else { state.failed_reads + 1 };
+                    (state.overdue[1], state.was_read) = (false, true);
                 }
                 self.announce_health();
             }
             PollResult::Members { from, members } => return self.on_members(from, members),
+            PollResult::NoMembers(failure) => {
+                if self.members.is_empty() && !failure.kind.is_temporary() {
+                    self.unlisted = Some(Unlisted::Refused(failure));
+                }
+            }
             PollResult::Alarms(alarms) => self.on_alarms(alarms),
+            PollResult::NoAlarms(failure) => self.alarms_asked = Some(Err(failure)),
+            PollResult::Overdue { endpoint, is_read } => {
+                if let Some(state) = self.endpoints.iter_mut().find(|it| it.url == endpoint) {
+                    state.overdue[usize::from(is_read)] = true;
+                }
+            }
+            PollResult::Restored { before, now } => {
+                let why = format!(
+                    "the cluster was restored or created anew: it was at revision {before}, and is at {now}"
+                );
+                return vec![Polling::Anew { why, is_other: false }];
+            }
             PollResult::ReadLatency { linearizable, outcome } => {
                 let proves_quorum = match &outcome {
                     Ok(_) => true,
@@ -91,6 +113,32 @@ impl Cluster {
             PollResult::RoundEnded => self.on_round_ended(),
         }
         Vec::new()
+    }
+
+    /// Whether another cluster has taken the place of this one: none of its members answers, and the
+    /// other one does at an address that the user gave.
+    fn replaced(&self) -> Option<Polling> {
+        let is_ours = |url: &str| {
+            self.given.iter().any(|given| normal_url(given) == url)
+                || self.nodes().iter().any(|node| node.client_url == url)
+        };
+        let mut failures = self
+            .endpoints
+            .iter()
+            .filter(|it| is_ours(&it.url))
+            .filter_map(|it| it.failure.as_ref());
+        let other = failures.find(|failure| failure.kind == FailureKind::OtherCluster)?;
+        let was_seen = self.endpoints.iter().any(|endpoint| endpoint.status.is_some());
+        let why = format!("the cluster was restored or replaced: {}", other.text);
+        (was_seen && self.unreachable().is_some()).then_some(Polling::Anew { why, is_other: true })
+    }
+
+    /// Forgets all that was observed of the members, and says why.
+    pub fn begin_anew(&mut self, why: &str) -> Vec<Polling> {
+        let Self { given, now, view, supervisor_gone, events, .. } = std::mem::take(self);
+        *self = Self { given, now, view, supervisor_gone, events, ..Self::default() };
+        self.note(now, Level::Warn, why);
+        self.sync_endpoints()
     }
 
     fn on_status(&mut self, url: &str, rtt_us: u64, outcome: Result<MemberStatus, Failure>) {
@@ -171,6 +219,11 @@ impl Cluster {
     }
 
     fn on_members(&mut self, from: u64, mut members: Vec<Member>) -> Vec<Polling> {
+        if members.iter().all(|member| member.id == 0) {
+            self.unlisted = self.members.is_empty().then_some(Unlisted::Proxy);
+            return Vec::new();
+        }
+        self.unlisted = None;
         if !self.is_current_list(from) {
             return Vec::new();
         }
@@ -189,6 +242,7 @@ impl Cluster {
     }
 
     fn on_alarms(&mut self, alarms: Vec<Alarm>) {
+        self.alarms_asked = Some(Ok(()));
         let before = std::mem::replace(&mut self.alarms, alarms);
         let after = self.alarms.clone();
         for alarm in after.iter().filter(|alarm| !before.contains(alarm)) {
@@ -314,8 +368,16 @@ impl Cluster {
                     && endpoint.status.as_ref().is_some_and(|s| s.member_id == member.id)
             });
             let known = member.client_urls.iter().any(|url| wanted.contains(url));
-            if !polled && !known {
-                wanted.extend(member.client_urls.first().cloned());
+            if polled || known {
+                continue;
+            }
+            // Its next URL is tried if one has never answered.
+            for url in &member.client_urls {
+                wanted.push(url.clone());
+                let state = self.endpoints.iter().find(|endpoint| endpoint.url == *url);
+                if state.is_none_or(|it| it.status.is_some() || it.failure.is_none()) {
+                    break;
+                }
             }
         }
         if wanted.iter().eq(self.endpoints.iter().map(|endpoint| &endpoint.url)) {
@@ -335,6 +397,7 @@ impl Cluster {
 
 impl EndpointState {
     fn take(&mut self, rtt_us: u64, outcome: Result<MemberStatus, Failure>, now: Now) {
+        self.overdue[0] = false;
         match outcome {
             Ok(status) => {
                 match status.leader {

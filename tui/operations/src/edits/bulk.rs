@@ -1,14 +1,15 @@
 //! Edits that take their contents from other keys or from a file, and the export to a file.
 
+use super::Progress;
 use super::key_change::KeyChange;
 use super::plan::Planner;
 use super::saved_file::SavedFile;
-use super::transaction::{OPERATIONS_MOST, found, read};
-use super::{Progress, send};
 use crate::edits::{Content, EditUpdate};
 use crate::exchange::{self, Exporter, Format, Record};
 use client::key_range::KeyRange;
+use client::keys::versions;
 use client::pages::Pages;
+use client::pool::OPERATIONS_MOST;
 use client::{Failure, Pool};
 use proto::mvccpb::KeyValue;
 use std::collections::HashSet;
@@ -50,7 +51,7 @@ impl Planner<'_> {
                 .collect();
             for copies in copies.chunks(OPERATIONS_MOST) {
                 let keys = copies.iter().map(|(key, _)| key.as_slice());
-                let now = found(send(self.pool, read(keys)).await?);
+                let now = versions(self.pool, keys.collect()).await?;
                 for ((key, kv), now) in copies.iter().zip(now) {
                     let new = Content { value: kv.value.to_vec(), lease: kv.lease };
                     self.add(KeyChange::new(key, now, Some(new))).await?;
@@ -91,7 +92,7 @@ impl Planner<'_> {
                 }
             }
             let keys = chunk.iter().map(|record| record.key.as_slice());
-            let now = found(send(self.pool, read(keys)).await?);
+            let now = versions(self.pool, keys.collect()).await?;
             for (record, now) in chunk.into_iter().zip(now) {
                 let lease = now.as_ref().map_or(0, |now| now.lease);
                 let new = Content { value: record.value, lease };

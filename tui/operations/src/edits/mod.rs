@@ -22,7 +22,8 @@ mod write;
 use crate::history;
 use crate::journal::{Journal, JournalEntry};
 use client::keys::kv;
-use client::{Credentials, Failure, FailureKind, Pool, members, within};
+use client::pool::OPERATIONS_MOST;
+use client::{Credentials, Failure, FailureKind, Pool, members};
 use futures::future::BoxFuture;
 use key_change::{KeyChange, conflicts};
 use plan::Planner;
@@ -36,7 +37,6 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use transaction::{OPERATIONS_MOST, found, read};
 
 pub use comparison::*;
 pub use request::*;
@@ -115,7 +115,7 @@ impl EditContext {
             return Err(Failure::local("this edit needs a preview"));
         };
         let keys = edits.iter().map(|edit| edit.key.as_slice());
-        let now = found(send(&self.pool, read(keys)).await?);
+        let now = client::keys::versions(&self.pool, keys.collect()).await?;
         let changed = conflicts(edits, &now);
         if !changed.is_empty() {
             return Ok(ShortEdit::Conflict(changed));
@@ -433,7 +433,7 @@ async fn send(pool: &Pool, request: TxnRequest) -> Result<TxnResponse, Failure> 
 async fn header(pool: &Pool) -> Result<ResponseHeader, Failure> {
     let channel = pool.any()?;
     let mut client = MaintenanceClient::new(channel);
-    let status = within(ANSWER_WITHIN, client.status(StatusRequest {})).await?;
+    let status = pool.within(ANSWER_WITHIN, client.status(StatusRequest {})).await?;
     Ok(status.header.unwrap_or_default())
 }
 

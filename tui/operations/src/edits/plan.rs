@@ -3,12 +3,13 @@
 use super::etcdctl::FirstChanges;
 use super::key_change::{KeyChange, revision};
 use super::saved_file::{Reader, SavedFile, Writer};
-use super::transaction::{OPERATIONS_MOST, found, read};
-use super::{Progress, disk_failure, send};
+use super::{Progress, disk_failure};
 use crate::edits::{EditPreview, KeyEdit};
 use crate::journal::{Journal, JournalEntry};
 use client::key_range::KeyRange;
+use client::keys::versions;
 use client::pages::Pages;
+use client::pool::OPERATIONS_MOST;
 use client::{Failure, Pool};
 use std::collections::HashMap;
 use std::io;
@@ -72,7 +73,7 @@ impl<'a> Planner<'a> {
     ) -> Result<(), Failure> {
         for (index, edits) in edits.chunks(OPERATIONS_MOST).enumerate() {
             let keys = edits.iter().map(|edit| edit.key.as_slice());
-            let now = found(send(self.pool, read(keys)).await?);
+            let now = versions(self.pool, keys.collect()).await?;
             for (edit, now) in edits.iter().zip(now) {
                 if revision(now.as_ref()) == edit.expect {
                     self.add(KeyChange::new(&edit.key, now, edit.new.clone())).await?;
@@ -109,7 +110,7 @@ impl<'a> Planner<'a> {
                 return Ok(());
             }
             let keys = chunk.iter().map(|change| &change.before.key[..]);
-            let now = found(send(self.pool, read(keys)).await?);
+            let now = versions(self.pool, keys.collect()).await?;
             seen += chunk.len() as u64;
             for (change, now) in chunk.iter().zip(now) {
                 if change.is_undone(now.as_ref()) {

@@ -3,21 +3,13 @@
 use super::key_change::KeyChange;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
 };
 use proto::mvccpb::KeyValue;
 
-/// What etcd accepts in one transaction, unless `--max-txn-ops` says otherwise.
-pub const OPERATIONS_MOST: usize = 128;
 /// Below etcd's limit for a request, 1.5 MiB unless `--max-request-bytes` says otherwise.
 pub const BYTES_MOST: usize = 1024 * 1024;
-
-/// Reads all keys at one revision.
-pub fn read<'a>(keys: impl Iterator<Item = &'a [u8]>) -> TxnRequest {
-    TxnRequest { success: reads(keys), ..TxnRequest::default() }
-}
 
 /// Makes all changes if none of the keys was written since, and reads the keys otherwise.
 pub fn write(changes: &[KeyChange]) -> TxnRequest {
@@ -28,25 +20,24 @@ pub fn write(changes: &[KeyChange]) -> TxnRequest {
     }
 }
 
+/// The request that gives a key its new value; `None` for a deletion.
+pub fn put(change: &KeyChange) -> Option<PutRequest> {
+    let after = change.after.as_ref()?;
+    // An unchanged lease is not named: that needs a permission for all keys of the lease.
+    let keeps = change.existed() && after.lease == change.before.lease;
+    Some(PutRequest {
+        key: change.before.key.clone(),
+        value: after.value.clone(),
+        lease: if keeps { 0 } else { after.lease },
+        ignore_lease: keeps,
+        ..PutRequest::default()
+    })
+}
+
 fn operation(change: &KeyChange) -> RequestOp {
     let key = change.before.key.clone();
-    let request = match &change.after {
-        Some(after) => {
-            // An unchanged lease is not named: that needs a permission for all keys of the lease.
-            let keeps = change.existed() && after.lease == change.before.lease;
-            Request::RequestPut(PutRequest {
-                key,
-                value: after.value.clone(),
-                lease: if keeps { 0 } else { after.lease },
-                ignore_lease: keeps,
-                ..PutRequest::default()
-            })
-        }
-        None => {
-            Request::RequestDeleteRange(DeleteRangeRequest { key, ..DeleteRangeRequest::default() })
-        }
-    };
-    RequestOp { request: Some(request) }
+    let delete = || Request::RequestDeleteRange(DeleteRangeRequest { key, ..Default::default() });
+    RequestOp { request: Some(put(change).map_or_else(delete, Request::RequestPut)) }
 }
 
 fn is_unchanged(change: &KeyChange) -> Compare {
@@ -71,11 +62,7 @@ fn reads<'a>(keys: impl Iterator<Item = &'a [u8]>) -> Vec<RequestOp> {
 
 /// What a transaction has read, in the order of the keys.
 pub fn found(answer: TxnResponse) -> Vec<Option<KeyValue>> {
-    let found = answer.responses.into_iter().map(|it| match it.response {
-        Some(Response::ResponseRange(range)) => range.kvs.into_iter().next(),
-        _ => None,
-    });
-    found.collect()
+    client::keys::ranges(answer).map(|range| range.kvs.into_iter().next()).collect()
 }
 
 #[cfg(test)]

@@ -4,10 +4,11 @@
 //! that it is made twice. If it then fails and the keys are as it leaves them, it was made before.
 
 use super::key_change::{KeyChange, key_now, revision};
-use super::transaction::{self, BYTES_MOST, OPERATIONS_MOST, found};
-use super::{Progress, disk_failure, send};
+use super::transaction::{self, BYTES_MOST, found};
+use super::{ANSWER_WITHIN, Progress, disk_failure, send};
 use crate::edits::{EditOutcome, KeyNow};
-use client::{Failure, Pool};
+use client::keys::kv;
+use client::{Failure, FailureKind, Pool};
 use futures::{StreamExt, stream};
 use proto::mvccpb::KeyValue;
 use std::io;
@@ -42,7 +43,7 @@ struct Part {
 }
 
 /// Makes the changes of one transaction. If `whole`, all or none; otherwise those of keys that were
-/// written after they were read are left out, and a transaction that is too large is divided.
+/// written after they were read are left out. A transaction that the member finds too large is divided.
 pub async fn write(
     pool: &Pool,
     changes: Vec<KeyChange>,
@@ -66,7 +67,14 @@ pub async fn write(
                     parts.push(part);
                 }
             }
-            Err(failure) if !whole && count > 1 && failure.kind.is_too_large() => {
+            Err(failure) if count == 1 && failure.kind == FailureKind::RequestTooLarge => {
+                if let Err(failure) = written.put_alone(pool, part).await {
+                    written.unknown += u64::from(failure.kind.may_have_applied());
+                    written.failure = Some(failure);
+                    return written;
+                }
+            }
+            Err(failure) if pool.wants_fewer(&failure, count) => {
                 let changes = part.changes.split_off(count / 2);
                 parts.extend([Part { changes, unsure: part.unsure }, part]);
             }
@@ -86,6 +94,20 @@ pub async fn write(
 }
 
 impl Written {
+    /// Writes a value that fits into a request only without a condition. The key is compared just before.
+    async fn put_alone(&mut self, pool: &Pool, part: Part) -> Result<(), Failure> {
+        let keys = part.changes.iter().map(|change| &change.before.key[..]).collect();
+        let now = client::keys::versions(pool, keys).await?;
+        for change in self.sort_out(part.changes, now, part.unsure) {
+            let too_large = || Failure::new(FailureKind::RequestTooLarge, "the key is too long");
+            let put = transaction::put(&change).ok_or_else(too_large)?;
+            let answer = pool.within(ANSWER_WITHIN, kv(pool.any()?).put(put)).await?;
+            self.done += 1;
+            self.revision = self.revision.max(answer.header.map_or(0, |header| header.revision));
+        }
+        Ok(())
+    }
+
     /// After a refused transaction: returns the changes that can still be made.
     fn sort_out(
         &mut self,
@@ -112,6 +134,7 @@ impl Written {
 struct Batches<I> {
     changes: I,
     next: Option<KeyChange>,
+    pool: Arc<Pool>,
 }
 
 impl<I: Iterator<Item = io::Result<KeyChange>>> Iterator for Batches<I> {
@@ -125,7 +148,9 @@ impl<I: Iterator<Item = io::Result<KeyChange>>> Iterator for Batches<I> {
                 Err(error) => return Some(Err(error)),
             };
             size += change.size();
-            if !batch.is_empty() && (size > BYTES_MOST || batch.len() == OPERATIONS_MOST) {
+            if !batch.is_empty()
+                && (size > BYTES_MOST || batch.len() >= self.pool.operations_most())
+            {
                 self.next = Some(change);
                 break;
             }
@@ -144,7 +169,7 @@ pub async fn write_all(
     progress: &mut Progress,
 ) -> EditOutcome {
     let stopped = stop.clone();
-    let batches = Batches { changes, next: None };
+    let batches = Batches { changes, next: None, pool: pool.clone() };
     let batches = batches.take_while(move |_| !stopped.load(Ordering::Relaxed));
     let attempt = |batch: io::Result<Vec<KeyChange>>| {
         let pool = pool.clone();

@@ -12,12 +12,10 @@ mod walk;
 
 use crate::edits::{Content, KeyEdit, PastVersion};
 use client::key_range::{KeyRange, prefix_end, range_start};
-use client::keys::{ANSWER_WITHIN, LIST_FOR, LONG_ANSWER_WITHIN, kv, meta, range, revision};
+use client::keys::{ANSWER_WITHIN, LIST_FOR, LONG_ANSWER_WITHIN, meta, range, read_all, revision};
 use client::{Failure, FailureKind, Pool};
 use deletions::{DeletionSearch, missing};
-use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::response_op::Response;
-use proto::etcdserverpb::{RangeRequest, RangeResponse, RequestOp, TxnRequest};
+use proto::etcdserverpb::RangeRequest;
 use recent::recent;
 use std::collections::{BTreeMap, HashMap};
 use tokio::time::Instant;
@@ -31,8 +29,6 @@ const VERSIONS_WANTED: usize = 50;
 const KEYS_COMPARED: i64 = 50_000;
 /// Deleted keys in one answer.
 const DELETIONS_MOST: usize = 50_000;
-/// What etcd accepts in one transaction.
-const READS_IN_TXN: usize = 128;
 /// Each comparison goes back this many times as far as the one before.
 const FARTHER: i64 = 8;
 
@@ -293,7 +289,7 @@ async fn existed(
         serializable,
         ..RangeRequest::default()
     };
-    let answers = read_all(pool, asked.iter().map(read).collect()).await?;
+    let answers = read_all(pool, &asked.iter().map(read).collect::<Vec<_>>()).await?;
     Ok(answers.into_iter().map(|answer| answer.count > 0).collect())
 }
 
@@ -308,9 +304,9 @@ pub async fn edits(
         revision,
         ..RangeRequest::default()
     };
-    let old = versions.iter().map(|it| read(&it.key, it.revision)).collect();
-    let now = versions.iter().map(|it| read(&it.key, 0)).collect();
-    let (old, now) = (read_all(pool, old).await?, read_all(pool, now).await?);
+    let old: Vec<_> = versions.iter().map(|it| read(&it.key, it.revision)).collect();
+    let now: Vec<_> = versions.iter().map(|it| read(&it.key, 0)).collect();
+    let (old, now) = (read_all(pool, &old).await?, read_all(pool, &now).await?);
     let mut leases = HashMap::new();
     let mut edits = Vec::new();
     for (old, now) in old.into_iter().zip(now) {
@@ -339,21 +335,4 @@ async fn has_lease(
     let exists = client::keys::lease(pool, lease).await?.0 > 0;
     known.insert(lease, exists);
     Ok(exists)
-}
-
-/// Sends reads in as few transactions as possible.
-async fn read_all(pool: &Pool, requests: Vec<RangeRequest>) -> Result<Vec<RangeResponse>, Failure> {
-    let read = |request| RequestOp { request: Some(Request::RequestRange(request)) };
-    let reads: Vec<RequestOp> = requests.into_iter().map(read).collect();
-    let mut answers = Vec::with_capacity(reads.len());
-    for reads in reads.chunks(READS_IN_TXN) {
-        let request = TxnRequest { success: reads.to_vec(), ..TxnRequest::default() };
-        let channel = pool.any()?;
-        let answer = pool.within(ANSWER_WITHIN, kv(channel).txn(request)).await?;
-        answers.extend(answer.responses.into_iter().map(|op| match op.response {
-            Some(Response::ResponseRange(range)) => range,
-            _ => RangeResponse::default(),
-        }));
-    }
-    Ok(answers)
 }

@@ -76,7 +76,7 @@ pub async fn recent(
 ) -> Result<Recent, Failure> {
     let channel = pool.any()?;
     let mut member = MaintenanceClient::new(channel.clone());
-    let back = match within(ANSWER_WITHIN, member.status(StatusRequest::default())).await {
+    let back = match pool.within(ANSWER_WITHIN, member.status(StatusRequest::default())).await {
         Ok(status) => revisions(status.db_size_in_use, revision),
         Err(_) => REVISIONS_LEAST,
     };

@@ -1,7 +1,7 @@
 //! Changes of the cluster's members. The leader carries them out, whichever member is asked.
 
 use crate::maintenance::MemberChange;
-use client::{Failure, Pool, within};
+use client::{Failure, Pool};
 use proto::etcdserverpb::cluster_client::ClusterClient;
 use proto::etcdserverpb::{
     MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
@@ -17,19 +17,19 @@ pub async fn change(pool: &Pool, change: MemberChange) -> Result<(), Failure> {
     match change {
         MemberChange::AddLearner { peer_urls, .. } => {
             let request = MemberAddRequest { peer_ur_ls: peer_urls, is_learner: true };
-            within(ANSWER_WITHIN, client.member_add(request)).await.map(drop)
+            pool.within(ANSWER_WITHIN, client.member_add(request)).await.map(drop)
         }
         MemberChange::Promote { member } => {
             let request = MemberPromoteRequest { id: member };
-            within(ANSWER_WITHIN, client.member_promote(request)).await.map(drop)
+            pool.within(ANSWER_WITHIN, client.member_promote(request)).await.map(drop)
         }
         MemberChange::Remove { member } => {
             let request = MemberRemoveRequest { id: member };
-            within(ANSWER_WITHIN, client.member_remove(request)).await.map(drop)
+            pool.within(ANSWER_WITHIN, client.member_remove(request)).await.map(drop)
         }
         MemberChange::SetPeerUrls { member, peer_urls } => {
             let request = MemberUpdateRequest { id: member, peer_ur_ls: peer_urls };
-            within(ANSWER_WITHIN, client.member_update(request)).await.map(drop)
+            pool.within(ANSWER_WITHIN, client.member_update(request)).await.map(drop)
         }
     }
 }

@@ -5,6 +5,7 @@ mod request;
 
 pub use request::{Answer, Maintenance, MemberChange};
 
+use client::keys::PROBE_KEY;
 use client::members::{self, Alarm};
 use client::{Failure, Pool, within};
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -31,8 +32,6 @@ const COMPACT_WITHIN: Duration = Duration::from_secs(30);
 const MOVE_WITHIN: Duration = Duration::from_secs(8);
 /// How long a member may take to refuse a watch.
 const REFUSED_WITHIN: Duration = Duration::from_secs(1);
-/// The test write is for this key, which is never written.
-const TEST_KEY: &[u8] = b"/etcd-tui/probe";
 
 pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failure> {
     match request {
@@ -65,7 +64,7 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         Maintenance::Members(change) => membership::change(pool, change).await?,
         Maintenance::TestWrite { endpoint } => {
             let mut client = KvClient::new(pool.channel(&endpoint)?);
-            within(ANSWER_WITHIN, client.txn(test_write())).await?;
+            pool.within(ANSWER_WITHIN, client.txn(test_write())).await?;
         }
     }
     Ok(Answer::Done)
@@ -81,14 +80,14 @@ async fn history(pool: &Pool) -> Result<(i64, i64), Failure> {
         count_only: true,
         ..RangeRequest::default()
     };
-    let keys = within(ANSWER_WITHIN, KvClient::new(channel.clone()).range(all)).await?.count;
+    let keys = pool.within(ANSWER_WITHIN, KvClient::new(channel.clone()).range(all)).await?.count;
     let create =
-        WatchCreateRequest { key: TEST_KEY.into(), start_revision: 1, ..Default::default() };
+        WatchCreateRequest { key: PROBE_KEY.into(), start_revision: 1, ..Default::default() };
     let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
     // The stream of requests stays open: its end would end the watch.
     let requests = tokio_stream::iter([create]).chain(tokio_stream::pending());
     let mut client = WatchClient::new(channel);
-    let mut answers = within(ANSWER_WITHIN, client.watch(requests)).await?;
+    let mut answers = pool.within(ANSWER_WITHIN, client.watch(requests)).await?;
     let compacted = async {
         while let Ok(Some(answer)) = answers.message().await {
             if answer.compact_revision > 0 {
@@ -98,7 +97,8 @@ async fn history(pool: &Pool) -> Result<(i64, i64), Failure> {
         0
     };
     // A watch that is not refused begins: then nothing was compacted.
-    let compacted = tokio::time::timeout(REFUSED_WITHIN, compacted).await.unwrap_or(0);
+    let compacted =
+        tokio::time::timeout(REFUSED_WITHIN + pool.round_trip(), compacted).await.unwrap_or(0);
     Ok((compacted, keys))
 }
 
@@ -113,7 +113,7 @@ async fn disarm(pool: &Pool, alarm: &Alarm) -> Result<(), Failure> {
         member_id: alarm.member,
         alarm: kind.into(),
     };
-    within(ANSWER_WITHIN, MaintenanceClient::new(channel).alarm(request)).await.map(|_| ())
+    pool.within(ANSWER_WITHIN, MaintenanceClient::new(channel).alarm(request)).await.map(|_| ())
 }
 
 /// A transaction whose condition is never true. It is checked against the quota and the alarms and
@@ -122,11 +122,11 @@ fn test_write() -> TxnRequest {
     let compare = Compare {
         result: CompareResult::Equal.into(),
         target: CompareTarget::Version.into(),
-        key: TEST_KEY.into(),
+        key: PROBE_KEY.into(),
         target_union: Some(TargetUnion::Version(i64::MAX)),
         ..Compare::default()
     };
-    let put = PutRequest { key: TEST_KEY.into(), ..PutRequest::default() };
+    let put = PutRequest { key: PROBE_KEY.into(), ..PutRequest::default() };
     let put = RequestOp { request: Some(Request::RequestPut(put)) };
     TxnRequest { compare: vec![compare], success: vec![put], failure: Vec::new() }
 }

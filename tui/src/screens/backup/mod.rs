@@ -43,10 +43,12 @@ enum State {
     Failed(String),
 }
 
-/// The members that can be asked for a snapshot: etcd's learners refuse.
+/// The members that can be asked for a snapshot. Learners of etcd before 3.6 refuse, so they are asked
+/// only if no voter answers.
 fn sources(shared: &Shared) -> Vec<MemberRow> {
+    let is_fit = |row: &MemberRow| row.voter || shared.cluster.has_only_learners();
     let rows = shared.cluster.rows().into_iter();
-    rows.filter(|row| row.healthy() && row.voter && row.endpoint.is_some()).collect()
+    rows.filter(|row| row.healthy() && is_fit(row) && row.endpoint.is_some()).collect()
 }
 
 /// A name made of the cluster and the time.

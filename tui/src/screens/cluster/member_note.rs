@@ -78,8 +78,11 @@ fn unseen(row: &MemberRow) -> (Tone, String) {
         (Seen::Unseen(why), Some(failure)) if failure.kind.is_about_rights() => {
             return (Tone::Dim, format!("this user may not ask for its state ({why})"));
         }
-        (Seen::Unseen(why), _) => format!("it has not answered since this session began ({why})"),
-        _ if row.endpoint.is_none() => "it has not started yet".to_owned(),
+        (Seen::Unseen(why), _) => match row.status {
+            Some(_) => format!("it does not answer from here any more ({why})"),
+            None => format!("it has not answered since this session began ({why})"),
+        },
+        _ if row.endpoint.is_none() && !row.named => "it has not started yet".to_owned(),
         (_, failure) => {
             let why = failure.as_ref().map_or("no answer", |failure| &failure.text);
             format!("it does not answer any more ({why}): check its process and its network")

@@ -9,8 +9,8 @@ use crate::widgets::{chart, layout};
 use client::FailureKind;
 use health::State;
 use health::rules::QUOTA_HIGH;
-use operations::cluster::Cluster;
 use operations::cluster::samples::{Sample, Samples};
+use operations::cluster::{Cluster, EndpointState};
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
@@ -124,13 +124,12 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
         };
         found.push((Tone::Dim, again.to_owned()));
     }
-    let ids = cluster.cluster_ids();
-    if ids.len() > 1 {
-        let ids: Vec<String> = ids.iter().map(|id| format!("{id:x}")).collect();
-        let text = format!(
-            "the endpoints belong to different clusters ({}): give those of one",
-            ids.join(", ")
-        );
+    let is_foreign = |it: &&EndpointState| {
+        cluster.given.contains(&it.url)
+            && it.failure.as_ref().is_some_and(|it| it.kind == FailureKind::OtherCluster)
+    };
+    for endpoint in cluster.endpoints.iter().filter(is_foreign).filter(|_| !unreachable) {
+        let text = format!("{} belongs to another cluster, and is not used", endpoint.url);
         found.push((Tone::Bad, text));
     }
     for alarm in &cluster.alarms {

@@ -1,0 +1,45 @@
+//! Does what an update of the cluster asks for.
+//!
+//! Invariant: after a restore, or when another cluster answers, no screen shows anything of the old one.
+
+use super::model::Model;
+use crate::messages::effect::Effect;
+use crate::screens::Screens;
+use crate::widgets::theme::Tone;
+use operations::cluster::Polling;
+
+impl Model {
+    pub(super) fn follow(&mut self, polling: Vec<Polling>) {
+        for order in polling {
+            match order {
+                Polling::Endpoints(urls) => self.out.send(Effect::Poll(urls)),
+                Polling::Now => self.out.send(Effect::PollNow),
+                Polling::Anew { why, is_other } => self.begin_anew(why, is_other),
+            }
+        }
+    }
+
+    /// The permission to change a remote cluster does not hold for another one.
+    fn begin_anew(&mut self, mut why: String, is_other: bool) {
+        let session = &mut self.shared.session;
+        if is_other && !session.local && !std::mem::replace(&mut session.read_only, true) {
+            why += "; this session is read-only now";
+        }
+        self.out.send(Effect::ForgetCluster);
+        let polling = self.shared.cluster.begin_anew(&why);
+        self.follow(polling);
+        let Screens { logs, links, drills, learn, home, connection, file, .. } =
+            std::mem::take(&mut self.screens);
+        self.screens =
+            Screens { logs, links, drills, learn, home, connection, file, ..Screens::default() };
+        self.shared.identity = None;
+        self.overlay = None;
+        self.edits.clear();
+        if self.screen().number().is_none() && self.screen().needs_cluster() {
+            self.current = self.opened_from.first().copied().unwrap_or_default();
+            self.opened_from.clear();
+        }
+        self.with_screen(|screen, shared, out| screen.opened(shared, out));
+        self.out.notify(Tone::Warn, why);
+    }
+}
