@@ -5,6 +5,7 @@
 
 pub mod diff;
 pub mod glyph;
+pub mod markup;
 pub mod shell;
 
 use unicode_segmentation::UnicodeSegmentation;
