@@ -21,6 +21,7 @@ const FUNCTION_LINES_MAX: usize = 70;
 /// Where sources are.
 const SOURCES: &[&str] = &[
     "src",
+    "node/bbolt/src",
     "node/client/src",
     "node/text/src",
     "node/net/src",
@@ -45,7 +46,8 @@ const SOURCES: &[&str] = &[
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/proto", &[]),
     ("node/net", &[]),
-    ("node", &["net", "proto", "state"]),
+    ("node/bbolt", &[]),
+    ("node", &["bbolt", "net", "proto", "state"]),
     ("node/state", &["proto"]),
     ("node/proxy", &["node", "proto"]),
     ("node/client", &["net", "proto", "text"]),
@@ -61,11 +63,12 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("playground/links", &["protocol"]),
     ("playground/protocol", &["advice", "health"]),
     ("tui", &["advice", "client", "health", "operations", "proto", "protocol", "text"]),
-    ("tui/operations", &["advice", "client", "health", "proto", "protocol", "text"]),
+    ("tui/operations", &["advice", "bbolt", "client", "health", "proto", "protocol", "text"]),
 ];
 
 const WORKSPACE_CRATES: &[&str] = &[
     "advice",
+    "bbolt",
     "bench",
     "client",
     "drills",

@@ -9,7 +9,7 @@ use std::io::{BufWriter, Seek, Write};
 use std::ops::ControlFlow;
 
 use super::buckets::{self, Rows};
-use super::{Error, bbolt};
+use super::Error;
 use crate::state::apply::State;
 use crate::state::mvcc::{Record, Revision};
 use crate::storage::store::CompactionPause;

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use super::buckets::{self, Rows};
 use super::progress::{Counted, Progress};
-use super::{Error, bbolt};
+use super::Error;
 use crate::state::mvcc::Record;
 
 const SECTOR_BYTES: u64 = 512;

@@ -3,7 +3,6 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`bbolt`] | reads and writes the file format |
 //! | `buckets` | maps the applied state to etcd's buckets and back |
 //! | [`export`] | writes the state of a running member to a file |
 //! | [`file`] | opens a file and verifies its trailing SHA-256 |
@@ -22,10 +21,11 @@
 //! - The file does not contain the cluster version: etcd 3.5 refuses to start with a later one, and
 //!   every cluster sets it again within seconds of its start.
 
-pub mod bbolt;
 mod buckets;
 pub mod export;
 pub mod file;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 pub mod offline;
 pub mod progress;
 pub mod restore;

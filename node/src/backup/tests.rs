@@ -14,7 +14,6 @@ use sha2::{Digest, Sha256};
 
 use super::file::Hash;
 use super::{Error, Progress, RestoreOptions, Restored, buckets, export, restore, status};
-use crate::backup::bbolt;
 use crate::state::apply::{self, State};
 use crate::state::auth;
 use crate::state::mvcc::{Record, Revision};

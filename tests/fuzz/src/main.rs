@@ -14,7 +14,7 @@ mod etcd_flags;
 
 static ENTRY: LazyLock<fn(&[u8]) -> bool> =
     LazyLock::new(|| match std::env::var("FUZZ_TARGET").unwrap_or_default().as_str() {
-        "bbolt" => node::backup::bbolt::fuzz::database,
+        "bbolt" => node::backup::fuzz::database,
         "config" => config::config_file,
         "frames" => node::consensus::transport::fuzz::frames,
         "gateway" => node::api::gateway_request,

@@ -22,7 +22,7 @@ const META_SUM: usize = 56;
 
 pub(super) const FLAG_BRANCH: u16 = 1;
 pub(super) const FLAG_LEAF: u16 = 2;
-pub(super) const FLAG_META: u16 = 4;
+pub const FLAG_META: u16 = 4;
 pub(super) const FLAG_FREELIST: u16 = 16;
 /// The value of this leaf element is a bucket.
 pub(super) const ELEMENT_BUCKET: u32 = 1;
@@ -34,11 +34,11 @@ pub(super) fn u16_at(bytes: &[u8], at: usize) -> Option<u16> {
     Some(u16::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
-pub(super) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
+pub fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
-pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
+pub fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
     Some(u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
@@ -51,7 +51,7 @@ fn fnv(bytes: &[u8]) -> u64 {
 
 /// The header of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct PageHeader {
+pub struct PageHeader {
     pub id: u64,
     pub flags: u16,
     pub count: u16,
@@ -59,7 +59,7 @@ pub(super) struct PageHeader {
 }
 
 impl PageHeader {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+    pub fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.id.to_le_bytes());
         out.extend_from_slice(&self.flags.to_le_bytes());
         out.extend_from_slice(&self.count.to_le_bytes());
@@ -78,7 +78,7 @@ impl PageHeader {
 
 /// The contents of a meta page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Meta {
+pub struct Meta {
     pub page_size: u32,
     /// Root page of the bucket tree.
     pub root: u64,
@@ -89,7 +89,7 @@ pub(super) struct Meta {
 }
 
 impl Meta {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+    pub fn encode(&self, out: &mut Vec<u8>) {
         let begin = out.len();
         for number in [MAGIC, VERSION, self.page_size, 0] {
             out.extend_from_slice(&number.to_le_bytes());

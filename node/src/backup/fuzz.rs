@@ -1,6 +1,6 @@
 //! The fuzzer's entry to database files of etcd: their pages, and the rows in their buckets.
 
-use super::format::{FLAG_META, Meta, PageHeader, u32_at, u64_at};
+use bbolt::format::{FLAG_META, Meta, PageHeader, u32_at, u64_at};
 use crate::backup::file::Hash;
 use crate::backup::{Progress, RestoreOptions, restore, status};
 use crate::state::membership::Members;

@@ -8,8 +8,7 @@
 //! Each bucket is a B+ tree. A leaf element of the bucket tree holds its root page, or, for a small
 //! *inline* bucket, the only page itself.
 //!
-//! Only the meta pages have a checksum. Damage elsewhere is detected by the SHA-256 after a backup
-//! ([`super::file`]).
+//! Only the meta pages have a checksum. Damage elsewhere is detected by the SHA-256 after a backup.
 //!
 //! # Invariants
 //! - [`Reader`] accepts any input without panicking. It checks that each page lies within the file
@@ -18,9 +17,7 @@
 //! - [`Writer`] requires keys in ascending order and keeps one page per tree level in memory. Every
 //!   branch page has at least two children, which bbolt relies on when it deletes keys.
 
-mod format;
-#[cfg(any(test, feature = "fuzz"))]
-pub mod fuzz;
+pub mod format;
 mod reader;
 #[cfg(test)]
 mod tests;
