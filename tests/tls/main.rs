@@ -11,6 +11,7 @@ extern crate test_attribute;
 #[path = "../support/mod.rs"]
 mod support;
 
+mod certificates;
 mod clients;
 mod member;
 mod peers;

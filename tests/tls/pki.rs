@@ -82,6 +82,11 @@ impl Pki {
 }
 
 impl Authority {
+    /// Its private key, for other programs that issue certificates.
+    pub fn key_pem(&self) -> String {
+        self.issuer.key().serialize_pem()
+    }
+
     /// Issues a certificate, in files whose names begin with `file`.
     pub fn issue(&self, directory: &Path, file: &str, leaf: &Leaf) -> Pair {
         let hosts: Vec<String> = leaf.hosts.iter().map(|host| (*host).to_owned()).collect();

@@ -4,8 +4,9 @@ use crate::failure::{DialFailure, Failure, FailureKind};
 use futures::TryFutureExt as _;
 use futures::future::{BoxFuture, try_join};
 use net::go_tls_errors::{HandshakeFailure, handshake_failure};
-use net::tls::{Tls, TlsError, TlsOptions};
+use net::tls::{Tls, TlsError, TlsOptions, Validity};
 use net::{DialError, DialStep, Dialer, Dialling, PageError, SocketAddress, Url};
+
 use std::time::Duration;
 use tonic::transport::Channel;
 
@@ -84,6 +85,22 @@ impl Connector {
         channel.map_err(|text| Failure::new(FailureKind::Address, text))
     }
 
+    pub(crate) fn options(&self) -> &ConnectOptions {
+        &self.options
+    }
+
+    pub(crate) fn tls(&self) -> &Tls {
+        self.grpc.tls()
+    }
+
+    /// The certificates that a client or peer port presents, whether they are valid or not.
+    pub async fn presented(&self, url: &str) -> Result<Vec<Validity>, Failure> {
+        let url =
+            Url::parse(url).map_err(|it| Failure::new(FailureKind::Address, it.to_string()))?;
+        let within = self.options.dial_timeout.unwrap_or(DIAL_TIMEOUT);
+        self.grpc.presented(&url, within).await.map_err(|error| explain(&url, error).failure)
+    }
+
     /// Reads a page of a member over HTTP, such as `/metrics` or `/health`.
     pub async fn page(&self, url: &str, path: &str, within: Duration) -> Result<Vec<u8>, Failure> {
         let url =
@@ -154,6 +171,11 @@ fn tls_error(host: &str, cause: &std::io::Error) -> String {
              --cacert"
                 .into()
         }
+        Some(HandshakeFailure::OtherNames(names)) if names.is_empty() => {
+            format!(
+                "the member's certificate names no host; issue one with {host} as subjectAltName"
+            )
+        }
         Some(HandshakeFailure::OtherNames(names)) => format!(
             "the member's certificate is not for {host} but for {}; use one of these in --endpoints",
             names.join(", ")
@@ -165,6 +187,7 @@ fn tls_error(host: &str, cause: &std::io::Error) -> String {
         Some(HandshakeFailure::Refused) => {
             format!("the member refused this client ({cause}); does it want --cert and --key?")
         }
+        Some(HandshakeFailure::Other(why)) => format!("the member is not accepted: {why}"),
         None => cause.to_string(),
     }
 }

@@ -11,6 +11,7 @@
 //! Invariant: every error is a [`Failure`], whose kind says whether the call may have been applied.
 //! Only [`failure`] reads the text of an error.
 
+pub mod certificates;
 mod connector;
 mod credentials;
 mod deadline;

@@ -16,7 +16,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 
 use super::address::{SocketAddress, Url};
 use super::connection::{Connection, Socket};
-use super::tls::Tls;
+use super::tls::{Tls, Validity};
 use super::tunnel;
 
 /// Additional time for the TLS handshake of a lazy connection: distant members need several round
@@ -67,6 +67,21 @@ impl Dialer {
             return Ok(Connection::plain(socket));
         }
         timeout_at(handshake_due, self.tls.connect(url.host(), socket))
+            .await
+            .map_err(|_| late(DialStep::Tls, "no TLS handshake in time"))?
+            .map_err(DialStep::Tls.failed())
+    }
+
+    /// Its TLS settings.
+    pub fn tls(&self) -> &Tls {
+        &self.tls
+    }
+
+    /// The certificates that the server at `url` presents, also if either side refuses the other.
+    pub async fn presented(&self, url: &Url, within: Duration) -> Result<Vec<Validity>, DialError> {
+        let socket = timeout_at(Instant::now() + within, self.socket(&url.address)).await;
+        let socket = socket.map_err(|_| late(DialStep::Connect, "no connection in time"))??;
+        timeout_at(Instant::now() + HANDSHAKE, self.tls.presented(url.host(), socket))
             .await
             .map_err(|_| late(DialStep::Tls, "no TLS handshake in time"))?
             .map_err(DialStep::Tls.failed())

@@ -39,34 +39,70 @@ pub enum HandshakeFailure {
     NotTls,
     /// The server refused this client.
     Refused,
+    /// Any other reason, as a sentence about the server.
+    Other(&'static str),
 }
 
-/// The reason of a failed handshake, if it is one of these.
+/// The reason of a failed handshake, if the error is one of TLS.
 pub fn handshake_failure(error: &io::Error) -> Option<HandshakeFailure> {
     let inner = error.get_ref()?;
-    match inner.downcast_ref().or_else(|| inner.downcast_ref().map(|it: &GoError| &it.cause))? {
-        Error::AlertReceived(_) => Some(HandshakeFailure::Refused),
-        Error::InvalidMessage(_) => Some(HandshakeFailure::NotTls),
-        Error::InvalidCertificate(why) => match why {
-            // `Other`: an authority's own certificate that is not trusted.
-            CertificateError::UnknownIssuer
-            | CertificateError::BadSignature
-            | CertificateError::Other(_) => Some(HandshakeFailure::UnknownAuthority),
-            CertificateError::NotValidForNameContext { presented, .. } => {
-                Some(HandshakeFailure::OtherNames(presented.clone()))
+    let cause = inner.downcast_ref().or_else(|| inner.downcast_ref().map(|it: &GoError| &it.cause));
+    Some(match cause? {
+        Error::AlertReceived(_) => HandshakeFailure::Refused,
+        Error::InvalidMessage(_) => HandshakeFailure::NotTls,
+        Error::InvalidCertificate(why) => certificate_failure(why),
+        Error::PeerIncompatible(_) => HandshakeFailure::Other(
+            "it has no TLS version, cipher suite or kind of key in common with this program",
+        ),
+        _ => HandshakeFailure::Other("it does not follow the TLS protocol"),
+    })
+}
+
+fn certificate_failure(why: &CertificateError) -> HandshakeFailure {
+    use CertificateError as Why;
+    HandshakeFailure::Other(match why {
+        Why::UnknownIssuer | Why::BadSignature => return HandshakeFailure::UnknownAuthority,
+        Why::Expired | Why::ExpiredContext { .. } => return HandshakeFailure::Expired,
+        Why::NotValidForNameContext { presented, .. } => {
+            return HandshakeFailure::OtherNames(presented.iter().map(|it| bare(it)).collect());
+        }
+        Why::Other(other) => match other.0.downcast_ref() {
+            // An authority's own certificate that is not trusted.
+            Some(webpki::Error::CaUsedAsEndEntity) => return HandshakeFailure::UnknownAuthority,
+            Some(webpki::Error::UnsupportedCertVersion) => {
+                "its certificate is of X.509 version 1, which names no host; issue one with a \
+                 subjectAltName"
             }
-            CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-                Some(HandshakeFailure::Expired)
-            }
-            _ => None,
+            _ => "its certificate breaks a rule of X.509; `openssl verify` says which",
         },
-        _ => None,
-    }
+        Why::NotValidYet | Why::NotValidYetContext { .. } => {
+            "its certificate is not valid yet; check the clock of this machine"
+        }
+        Why::InvalidPurpose | Why::InvalidPurposeContext { .. } => {
+            "its certificate is not for servers; issue one with the key usage serverAuth"
+        }
+        Why::Revoked => "its certificate is revoked",
+        Why::BadEncoding => "its certificate is damaged",
+        Why::UnsupportedSignatureAlgorithmContext { .. }
+        | Why::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            "its certificate has a signature that is not supported, such as SHA-1; issue a new one"
+        }
+        _ => "its certificate cannot be verified; `openssl verify` says why",
+    })
+}
+
+/// `a` of `DnsName("a")`: the library has names only in this form.
+fn bare(name: &str) -> String {
+    let inner = name.split_once('(').and_then(|(_, rest)| rest.strip_suffix(')'));
+    inner.unwrap_or(name).trim_matches('"').to_owned()
 }
 
 fn go_text(error: &Error) -> Option<String> {
     match error {
-        Error::AlertReceived(alert) => Some(format!("remote error: tls: {}", alert_text(*alert)?)),
+        Error::AlertReceived(alert) => Some(match alert_text(*alert) {
+            Some(text) => format!("remote error: tls: {text}"),
+            None => format!("remote error: tls: alert({})", u8::from(*alert)),
+        }),
         Error::InvalidCertificate(why) if *why == NOT_ALLOWED => {
             Some("client certificate authentication failed".to_owned())
         }

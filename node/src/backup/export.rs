@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::io::{BufWriter, Seek, Write};
 use std::ops::ControlFlow;
 
-use super::buckets::{self, Rows};
 use super::Error;
+use super::buckets::{self, Rows};
 use crate::state::apply::State;
 use crate::state::mvcc::{Record, Revision};
 use crate::storage::store::CompactionPause;

@@ -10,9 +10,9 @@ use std::path::Path;
 
 use sha2::{Digest, Sha256};
 
+use super::Error;
 use super::buckets::{self, Rows};
 use super::progress::{Counted, Progress};
-use super::Error;
 use crate::state::mvcc::Record;
 
 const SECTOR_BYTES: u64 = 512;

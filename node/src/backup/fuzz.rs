@@ -1,10 +1,10 @@
 //! The fuzzer's entry to database files of etcd: their pages, and the rows in their buckets.
 
-use bbolt::format::{FLAG_META, Meta, PageHeader, u32_at, u64_at};
 use crate::backup::file::Hash;
 use crate::backup::{Progress, RestoreOptions, restore, status};
 use crate::state::membership::Members;
 use crate::util::fuzz::parts;
+use bbolt::format::{FLAG_META, Meta, PageHeader, u32_at, u64_at};
 
 /// The smallest page size, which keeps inputs short.
 const PAGE_BYTES: usize = 512;

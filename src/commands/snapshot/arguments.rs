@@ -8,7 +8,6 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Args, Subcommand, ValueEnum};
 
-
 /// Commands that need only a file; etcdutl has the same.
 #[derive(Debug, Subcommand)]
 pub enum FileCommand {

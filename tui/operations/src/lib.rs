@@ -3,6 +3,7 @@
 //!
 //! Invariant: progress and results are plain data, and every call goes through the crate `client`.
 
+pub mod certificates;
 pub mod cluster;
 pub mod connection_test;
 pub mod edits;

@@ -10,6 +10,7 @@ use crate::effects::{Executor, ExecutorOptions};
 use crate::messages::effect::{Effect, Outcome};
 use crate::messages::msg::{Msg, RequestId};
 use crate::messages::supervisor::{SupervisorCommand, SupervisorLink, SupervisorUpdate};
+use crate::screens::Screen as _;
 use crate::terminal::decoder::Input;
 use crate::terminal::keyboard::{self, Keyboard};
 use crate::terminal::{Terminal, clipboard, external_editor};
@@ -357,8 +358,11 @@ fn unreachable(model: &Model) -> Option<String> {
 /// Whether the first answers have arrived. The second round has the rate of writes and the leader's
 /// member list.
 fn is_settled(model: &Model) -> bool {
-    let cluster = &model.shared.cluster;
-    cluster.rounds >= 2 && !cluster.is_connecting() && model.screen().is_loaded(&model.shared)
+    let (shared, cluster) = (&model.shared, &model.shared.cluster);
+    // The header of every screen warns of certificates.
+    let is_loaded =
+        model.screen().is_loaded(shared) && model.screens.certificates.is_loaded(shared);
+    cluster.rounds >= 2 && !cluster.is_connecting() && is_loaded
 }
 
 /// The characters of a frame, without blanks at the end of lines.

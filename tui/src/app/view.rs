@@ -15,6 +15,7 @@ use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::{Hit, Hits};
 use crate::widgets::layout;
 use crate::widgets::theme::{Theme, Tone};
+use operations::certificates::urgent;
 use operations::time;
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -118,6 +119,7 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
         (1, (kind_tone, format!("{gap}{kind} "))),
         (0, state),
     ];
+    pieces.extend(certificate_warning(model).map(|piece| (1, piece)));
     if session.unverified {
         pieces.insert(3, (1, (Tone::Bad, "TLS NOT VERIFIED ".to_owned())));
     }
@@ -149,6 +151,13 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
     }
     let pieces: Vec<Piece> = pieces.into_iter().map(|(_, piece)| piece).collect();
     canvas.line(row.x, row.y, row.width, &pieces);
+}
+
+/// The state of the most urgent certificate, if one is.
+fn certificate_warning(model: &Model) -> Option<Piece> {
+    let now_ms = model.shared.now.unix_ms;
+    let (level, state) = urgent(&model.shared.cluster.certificates, now_ms).first()?.state(now_ms);
+    Some((level.into(), format!("  ▲ certificate {state}")))
 }
 
 /// When a snapshot file was written.

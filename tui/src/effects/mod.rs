@@ -25,9 +25,10 @@ use crate::messages::msg::{Msg, Reply, RequestId};
 use client::{Credentials, Failure, Pool, User, metrics};
 use clusters::{Clusters, reply};
 use futures::TryFutureExt as _;
+use operations::cluster::PollResult;
 use operations::edits::{EditContext, PlannedEdit, ReachOther, ShortEdit};
 use operations::journal::Journal;
-use operations::{connection_test, history, maintenance, poll};
+use operations::{certificates, connection_test, history, maintenance, poll};
 use reads::with_rights;
 use snapshot::{OpenSnapshot, SaveSnapshot};
 use std::collections::HashMap;
@@ -263,6 +264,21 @@ impl Executor {
         None
     }
 
+    /// Executes an effect that examines the whole cluster; returns any other.
+    fn examine(&mut self, effect: Effect) -> Option<Effect> {
+        let (pool, messages) = (self.pool.clone(), self.messages.clone());
+        match effect {
+            Effect::ReadCertificates { id, endpoints, members } => self.request(id, async move {
+                let found = certificates::read(&pool, &endpoints, &members).await;
+                // Fails only when the session has ended.
+                let _ = messages.send(Msg::Poll(PollResult::Certificates(found))).await;
+                Ok(Reply::CertificatesRead)
+            }),
+            other => return Some(other),
+        }
+        None
+    }
+
     /// Plans, makes or stops an edit of many keys; returns any other effect.
     fn change_keys(&mut self, effect: Effect) -> Option<Effect> {
         match effect {
@@ -297,7 +313,7 @@ impl Executor {
             self.tasks.spawn(self.edits.clone().note(text, command));
         }
         let effect = self.send(effect).and_then(|effect| self.change_keys(effect))?;
-        let effect = self.manage_clusters(effect)?;
+        let effect = self.manage_clusters(effect).and_then(|effect| self.examine(effect))?;
         let pool = self.pool.clone();
         let messages = self.messages.clone();
         match effect {

@@ -5,6 +5,7 @@ use super::clusters::{ContextFields, Place};
 use super::leases::LeaseRequest;
 use super::msg::RequestId;
 use super::supervisor::SupervisorCommand;
+use client::members::Member;
 use operations::edits::{Comparison, EditRequest};
 use operations::history::{OlderDeletions, Position};
 use operations::maintenance::Maintenance;
@@ -42,6 +43,12 @@ pub enum Effect {
     Access(RequestId, AccessRequest),
     /// Read the page `/metrics` at a URL.
     ReadMetrics(RequestId, String),
+    /// Read the certificates. They arrive as a result of polling, before the reply.
+    ReadCertificates {
+        id: RequestId,
+        endpoints: Vec<String>,
+        members: Vec<Member>,
+    },
     /// Read versions of a key, the latest first, or those after a position.
     History {
         id: RequestId,
@@ -238,6 +245,7 @@ impl Effect {
             | Self::RecentChanges { .. }
             | Self::Lease { .. }
             | Self::ReadMetrics(..)
+            | Self::ReadCertificates { .. }
             | Self::Leases(_, LeaseRequest::List | LeaseRequest::Examine(_))
             | Self::Watch { .. }
             | Self::Unwatch

@@ -168,6 +168,7 @@ pub enum Reply {
     /// Users and roles are as they were.
     AccessUnchanged,
     Metrics(Box<MetricsPage>),
+    CertificatesRead,
     Written {
         revision: i64,
     },

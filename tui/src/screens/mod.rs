@@ -7,6 +7,7 @@
 
 pub mod access;
 pub mod backup;
+pub mod certificates;
 pub mod changes;
 pub mod cluster;
 pub mod compare;
@@ -75,6 +76,7 @@ screens! {
     compare: compare::CompareScreen,
     journal: journal::JournalScreen,
     backup: backup::BackupScreen,
+    certificates: certificates::CertificatesScreen,
     file: file::FileScreen,
     plan: plan::PlanScreen,
     home: home::HomeScreen,

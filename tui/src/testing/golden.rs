@@ -14,6 +14,7 @@ use crate::messages::snapshot::{SaveProgress, SaveStep};
 use crate::messages::supervisor::SupervisorUpdate;
 use crate::screens::access::tests::{alone, team};
 use crate::screens::backup::tests::saved;
+use crate::screens::certificates::tests::expiring;
 use crate::screens::changes::tests::change;
 use crate::screens::compare::tests::compared;
 use crate::screens::connection::tests::{tested, typing};
@@ -133,6 +134,12 @@ fn with_history(mut scene: Scene) -> Scene {
 #[test]
 fn cluster_healthy() {
     check("cluster-healthy", &mut with_history(Scene::local(3)));
+}
+
+#[test]
+fn certificates() {
+    check("cluster-certificate-expires", &mut expiring(5));
+    check("certificates", expiring(5).press(&["C"]));
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn failed(path: &Path, why: impl std::fmt::Display) -> TlsError {
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = std::fs::read(path).map_err(|error| failed(path, error))?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
-    let found = found.map_err(|error| failed(path, error))?;
+    let found = found.map_err(|_| failed(path, "its PEM text is damaged or cut off"))?;
     if found.is_empty() {
         return Err(failed(path, "it contains no certificate (PEM is expected)"));
     }
@@ -45,8 +45,13 @@ pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsErro
 /// The private key of a PEM file.
 pub fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = std::fs::read(path).map_err(|error| failed(path, error))?;
-    PrivateKeyDer::from_pem_slice(&text)
-        .map_err(|_| failed(path, "it contains no readable private key (PEM is expected)"))
+    // The label of PKCS #8, or the header of OpenSSL's older format.
+    let is_marked = |mark: &[u8]| text.windows(mark.len()).any(|part| part == mark);
+    let why = match is_marked(b"BEGIN ENCRYPTED") || is_marked(b"Proc-Type: 4,ENCRYPTED") {
+        true => "the key is encrypted; `openssl pkey` writes it without a password",
+        false => "it contains no readable private key (PEM is expected)",
+    };
+    PrivateKeyDer::from_pem_slice(&text).map_err(|_| failed(path, why))
 }
 
 /// Serial numbers of revoked certificates, from a revocation list in DER, as etcd requires, or in

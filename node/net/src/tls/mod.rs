@@ -17,10 +17,12 @@
 mod build;
 mod ciphers;
 mod files;
+mod identity;
 mod missing_certificate;
 mod names;
 mod self_signed;
 mod signatures;
+mod validity;
 mod verify;
 
 use std::io;
@@ -38,6 +40,7 @@ use super::go_tls_errors::with_go_text;
 use super::sniff;
 use missing_certificate::MissingCertificate;
 pub use self_signed::create as create_self_signed;
+pub use validity::Validity;
 
 /// The TLS flags of one side, client or peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -83,8 +86,8 @@ pub enum Version {
 pub enum TlsError {
     #[error("cannot read {}: {why}", path.display())]
     File { path: PathBuf, why: String },
-    #[error("cert file and key file must both be present (cert: {cert:?}, key: {key:?})")]
-    HalfAPair { cert: Option<PathBuf>, key: Option<PathBuf> },
+    #[error("cert file and key file must both be present, but only {} is given", .0.display())]
+    HalfAPair(PathBuf),
     #[error("the certificate {} cannot be used: {why}", path.display())]
     Certificate { path: PathBuf, why: String },
     #[error("TLS cannot be set up: {0}")]

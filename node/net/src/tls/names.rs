@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
@@ -24,10 +24,15 @@ pub enum Use {
     Server,
 }
 
-fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, String> {
+pub fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, String> {
     let (_, certificate) = X509Certificate::from_der(der.as_ref())
-        .map_err(|error| format!("the certificate cannot be read: {error}"))?;
+        .map_err(|_| "it is damaged, or not an X.509 certificate".to_owned())?;
     Ok(certificate)
+}
+
+/// The public key of a certificate of any version.
+pub fn public_key(der: &CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'static>, String> {
+    Ok(parse(der)?.public_key().raw.to_vec().into())
 }
 
 impl Names {

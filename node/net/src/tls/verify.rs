@@ -15,7 +15,7 @@ use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use super::names::{Names, Use, is_usable};
+use super::names::{Names, Use, is_usable, public_key};
 use crate::go_tls_errors::NOT_ALLOWED;
 
 /// Rules that apply in addition to the verification of the chain.
@@ -194,7 +194,9 @@ impl ServerCertVerifier for AcceptAnyServer {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let algorithms = &self.0.signature_verification_algorithms;
-        rustls::crypto::verify_tls13_signature(message, certificate, signed, algorithms)
+        // By its key alone, so that the version of the certificate does not matter.
+        let key = public_key(certificate).map_err(|_| CertificateError::BadEncoding)?;
+        rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -13,8 +13,8 @@ use proto::mvccpb::KeyValue;
 use super::checker::Checked;
 use super::cluster::{Event, SimulatedCluster, TICK};
 use super::watches::KeyEvent;
-use crate::backup::export::{self, BackupJob};
 use crate::backup::Error;
+use crate::backup::export::{self, BackupJob};
 use crate::storage::store::StoreError;
 
 /// The length of a revision in a row's key. A tombstone's key has one more byte.

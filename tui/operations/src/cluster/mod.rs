@@ -12,6 +12,7 @@ mod revision_times;
 pub mod samples;
 mod updates;
 
+use crate::certificates::Certificate;
 use crate::cluster::samples::Samples;
 use crate::level::Level;
 use crate::time::Now;
@@ -123,6 +124,8 @@ pub struct Cluster {
     pub alarms: Vec<Alarm>,
     /// How the last question for the alarms has ended.
     pub alarms_asked: Option<Result<(), Failure>>,
+    /// Empty until they were read, and without TLS.
+    pub certificates: Vec<Certificate>,
     /// The supervisor's view of a local cluster; empty for a remote one.
     pub view: ClusterView,
     /// Whether the supervisor has ended.

@@ -1,5 +1,6 @@
 //! What polling finds out.
 
+use crate::certificates::Certificate;
 use client::Failure;
 use client::members::{Alarm, Member, MemberStatus};
 
@@ -34,6 +35,7 @@ pub enum PollResult {
         before: i64,
         now: i64,
     },
+    Certificates(Vec<Certificate>),
     /// The latency of a read through the best endpoint, in microseconds.
     ReadLatency {
         linearizable: bool,

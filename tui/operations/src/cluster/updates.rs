@@ -110,6 +110,7 @@ impl Cluster {
                     self.pending.serializable_read = Some(outcome);
                 }
             }
+            PollResult::Certificates(found) => self.certificates = found,
             PollResult::RoundEnded => self.on_round_ended(),
         }
         Vec::new()

@@ -132,7 +132,7 @@ impl Screen for ClusterScreen {
     }
 
     fn hints(&self, shared: &Shared) -> Vec<Action> {
-        match (shared.session.local, shared.session.read_only) {
+        let mut hints = match (shared.session.local, shared.session.read_only) {
             (true, _) => vec![
                 Action::Explain,
                 Action::Kill,
@@ -156,7 +156,11 @@ impl Screen for ClusterScreen {
                 Action::FreeSpace,
             ],
             (false, true) => vec![Action::Explain, Action::Backup, Action::FreeSpace],
+        };
+        if !shared.cluster.certificates.is_empty() {
+            hints.push(Action::Certificates);
         }
+        hints
     }
 
     fn offers(&self, shared: &Shared, action: Action) -> bool {
@@ -166,6 +170,7 @@ impl Screen for ClusterScreen {
             | Action::MoveLeader
             | Action::Replace
             | Action::Backup
+            | Action::Certificates
             | Action::FreeSpace => true,
             _ if is_for_remote_members(action) => !shared.session.local,
             _ => shared.session.local,
@@ -179,6 +184,7 @@ impl Screen for ClusterScreen {
             Action::Back => self.events_scroll = 0,
             Action::Refresh => out.send(Effect::PollNow),
             Action::Backup => out.run(Command::Show("Backup")),
+            Action::Certificates => return out.run(Command::Show("Certificates")),
             Action::Load => return toggle_load(shared, out),
             Action::FreeSpace => return out.run(Command::OpenPlan(PlanKind::FreeSpace)),
             Action::Explain | Action::Open => {

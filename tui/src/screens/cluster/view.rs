@@ -9,6 +9,7 @@ use crate::widgets::{chart, layout};
 use client::FailureKind;
 use health::State;
 use health::rules::QUOTA_HIGH;
+use operations::certificates::urgent;
 use operations::cluster::samples::{Sample, Samples};
 use operations::cluster::{Cluster, EndpointState};
 use ratatui::layout::Rect;
@@ -145,6 +146,12 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
         let name = cluster.member_name(member);
         let text = format!("{name} uses {percent} % of its quota: A frees space");
         found.push((Tone::Warn, text));
+    }
+    if let [first, others @ ..] = &urgent(&cluster.certificates, shared.now.unix_ms)[..] {
+        let (level, sentence) = first.judge(shared.now.unix_ms);
+        let more =
+            if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
+        found.push((level.into(), format!("{sentence}: C shows it{more}")));
     }
     if cluster.supervisor_gone {
         let up = advice::up(&shared.session.title);
