@@ -103,7 +103,8 @@ fn boolean<const DEFAULT: bool>(text: &str) -> Result<bool, String> {
 
 fn duration(flag: &str, value: &Option<String>) -> Result<Option<Duration>, PlaygroundError> {
     let parse = |text: &str| {
-        values::duration(text).map_err(|error| PlaygroundError::Usage(format!("--{flag}: {error}")))
+        text::parse::duration(text)
+            .map_err(|error| PlaygroundError::Usage(format!("--{flag}: {error}")))
     };
     text(value).map(parse).transpose()
 }

@@ -1,4 +1,4 @@
-//! Terminal output: text to standard output, errors to standard error, aligned columns.
+//! Terminal output: text to standard output, errors to standard error.
 //!
 //! Everything passes [`visible`], because names, errors and log lines come from servers and files and
 //! may contain control characters that the terminal would execute. A terminal that one session of the
@@ -54,22 +54,6 @@ pub fn print_lines(lines: &[String]) -> io::Result<()> {
     print(&lines.iter().map(|line| format!("{line}\n")).collect::<String>())
 }
 
-/// Aligns the cells of rows in columns, two spaces apart.
-pub fn table(rows: &[Vec<String>]) -> String {
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| {
-        rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max()
-    };
-    let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0)).collect();
-    let mut text = String::new();
-    for row in rows {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
-        text.push_str(cells.collect::<Vec<_>>().join("  ").trim_end());
-        text.push('\n');
-    }
-    text
-}
-
 /// A line on standard error that is replaced while work goes on, and removed at its end. Nothing is
 /// printed if standard error is no terminal.
 #[derive(Debug, Default)]
@@ -106,19 +90,6 @@ pub fn sentence(error: &anyhow::Error) -> String {
     text
 }
 
-/// A number of bytes with a unit.
-pub fn bytes(count: i64) -> String {
-    const UNITS: [&str; 4] = ["B", "kB", "MB", "GB"];
-    // Exact enough below 2^52 bytes.
-    let mut value = count as f64;
-    let mut unit = 0;
-    while value >= 1000.0 && unit + 1 < UNITS.len() {
-        value /= 1000.0;
-        unit += 1;
-    }
-    if unit == 0 { format!("{count} B") } else { format!("{value:.1} {}", UNITS[unit]) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -139,18 +110,5 @@ mod tests {
         assert_eq!(sentence(&named), "cannot open x: the disk is gone; buy one");
         let unnamed = anyhow::Error::new(cause()).context("cannot open x");
         assert_eq!(sentence(&unnamed), "cannot open x: the disk is gone");
-    }
-
-    #[test]
-    fn columns_line_up_and_lines_do_not_trail() {
-        let row = |cells: [&str; 3]| cells.map(str::to_owned).to_vec();
-        let text = table(&[row(["NODE", "ÄÖ", "WHY"]), row(["n1", "x", ""])]);
-        assert_eq!(text, "NODE  ÄÖ  WHY\nn1    x\n");
-    }
-
-    #[test]
-    fn bytes_are_readable() {
-        let shown = [0, 999, 1000, 20_480, 2_147_483_648].map(bytes);
-        assert_eq!(shown, ["0 B", "999 B", "1.0 kB", "20.5 kB", "2.1 GB"]);
     }
 }

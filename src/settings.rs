@@ -15,7 +15,6 @@ use clap::Args;
 use toml::Spanned;
 
 use crate::config_dir;
-use crate::etcd_flags::values;
 
 const REFRESH_LEAST: Duration = Duration::from_secs(1);
 const REFRESH_MOST: Duration = Duration::from_secs(60);
@@ -223,7 +222,7 @@ pub fn separator(text: &str) -> Result<char, String> {
 }
 
 fn refresh(text: &str) -> Result<Duration, String> {
-    let refresh = values::duration(text)?;
+    let refresh = text::parse::duration(text).map_err(|error| error.to_string())?;
     match (REFRESH_LEAST..=REFRESH_MOST).contains(&refresh) {
         true => Ok(refresh),
         false => Err(format!("{text} is not from 1s to 60s")),

@@ -53,15 +53,15 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/client", &["net", "proto", "text"]),
     ("node/text", &[]),
     ("playground", &["advice", "client", "health", "link-proxies", "proto", "protocol"]),
-    ("playground/bench", &["advice", "client", "playground", "proto", "protocol"]),
+    ("playground/bench", &["advice", "client", "playground", "proto", "protocol", "text"]),
     (
         "playground/drills",
-        &["advice", "client", "health", "history", "playground", "proto", "protocol"],
+        &["advice", "client", "health", "history", "playground", "proto", "protocol", "text"],
     ),
     ("playground/health", &[]),
     ("playground/history", &[]),
     ("playground/links", &["protocol"]),
-    ("playground/protocol", &["advice", "health"]),
+    ("playground/protocol", &["advice", "health", "text"]),
     ("tui", &["advice", "client", "health", "operations", "proto", "protocol", "text"]),
     ("tui/operations", &["advice", "bbolt", "client", "health", "proto", "protocol", "text"]),
 ];

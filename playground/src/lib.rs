@@ -32,7 +32,6 @@ pub mod ownership;
 pub mod ports;
 pub mod probe;
 mod process;
-pub mod selector;
 mod socket;
 pub mod spec;
 pub mod supervisor;

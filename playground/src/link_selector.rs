@@ -7,10 +7,8 @@ use std::collections::BTreeSet;
 
 use protocol::ClusterView;
 
-use crate::{
-    PlaygroundError,
-    selector::{Eligible, Selector},
-};
+use crate::PlaygroundError;
+use protocol::selector::{Eligible, Selector};
 
 /// Selects all nodes that the other sides do not contain.
 const REST: &str = "rest";
@@ -172,16 +170,11 @@ mod tests {
     use protocol::view::{NodeState::Running, Role::*};
 
     use super::*;
-    use crate::selector::tests::view;
 
     fn five() -> ClusterView {
-        view(&[
-            ("n1", Running, Follower),
-            ("n2", Running, Leader),
-            ("n3", Running, Follower),
-            ("n4", Running, Follower),
-            ("n5", Running, Follower),
-        ])
+        let role = |number| if number == 2 { Leader } else { Follower };
+        let node = |number| protocol::NodeView::new(&format!("n{number}"), Running, role(number));
+        ClusterView { nodes: (1..=5).map(node).collect(), ..ClusterView::default() }
     }
 
     fn text(pairs: &Pairs) -> String {

@@ -30,7 +30,7 @@ pub struct ClusterOption {
 
 #[derive(Debug, Args)]
 pub struct Nodes {
-    /// Nodes: n2 (or n1,n3), leader, follower, follower:2, minority, majority, all
+    /// Nodes: n2 (or n1,n3), leader, follower, follower:2, followers, minority, majority, all
     pub selector: String,
     #[command(flatten)]
     pub of: ClusterOption,

@@ -16,7 +16,7 @@ pub fn run() -> anyhow::Result<ExitCode> {
             setting.about.to_owned(),
         ]
     });
-    output::print(&output::table(&[heading].into_iter().chain(rows).collect::<Vec<_>>()))?;
+    output::print(&text::table(&[heading].into_iter().chain(rows).collect::<Vec<_>>()))?;
     let state = state_dir::open().map(|home| home.path().display().to_string());
     let places = [
         ("settings", settings::file()?.display().to_string()),
@@ -26,7 +26,7 @@ pub fn run() -> anyhow::Result<ExitCode> {
     let places = places.map(|(what, path)| vec![what.to_owned(), path]);
     output::print(&format!(
         "\nA line of the file is like: theme = \"dark\". --theme dark and ETCD_TUI_THEME=dark count more.\n\n{}",
-        output::table(&places)
+        text::table(&places)
     ))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -149,7 +149,7 @@ fn list(contexts: &Contexts) -> anyhow::Result<()> {
             Err(error) => problems.push(output::sentence(&error)),
         }
     }
-    output::print(&output::table(&rows))?;
+    output::print(&text::table(&rows))?;
     output::print(&format!("\nThey are files in {}.\n", contexts.directory().display()))?;
     problems.iter().for_each(|problem| output::print_error(problem));
     Ok(())

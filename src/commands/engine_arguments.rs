@@ -1,9 +1,11 @@
 //! Arguments for a new cluster: the program that its nodes run, and their settings.
 
 use std::path::PathBuf;
+use text::parse::ParseError;
 
 use clap::{Args, ValueEnum};
-use playground::{Engine, PlaygroundError, Settings, spec::EngineChoice};
+use playground::spec::EngineChoice;
+use playground::{Engine, PlaygroundError, Settings};
 
 /// What a node runs.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -52,20 +54,25 @@ impl EngineArguments {
 #[derive(Debug, Default, Args)]
 pub struct SettingsArguments {
     /// Milliseconds between heartbeats
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = milliseconds)]
     pub heartbeat_interval: Option<u32>,
     /// Milliseconds without a heartbeat before an election
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = milliseconds)]
     pub election_timeout: Option<u32>,
     /// Applied entries that trigger a snapshot
     #[arg(long, value_name = "N")]
     pub snapshot_count: Option<u64>,
-    /// Database size above which writes are refused
-    #[arg(long, value_name = "BYTES")]
+    /// Database size above which writes are refused, like 8GB
+    #[arg(long, value_name = "BYTES", value_parser = text::parse::size)]
     pub quota_backend_bytes: Option<u64>,
     /// Run a pre-vote before an election [default: true]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub pre_vote: Option<bool>,
+}
+
+fn milliseconds(text: &str) -> Result<u32, ParseError> {
+    let time = text::parse::duration_in(text, "ms")?;
+    u32::try_from(time.as_millis()).map_err(|_| ParseError::TooLarge(text.to_owned()))
 }
 
 impl SettingsArguments {

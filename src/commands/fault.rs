@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use playground::{Home, selector::Selector};
+use playground::Home;
+use protocol::selector::Selector;
 use protocol::{NodeFault, Request};
 
 use super::{arguments::Nodes, perform};

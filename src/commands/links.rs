@@ -64,7 +64,7 @@ pub struct Bridge {
 
 #[derive(Debug, Args)]
 pub struct Isolate {
-    /// Nodes: n2 (or n1,n3), leader, follower, follower:2, minority, majority
+    /// Nodes: n2 (or n1,n3), leader, follower, follower:2, followers, minority, majority
     pub selector: String,
     #[command(flatten)]
     pub of: ClusterOption,

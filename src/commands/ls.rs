@@ -36,6 +36,6 @@ pub async fn run(home: &Home, arguments: &Ls) -> anyhow::Result<ExitCode> {
             it.endpoints.join(","),
         ]
     }));
-    output::print(&output::table(&rows))?;
+    output::print(&text::table(&rows))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -5,7 +5,9 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use playground::{Home, selector::Selector, spec::ClusterSpec};
+use playground::Home;
+use playground::spec::ClusterSpec;
+use protocol::selector::Selector;
 use protocol::{ClusterView, Request};
 
 use super::{

@@ -3,8 +3,9 @@
 use std::process::ExitCode;
 
 use clap::Subcommand;
-use playground::{Home, selector::Selector};
+use playground::Home;
 use protocol::Request;
+use protocol::selector::Selector;
 
 use super::{arguments::Nodes, perform};
 

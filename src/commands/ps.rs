@@ -118,7 +118,7 @@ pub fn nodes_table(view: &ClusterView) -> String {
             node.role.as_str().to_owned(),
             number(node.term),
             number(node.applied_index),
-            node.db_size.map_or_else(|| "-".to_owned(), output::bytes),
+            node.db_size.map_or_else(|| "-".to_owned(), text::size),
             node.member_id.map_or_else(|| "-".to_owned(), |id| format!("{id:x}")),
             node.version.clone().unwrap_or_else(|| "-".to_owned()),
             node.client_url.clone(),
@@ -129,7 +129,7 @@ pub fn nodes_table(view: &ClusterView) -> String {
         let version = heading.iter().position(|it| *it == "VERSION").unwrap_or_default();
         rows.iter_mut().for_each(|row| drop(row.remove(version)));
     }
-    let mut text = output::table(&rows);
+    let mut text = text::table(&rows);
     for node in &view.nodes {
         if !node.faults.is_empty() {
             let faults: Vec<String> = node.faults.iter().map(ToString::to_string).collect();

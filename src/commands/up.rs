@@ -188,6 +188,6 @@ fn summary(view: &ClusterView, outcome: &str) -> String {
         view.health.as_str(),
         view.reason,
         ps::nodes_table(view),
-        output::table(&next_steps)
+        text::table(&next_steps)
     )
 }

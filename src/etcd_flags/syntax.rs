@@ -138,7 +138,7 @@ impl Settings {
     }
 
     pub fn duration(&self, name: &str) -> Result<Duration, FlagError> {
-        values::duration(self.text(name)).map_err(|reason| self.invalid(name, reason))
+        text::parse::go_duration(self.text(name)).map_err(|why| self.invalid(name, why.to_string()))
     }
 
     /// Checks the syntax of a value.

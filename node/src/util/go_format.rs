@@ -1,4 +1,6 @@
 //! Durations and sizes as etcd formats them in log messages and command output.
+//!
+//! Scripts read those, so they must equal etcd's and etcdutl's. All else is written by the crate `text`.
 
 use std::time::Duration;
 

@@ -6,6 +6,7 @@
 pub mod diff;
 pub mod glyph;
 pub mod markup;
+pub mod parse;
 pub mod shell;
 
 use unicode_segmentation::UnicodeSegmentation;
@@ -212,6 +213,26 @@ pub fn skip_columns(line: &str, columns: usize) -> &str {
     ""
 }
 
+/// Aligns the cells of rows in columns, two spaces apart.
+pub fn table(rows: &[Vec<String>]) -> String {
+    table_with(rows, |_| false)
+}
+
+/// Like [`table`]; the columns for whose index `is_right` holds are aligned on the right.
+pub fn table_with(rows: &[Vec<String>], is_right: fn(usize) -> bool) -> String {
+    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
+    let widest = |at: usize| rows.iter().filter_map(|row| Some(row.get(at)?.width())).max();
+    let widths: Vec<usize> = (0..columns).map(|at| widest(at).unwrap_or(0)).collect();
+    let line = |row: &Vec<String>| {
+        let cells = row.iter().enumerate().map(|(at, cell)| {
+            let gap = " ".repeat(widths[at] - cell.width());
+            if is_right(at) { format!("{gap}{cell}") } else { format!("{cell}{gap}") }
+        });
+        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned() + "\n"
+    };
+    rows.iter().map(line).collect()
+}
+
 /// Replaces control characters, which would move the terminal's cursor.
 pub fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
@@ -249,7 +270,7 @@ pub fn size(bytes: i64) -> String {
     }
 }
 
-/// 64_000 → `64 kB/s`.
+/// The rate of a link: 64_000 → `64 kB/s`. It is decimal, as the limits of links are typed.
 pub fn rate(bytes_per_second: u64) -> String {
     match bytes_per_second {
         bytes @ 0..1_000 => format!("{bytes} B/s"),
@@ -449,5 +470,13 @@ mod tests {
         assert_eq!(clock(0, -1), "23:59:59");
         assert_eq!([zone(0), zone(19_800), zone(-3_600)], ["UTC", "UTC+05:30", "UTC-01:00"]);
         assert_eq!([count(1, "node"), count(2, "node")], ["1 node", "2 nodes"]);
+    }
+
+    #[test]
+    fn columns_line_up_on_the_screen_and_lines_do_not_trail() {
+        let row = |cells: [&str; 3]| cells.map(str::to_owned).to_vec();
+        let rows = [row(["鍵鍵", "ÄÖ", "WHY"]), row(["n1", "x", ""])];
+        assert_eq!(table(&rows), "鍵鍵  ÄÖ  WHY\nn1    x\n");
+        assert_eq!(table_with(&rows, |at| at > 0), "鍵鍵  ÄÖ  WHY\nn1     x\n");
     }
 }

@@ -14,7 +14,6 @@ use tokio::sync::watch;
 use crate::comparison::{Comparison, Row};
 use crate::report::Report;
 use crate::run::{BenchError, Target, run, stopped};
-use crate::table::whole;
 use crate::workload::Options;
 
 /// How the names of the clusters begin. The pid of the comparison follows.
@@ -68,10 +67,10 @@ pub async fn compare(
 fn title(run: &Options, all: &[Options]) -> String {
     let mut title = run.title();
     if all.iter().any(|other| other.keys != run.keys) {
-        title += &format!(", {} keys", whole(run.keys));
+        title += &format!(", {} keys", text::number(run.keys));
     }
     if all.iter().any(|other| other.value_size != run.value_size) {
-        title += &format!(", {} B", whole(run.value_size as u64));
+        title += &format!(", {} B", text::number(run.value_size as u64));
     }
     title
 }

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::report::{Limit, Report, blocks};
-use crate::table::{columns, short, whole};
+use crate::table::{columns, short};
 
 /// The result of [`crate::compare()`].
 #[derive(Clone, Debug, Serialize)]
@@ -58,7 +58,11 @@ impl Comparison {
         for row in &self.rows {
             text += &format!("{}\n", row.title);
             for (engine, rate) in self.engines.iter().zip(row.reports.iter().map(rate)) {
-                text += &format!("  {engine:width$}  {} {}/s\n", blocks(rate, most), whole(rate));
+                text += &format!(
+                    "  {engine:width$}  {} {}/s\n",
+                    blocks(rate, most),
+                    text::number(rate)
+                );
             }
         }
         text
@@ -86,10 +90,10 @@ impl Row {
             report.gaps().into_iter().for_each(&mut add);
             let errors: u64 = report.errors.values().sum();
             if let Some(kind) = report.errors.keys().next() {
-                add(format!("{} errors, among them: {kind}", whole(errors)));
+                add(format!("{} errors, among them: {kind}", text::number(errors)));
             }
             if report.unsent > 0 {
-                add(format!("{} planned calls were not sent", whole(report.unsent)));
+                add(format!("{} planned calls were not sent", text::number(report.unsent)));
             }
             if report.generator.limit == Some(Limit::Generator) {
                 add("the generator was the limit".to_owned());

@@ -12,7 +12,7 @@ use crate::cpu::{self, GeneratorTime};
 use crate::keys::Keys;
 use crate::pacer::Pacer;
 use crate::recorder::Recorder;
-use crate::table::{time, whole};
+use crate::table::time;
 use crate::workload::Options;
 
 /// Pause of a client after an error, if no rate sets the pace. A closed port refuses at once, and
@@ -130,9 +130,9 @@ impl Measurement {
             "{name}: {} of {} s  {} calls/s  p99 {}  {} errors",
             now.as_secs(),
             length.as_secs_f32(),
-            whole(rate as u64),
+            text::number(rate as u64),
             time(slowest.fold(0.0, f64::max)),
-            whole(recorder.error_count()),
+            text::number(recorder.error_count()),
         )
     }
 }

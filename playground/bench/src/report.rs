@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::latency::{Bar, Latencies};
 use crate::measurement::CpuTimes;
 use crate::recorder::Recorder;
-use crate::table::{columns, short, time, whole};
+use crate::table::{columns, short, time};
 use crate::workload::{Options, Workload};
 
 /// From this share of the time on, the generator had always something to do.
@@ -104,14 +104,8 @@ impl Operation {
     fn picture(&self) -> String {
         let most = self.latencies.iter().map(|bar| bar.calls).max().unwrap_or(0);
         let label = |bar: &Bar| format!("{} – {}", border(bar.from_us), border(bar.to_us));
-        let width = self.latencies.iter().map(|bar| label(bar).chars().count()).max();
-        let (width, digits) = (width.unwrap_or(0), whole(most).len());
-        let lines = self.latencies.iter().map(|bar| {
-            let (label, calls) = (label(bar), whole(bar.calls));
-            let line = format!("{label:>width$}  {calls:>digits$}  {}", blocks(bar.calls, most));
-            line.trim_end().to_owned() + "\n"
-        });
-        lines.collect()
+        let row = |bar: &Bar| vec![label(bar), text::number(bar.calls), blocks(bar.calls, most)];
+        text::table_with(&self.latencies.iter().map(row).collect::<Vec<_>>(), |column| column < 2)
     }
 }
 
@@ -213,7 +207,7 @@ impl Report {
             1 => "1 connection".to_owned(),
             count => format!("{count} connections"),
         };
-        let rate = self.rate.map(|rate| format!(", {} calls/s planned", whole(rate.into())));
+        let rate = self.rate.map(|rate| format!(", {} calls/s planned", text::number(rate.into())));
         let (title, rate) = (&self.title, rate.unwrap_or_default());
         let mut text = format!("{title} on {connections}{rate}, {} s\n\n", short(self.seconds));
         let head = ["", "calls", "calls/s", "p50", "p90", "p99", "p99.9", "max"];
@@ -221,7 +215,10 @@ impl Report {
         rows.extend(self.operations.iter().map(|it| {
             let latencies = [it.p50_us, it.p90_us, it.p99_us, it.p999_us, it.max_us].map(time);
             let rate = short(it.calls as f64 / self.seconds.max(0.001));
-            [it.name.to_owned(), whole(it.calls), rate].into_iter().chain(latencies).collect()
+            [it.name.to_owned(), text::number(it.calls), rate]
+                .into_iter()
+                .chain(latencies)
+                .collect()
         }));
         text += &columns(&rows);
         for operation in self.operations.iter().filter(|operation| operation.calls > 0) {
@@ -253,9 +250,11 @@ impl Report {
         let mut remarks = vec![match self.errors.values().sum() {
             0 => "No errors.".to_owned(),
             count => {
-                let kinds =
-                    self.errors.iter().map(|(kind, count)| format!("{} × {kind}", whole(*count)));
-                format!("{} errors: {}.", whole(count), kinds.collect::<Vec<_>>().join(", "))
+                let kinds = self
+                    .errors
+                    .iter()
+                    .map(|(kind, count)| format!("{} × {kind}", text::number(*count)));
+                format!("{} errors: {}.", text::number(count), kinds.collect::<Vec<_>>().join(", "))
             }
         }];
         remarks.extend(self.gaps().map(|gaps| format!("Writes: {gaps}.")));
@@ -263,7 +262,7 @@ impl Report {
             remarks.push(format!(
                 "{} planned calls were not sent: the answers came too slowly for this rate. With more \
                  time the latencies would be longer.",
-                whole(self.unsent)
+                text::number(self.unsent)
             ));
         }
         if self.calls > 0 {

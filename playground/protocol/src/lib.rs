@@ -4,6 +4,7 @@
 //! - [`request`]: requests and answers on the supervisor's control socket.
 //! - [`view`]: the state of a cluster and of its nodes; [`event`]: what happened to them.
 //! - [`node_fault`], [`link`]: injected faults of nodes and of the network between them.
+//! - [`selector`]: nodes by name or role.
 //! - [`log_line`]: log lines of nodes.
 //! - [`drill`]: a drill in the catalogue, while it runs, and its result; [`timeline`]: how clients
 //!   were served meanwhile; [`application`]: the application that used the cluster.
@@ -19,6 +20,7 @@ pub mod link;
 pub mod log_line;
 pub mod node_fault;
 pub mod request;
+pub mod selector;
 pub mod timeline;
 pub mod view;
 

@@ -86,7 +86,7 @@ impl LinkFault {
     pub fn delay(text: &str) -> Result<Self, UsageError> {
         let (ms, jitter) =
             text.split_once('±').or_else(|| text.split_once("+-")).unwrap_or((text, "0"));
-        let (Some(ms), Some(jitter_ms)) = (number(ms), number(jitter)) else {
+        let (Some(ms), Some(jitter_ms)) = (millis(ms), millis(jitter)) else {
             return wrong("a delay is written in milliseconds, such as 50 or 50±10");
         };
         Self::Delay { ms, jitter_ms }.check()
@@ -107,7 +107,7 @@ impl LinkFault {
     /// Reads the argument of `flap`: milliseconds open and frozen as `300/700`.
     pub fn flap(text: &str) -> Result<Self, UsageError> {
         let halves = text.split_once('/');
-        match halves.and_then(|(up, down)| number(up).zip(number(down))) {
+        match halves.and_then(|(up, down)| millis(up).zip(millis(down))) {
             Some((up_ms, down_ms)) => Self::Flap { up_ms, down_ms }.check(),
             None => wrong("a flap is written in milliseconds open/frozen, such as 300/700"),
         }
@@ -148,6 +148,12 @@ fn kilobytes(bytes: u64) -> String {
     } else {
         format!("{}.{:03}", bytes / 1000, bytes % 1000)
     }
+}
+
+/// A duration, or a number of milliseconds without a sign.
+pub(crate) fn millis(text: &str) -> Option<u64> {
+    let time = text::parse::duration_in(text, "ms").ok().filter(|_| !text.contains('+'))?;
+    time.as_millis().try_into().ok()
 }
 
 /// Accepts digits only; `parse` alone would also accept `+5`.
@@ -210,6 +216,8 @@ mod tests {
         assert_eq!(read("delay 50±10"), LinkFault::Delay { ms: 50, jitter_ms: 10 });
         assert_eq!(read("delay 50+-10"), LinkFault::Delay { ms: 50, jitter_ms: 10 });
         assert_eq!(read("delay 50"), LinkFault::Delay { ms: 50, jitter_ms: 0 });
+        assert_eq!(read("delay 1.5s±20ms"), read("delay 1500±20"));
+        assert_eq!(read("flap 1s/1m30s"), read("flap 1000/90000"));
         assert_eq!(read("rate 64"), LinkFault::Rate { bytes_per_second: 64_000 });
         assert_eq!(read("rate 0.5"), LinkFault::Rate { bytes_per_second: 500 });
         assert_eq!(read("flap 300/700"), LinkFault::Flap { up_ms: 300, down_ms: 700 });

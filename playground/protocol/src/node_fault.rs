@@ -3,7 +3,9 @@
 //! A [`NodeFault`] is written the same way on the command line, in drill files and in the terminal
 //! UI. The supervisor makes it come true.
 
-use std::{fmt, str::FromStr};
+use crate::link::millis;
+use std::fmt;
+use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
@@ -125,12 +127,12 @@ impl FromStr for NodeFault {
             ["disk-full"] => Self::DiskFull,
             ["disk-error"] => Self::DiskError,
             ["fsync-delay", delay] => {
-                let ms = delay.strip_suffix("ms").unwrap_or(delay);
-                Self::FsyncDelay { ms: ms.parse().map_err(|_| wrong())? }
+                Self::FsyncDelay { ms: millis(delay.trim_start_matches('+')).ok_or_else(wrong)? }
             }
             ["clock", offset] => {
-                let seconds = offset.strip_suffix('s').unwrap_or(offset);
-                Self::ClockOffset { seconds: seconds.parse().map_err(|_| wrong())? }
+                let (sign, time) = offset.strip_prefix('-').map_or((1, *offset), |time| (-1, time));
+                let time = text::parse::duration_in(time, "s").map_err(|_| wrong())?;
+                Self::ClockOffset { seconds: sign * time.as_secs().cast_signed() }
             }
             ["power-loss"] => Self::PowerLoss,
             ["bit-flip"] => Self::BitFlip,
@@ -186,6 +188,8 @@ mod tests {
             NodeFault::from_args(&["clock", "-3600s"]).unwrap(),
             NodeFault::ClockOffset { seconds: -3600 }
         );
+        assert_eq!("clock -1h30m".parse(), Ok(NodeFault::ClockOffset { seconds: -5400 }));
+        assert_eq!("fsync-delay 1.5s".parse(), Ok(NodeFault::FsyncDelay { ms: 1500 }));
         for text in ["", "slow", "slow 0", "slow 96", "slow x", "fsync-delay 0", "clock 0", "x"] {
             let error = text.parse::<NodeFault>().unwrap_err();
             assert!(

@@ -275,6 +275,12 @@ pub struct Refusal {
     pub text: String,
 }
 
+impl std::fmt::Display for Refusal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
 impl From<UsageError> for Refusal {
     fn from(error: UsageError) -> Self {
         Self { usage: true, text: error.0 }

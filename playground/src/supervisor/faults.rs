@@ -7,18 +7,14 @@ use std::{cmp::Reverse, collections::BTreeMap, mem::discriminant, path::PathBuf,
 
 use protocol::{NodeFault, NodeState, Refusal, Reply};
 
-use super::{
-    Answered, Deadline, Supervisor,
-    requests::{AwaitedState, refuse},
-};
-use crate::{
-    PlaygroundError, engine,
-    faults::{duty_cycle::DutyCycle, fault_file, file_size_limit, wal_files},
-    logs,
-    nodes::{Order, Signal},
-    selector::{Eligible, Selector},
-    spec::Engine,
-};
+use super::requests::{AwaitedState, refuse};
+use super::{Answered, Deadline, Supervisor};
+use crate::faults::duty_cycle::DutyCycle;
+use crate::faults::{fault_file, file_size_limit, wal_files};
+use crate::nodes::{Order, Signal};
+use crate::spec::Engine;
+use crate::{PlaygroundError, engine, logs};
+use protocol::selector::{Eligible, Selector};
 
 /// How long a node may take to confirm a fault. It checks the file twenty times a second.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -102,7 +98,7 @@ impl Supervisor {
             NodeFault::BitFlip => Eligible::Dead,
             _ => Eligible::Live,
         };
-        let nodes = selector.resolve(&self.view(), eligible).map_err(Refusal::from)?;
+        let nodes = selector.resolve(&self.view(), eligible)?;
         for node in &nodes {
             self.admit_fault(node, fault)?;
         }

@@ -4,23 +4,22 @@ use std::cmp::Reverse;
 
 use protocol::{NodeState, Refusal, Reply};
 
-use super::{ActiveChange, Answered, Deadline, Input, Supervisor, requests::refuse};
-use crate::{
-    faults::wal_files,
-    membership::{MembershipChange, Next, Step, StepResult},
-    membership_client::{self, MemberRequest},
-    nodes::{Identity, Order},
-    ports,
-    selector::{Eligible, Selector},
-    spec::{ClusterSpec, NODES_MAX, NodeSpec},
-};
+use super::requests::refuse;
+use super::{ActiveChange, Answered, Deadline, Input, Supervisor};
+use crate::faults::wal_files;
+use crate::membership::{MembershipChange, Next, Step, StepResult};
+use crate::membership_client::{self, MemberRequest};
+use crate::nodes::{Identity, Order};
+use crate::ports;
+use crate::spec::{ClusterSpec, NODES_MAX, NodeSpec};
+use protocol::selector::{Eligible, Selector};
 
 impl Supervisor {
     pub(super) async fn replace(&mut self, selector: &str, answered: Answered) {
         let planned = (|| {
             let selector: Selector = selector.parse().map_err(Refusal::from)?;
             let view = self.view();
-            let mut nodes = selector.resolve(&view, Eligible::Any).map_err(Refusal::from)?;
+            let mut nodes = selector.resolve(&view, Eligible::Any)?;
             // Nodes that are down first: each replacement makes the next one safer.
             nodes.sort_by_key(|name| view.node(name).is_some_and(|node| node.state.is_live()));
             nodes.reverse();

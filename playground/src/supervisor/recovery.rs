@@ -23,15 +23,14 @@ use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use protocol::{ClusterView, InitialClusterState, Refusal, Reply};
 use tokio::process::Command;
 
-use super::{Answered, Input, Supervisor, requests::refuse};
-use crate::{
-    PlaygroundError, dirs,
-    engine::restore::{self, Restore},
-    faults::wal_files,
-    nodes::Order,
-    selector::{Eligible, Selector},
-    spec::ClusterSpec,
-};
+use super::requests::refuse;
+use super::{Answered, Input, Supervisor};
+use crate::engine::restore::{self, Restore};
+use crate::faults::wal_files;
+use crate::nodes::Order;
+use crate::spec::ClusterSpec;
+use crate::{PlaygroundError, dirs};
+use protocol::selector::{Eligible, Selector};
 
 /// Time limit for restoring one node.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(600);
@@ -215,7 +214,7 @@ impl Supervisor {
         token: &str,
     ) -> Result<Reply, Refusal> {
         let selector: Selector = selector.parse().map_err(Refusal::from)?;
-        let nodes = selector.resolve(&self.view(), Eligible::Any).map_err(Refusal::from)?;
+        let nodes = selector.resolve(&self.view(), Eligible::Any)?;
         self.refuse_during_change(&nodes)?;
         for node in &nodes {
             if self.nodes.is_live(node) {

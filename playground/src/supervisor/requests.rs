@@ -9,14 +9,11 @@ use health::quorum;
 use protocol::{ClusterView, NodeAction, NodeState, Refusal, Reply, Request, Role};
 
 use super::{Answered, Deadline, Supervisor};
-use crate::{
-    exit_reason,
-    faults::wal_files,
-    logs,
-    nodes::Order,
-    selector::{Eligible, Selector},
-    spec::ClusterSpec,
-};
+use crate::faults::wal_files;
+use crate::nodes::Order;
+use crate::spec::ClusterSpec;
+use crate::{exit_reason, logs};
+use protocol::selector::{Eligible, Selector};
 
 /// Time limit for a started node to serve.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -122,7 +119,7 @@ impl Supervisor {
         if selector == Selector::All && order == Order::Start && view.all_running() {
             return Ok((vec!["every node is running already".to_owned()], None));
         }
-        let nodes = selector.resolve(&view, eligible).map_err(Refusal::from)?;
+        let nodes = selector.resolve(&view, eligible)?;
         self.refuse_during_change(&nodes)?;
         let effects = self.nodes.order(order, &nodes, self.now()).map_err(refuse)?;
         self.execute(effects).await;
@@ -153,7 +150,7 @@ impl Supervisor {
 
     fn wipe(&mut self, selector: &str) -> Result<Vec<String>, Refusal> {
         let selector: Selector = selector.parse().map_err(Refusal::from)?;
-        let nodes = selector.resolve(&self.view(), Eligible::Any).map_err(Refusal::from)?;
+        let nodes = selector.resolve(&self.view(), Eligible::Any)?;
         self.refuse_during_change(&nodes)?;
         if let Some(live) = nodes.iter().find(|name| self.nodes.is_live(name)) {
             let stop = advice::stop(live, &self.spec.name);

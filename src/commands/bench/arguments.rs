@@ -7,7 +7,6 @@ use clap::{Args, Subcommand, value_parser};
 
 use crate::client_arguments::ClientArguments;
 use crate::commands::engine_arguments::EngineArguments;
-use crate::etcd_flags::values;
 
 const CLIENTS_MAX: u32 = 100_000;
 const KEYS_MAX: u32 = 10_000_000;
@@ -75,7 +74,7 @@ pub struct Load {
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = value_parser!(u64).range(1..=u64::from(KEYS_MAX)))]
     pub keys: u64,
     /// Bytes of each value
-    #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = value_parser!(u32).range(0..=i64::from(VALUE_SIZE_MAX)))]
+    #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = value_size)]
     pub value_size: u32,
     /// Keys that a range reads
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u64).range(1..))]
@@ -119,14 +118,21 @@ fn series(text: &str) -> Result<Series, String> {
         _ => return Err("name clients, keys or value-size, as in clients=1,10,100".to_owned()),
     };
     let value = |text: &str| {
-        let value = text.parse().ok().filter(|value| (1..=most).contains(value));
+        let value = if flag == "value-size" { value_size(text).ok() } else { text.parse().ok() };
+        let value = value.filter(|value| (1..=most).contains(value));
         value.ok_or_else(|| format!("`{text}` is not a number from 1 to {most}"))
     };
     Ok(Series { with, values: values.split(',').map(value).collect::<Result<_, _>>()? })
 }
 
+fn value_size(text: &str) -> Result<u32, String> {
+    let bytes = u32::try_from(text::parse::size(text).map_err(|error| error.to_string())?).ok();
+    let bytes = bytes.filter(|bytes| *bytes <= VALUE_SIZE_MAX);
+    bytes.ok_or_else(|| format!("a value has at most {VALUE_SIZE_MAX} bytes"))
+}
+
 fn positive_duration(text: &str) -> Result<Duration, String> {
-    match values::duration(text)? {
+    match text::parse::duration(text).map_err(|error| error.to_string())? {
         Duration::ZERO => Err("it must be longer than 0".to_owned()),
         duration => Ok(duration),
     }

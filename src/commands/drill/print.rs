@@ -7,7 +7,6 @@ use playground::spec::ClusterSpec;
 use protocol::drill::{DrillPhase, DrillProgress, StepState, Verdict};
 use serde::Serialize;
 
-use crate::output;
 
 /// An element of `drill list --json`. Scripts read it.
 #[derive(Serialize)]
@@ -48,7 +47,7 @@ pub fn list(drills: &[Drill]) -> String {
             drill.title.clone(),
         ]
     }));
-    output::table(&rows) + "\netcd-tui drill run ID runs one on a cluster of its own.\n"
+    text::table(&rows) + "\netcd-tui drill run ID runs one on a cluster of its own.\n"
 }
 
 /// The output of `drill show`.
@@ -156,7 +155,7 @@ pub fn report(report: &Report) -> String {
         let cell = |text: &str| text.chars().take(70).collect::<String>();
         vec![tick.into(), cell(&row.what), cell(&row.expected), cell(&row.observed)]
     }));
-    let table = if report.table.is_empty() { String::new() } else { output::table(&rows) + "\n" };
+    let table = if report.table.is_empty() { String::new() } else { text::table(&rows) + "\n" };
     let application = report.application.as_ref();
     let application = application
         .map(|it| format!("application {}: {}\n  {}\n", it.application, it.verdict(), it.counts()));

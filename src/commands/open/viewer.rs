@@ -24,7 +24,6 @@ use tui::{OpenStep, ReportOpening};
 
 use crate::commands::node::start;
 use crate::etcd_flags::{self, Request};
-use crate::output;
 
 const NAME: &str = "snapshot";
 /// How often the progress is reported.
@@ -207,7 +206,7 @@ impl Directory {
         let free = disk.blocks_available() as u64 * disk.fragment_size() as u64;
         let needed = size.saturating_mul(3);
         if free < needed {
-            let show = |bytes: u64| output::bytes(i64::try_from(bytes).unwrap_or(i64::MAX));
+            let show = |bytes: u64| text::size(i64::try_from(bytes).unwrap_or(i64::MAX));
             bail!(
                 "{} has {} free, and this needs up to {}; set ETCD_TUI_HOME to a directory on a \
                  larger disk",

@@ -1,4 +1,5 @@
-//! The status of a snapshot in the formats of etcdutl, byte for byte.
+//! The status of a snapshot in the formats of etcdutl, byte for byte, because scripts read them. So
+//! its table and its decimal sizes differ from those of other commands.
 
 use node::backup::Status;
 use node::util::go_format;

@@ -10,7 +10,6 @@ use crate::etcd_flags::FlagError;
 use crate::etcd_flags::groups::internal;
 use crate::etcd_flags::syntax::Settings;
 use crate::etcd_flags::table::{Section, number, text};
-use crate::etcd_flags::values;
 
 pub const SECTION: Section = Section {
     title: "Authentication",
@@ -86,7 +85,9 @@ fn jwt(mut options: BTreeMap<&str, &str>, warnings: &mut Vec<String>) -> Result<
     }
     let ttl = match options.remove("ttl") {
         None | Some("") => Duration::from_secs(TTL_DEFAULT),
-        Some(text) => values::duration(text).map_err(|_| "ttl is a duration like 5m".to_owned())?,
+        Some(text) => {
+            text::parse::go_duration(text).map_err(|_| "ttl is a duration like 5m".to_owned())?
+        }
     };
     for name in options.keys() {
         warnings.push(format!("--auth-token: unknown option {name}"));

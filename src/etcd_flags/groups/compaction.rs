@@ -6,7 +6,7 @@ use node::config::AutoCompaction;
 
 use crate::etcd_flags::syntax::Settings;
 use crate::etcd_flags::table::{Section, text};
-use crate::etcd_flags::{FlagError, values};
+use crate::etcd_flags::FlagError;
 
 pub const SECTION: Section = Section {
     title: "Compaction",
@@ -35,7 +35,7 @@ pub fn build(settings: &Settings) -> Result<AutoCompaction, FlagError> {
         "periodic" => {
             let period = match retention.parse::<u32>() {
                 Ok(hours) => Duration::from_secs(u64::from(hours) * 3_600),
-                Err(_) => values::duration(retention).map_err(|_| {
+                Err(_) => text::parse::go_duration(retention).map_err(|_| {
                     invalid("periodic takes a number of hours or a duration like 30m")
                 })?,
             };

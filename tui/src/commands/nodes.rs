@@ -5,7 +5,7 @@
 
 use super::dialog::Question;
 use super::operation::Operation;
-use super::selector::{ROLES, select};
+use super::selector::select;
 use super::typed::on_nodes;
 use super::{Command, Entry, Outbox, node_faults};
 use crate::cluster::shared::Shared;
@@ -13,6 +13,7 @@ use crate::messages::effect::Effect;
 use crate::widgets::theme::Tone;
 use operations::cluster::member_row::MemberRow;
 use operations::cluster::quorum::{Consequence, MemberAction, Severity, Target, consequence};
+use protocol::selector::ROLES;
 use protocol::{NodeAction, NodeState, NodeView, Role};
 
 /// Why the action cannot be done now; `None` if it can.

@@ -1,62 +1,31 @@
-//! Selects nodes by name or role, with the words of the command line: `n2`, `n1,n3`, `leader`,
-//! `follower:2`, `minority`.
+//! Resolves the selectors of the command line with the roles that the UI has seen last.
 //!
 //! A selector is resolved here and not by the supervisor, so that the question before an operation
 //! names the nodes.
 
 use crate::cluster::shared::Shared;
+use protocol::selector::{Eligible, Selector};
 use protocol::{NodeAction, NodeState, NodeView, Role};
-use text::natural;
-
-/// The selectors that are not names, as lists offer them.
-pub const ROLES: [&str; 6] = ["leader", "follower", "followers", "minority", "majority", "all"];
 
 /// The nodes that a selector stands for. A group consists of nodes that `action` can be applied to.
 pub fn select(shared: &Shared, action: NodeAction, selector: &str) -> Result<Vec<String>, String> {
     let rows = shared.cluster.rows();
-    let with_role = |role: Role| rows.iter().filter(move |row| row.role == role);
-    let leader = with_role(Role::Leader).next().map(|row| row.name.clone());
-    let mut fitting: Vec<&NodeView> =
-        shared.cluster.nodes().iter().filter(|node| is_possible(action, node.state)).collect();
-    // Followers first, as on the command line.
-    fitting.sort_by_key(|node| leader.as_ref() == Some(&node.name));
-    let group = |size: usize| -> Vec<String> {
-        fitting.iter().take(size).map(|node| node.name.clone()).collect()
+    let role =
+        |name: &str| rows.iter().find(|it| it.name == name).map_or(Role::Unknown, |it| it.role);
+    let seen = |node: &NodeView| NodeView::new(&node.name, node.state, role(&node.name));
+    let nodes: Vec<NodeView> = match shared.cluster.nodes() {
+        [] => rows.iter().map(|it| NodeView::new(&it.name, NodeState::Running, it.role)).collect(),
+        nodes => nodes.iter().map(seen).collect(),
     };
-    let nodes = shared.cluster.nodes().len();
-    let mut names: Vec<String> = match selector {
-        "leader" => vec![leader.ok_or("there is no leader now")?],
-        "followers" => with_role(Role::Follower).map(|row| row.name.clone()).collect(),
-        "minority" => group(nodes.saturating_sub(1) / 2),
-        "majority" => group(nodes / 2 + 1),
-        "all" => group(nodes),
-        _ => match selector.strip_prefix("follower") {
-            Some(rest) => {
-                let number = rest.strip_prefix(':').unwrap_or("1").parse().unwrap_or(0_usize);
-                let follower = with_role(Role::Follower).nth(number.wrapping_sub(1));
-                vec![follower.ok_or_else(|| format!("there is no {selector} now"))?.name.clone()]
-            }
-            None => named(&shared.cluster.node_names(), selector)?,
-        },
+    let eligible = match action {
+        NodeAction::Start | NodeAction::Wipe => Eligible::Dead,
+        NodeAction::Resume => Eligible::Paused,
+        _ => Eligible::Live,
     };
-    names.sort_by_key(|name| natural(name));
-    names.dedup();
-    match names.is_empty() {
-        true => Err(format!("there is no node to {}", action.as_str())),
-        false => Ok(names),
-    }
-}
-
-fn named(known: &[String], selector: &str) -> Result<Vec<String>, String> {
-    let names = selector.split(',').map(|name| name.trim().to_owned());
-    let names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
-    match names.iter().find(|name| !known.contains(name)) {
-        Some(unknown) => {
-            let (known, roles) = (known.join(", "), ROLES.join(", "));
-            Err(format!("there is no node {unknown}: write {known}, {roles}"))
-        }
-        None => Ok(names),
-    }
+    // A list may be half typed.
+    let words: Vec<&str> = selector.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
+    let selector = words.join(",").parse::<Selector>().map_err(|error| error.0)?;
+    selector.among(&nodes, eligible).map_err(|why| format!("the cluster {why}"))
 }
 
 /// Replaces the roles in `leader|rest` by names: `n1|n2,n3`. `rest` stands for all nodes that are
@@ -68,7 +37,7 @@ pub fn with_names(shared: &Shared, typed: &str) -> Result<String, String> {
     while !rest.is_empty() {
         let end = rest.find(|c| !is_word(c)).unwrap_or(rest.len());
         let (word, behind) = rest.split_at(end);
-        let is_role = ROLES.contains(&word) || word.starts_with("follower:");
+        let is_role = word.parse().is_ok_and(|it| !matches!(it, Selector::Named(_)));
         match is_role {
             true => out.push_str(&select(shared, NodeAction::Kill, word)?.join(",")),
             false => out.push_str(word),
@@ -85,15 +54,5 @@ pub fn with_names(shared: &Shared, typed: &str) -> Result<String, String> {
         true if others.is_empty() => Err("no node is left for `rest`".to_owned()),
         true => Ok(out.replace("rest", &others.join(","))),
         false => Ok(out),
-    }
-}
-
-pub fn is_possible(action: NodeAction, state: NodeState) -> bool {
-    match action {
-        NodeAction::Start | NodeAction::Wipe => {
-            matches!(state, NodeState::Stopped | NodeState::Exited)
-        }
-        NodeAction::Resume => state == NodeState::Paused,
-        _ => state.is_live() && state != NodeState::Stopping,
     }
 }

@@ -18,7 +18,7 @@ use super::condition::Condition;
 use super::recovery::RecoveryAction;
 use crate::applications::run::ClientAction;
 
-/// A duration such as `500ms`, `3s` or `2m`.
+/// Whole milliseconds, such as `500ms`, `1.5s` or `1m30s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(into = "String")]
 pub struct Span(pub Duration);
@@ -34,19 +34,11 @@ impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not a duration: write 500ms, 3s or 2m");
-        let at = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
-        let (number, unit) = text.split_at(at);
-        let number: u64 = number.parse().map_err(|_| wrong())?;
-        let millis = match unit {
-            "ms" => Some(number),
-            "s" => number.checked_mul(1_000),
-            "m" => number.checked_mul(60_000),
-            _ => None,
+        let wrong = || format!("{text:?} is not a duration of up to 1h: write 500ms, 3s or 2m");
+        let is_possible = |time: &Duration| {
+            *time <= Duration::from_secs(3_600) && time.subsec_nanos().is_multiple_of(1_000_000)
         };
-        let hour = 3_600_000;
-        let millis = millis.filter(|millis| *millis <= hour).ok_or_else(wrong)?;
-        Ok(Self(Duration::from_millis(millis)))
+        text::parse::duration(text).ok().filter(is_possible).map(Self).ok_or_else(wrong)
     }
 }
 
@@ -323,7 +315,10 @@ fn client(rest: &str) -> Option<Action> {
 
 fn fill(rest: &str) -> Option<Action> {
     let (count, bytes) = rest.split_once(' ')?;
-    Some(Action::Fill { count: count.parse().ok()?, bytes: bytes.parse().ok()? })
+    Some(Action::Fill {
+        count: count.parse().ok()?,
+        bytes: text::parse::size(bytes).ok()?.try_into().ok()?,
+    })
 }
 
 impl TryFrom<String> for Action {

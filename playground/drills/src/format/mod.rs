@@ -406,7 +406,7 @@ fn check_selector(text: &str) -> Result<(), (String, String)> {
     if matches!(list, "random" | "rest") || list.starts_with("client:") {
         return Ok(());
     }
-    let parsed = list.parse::<playground::selector::Selector>();
+    let parsed = list.parse::<protocol::selector::Selector>();
     parsed.map(drop).map_err(|error| (text.into(), error.to_string()))
 }
 
@@ -487,7 +487,7 @@ says = "a short outage"
                 "mine.toml:21",
                 "needs either outage_at_most",
             ),
-            ("kill leader", "kill followers", "mine.toml:9", "selects no node"),
+            ("kill leader", "kill followerz", "mine.toml:9", "selects no node"),
             ("than {victim}", "than {victim},m2", "mine.toml:14", "selects no node"),
             ("lane = \"put\"", "lane = \"puts\"", "mine.toml:18", "serializable-get"),
             ("kill leader", "client pause holder", "mine.toml:9", "needs an application"),

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use playground::selector::Eligible;
+use protocol::selector::Eligible;
 use protocol::{ClusterView, NodeState, NodeView};
 use tokio::time::Instant;
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use parking_lot::Mutex;
-use playground::selector::{Eligible, Selector};
-use playground::{Client, PlaygroundError, logs};
+use playground::{Client, logs};
+use protocol::selector::{Eligible, Selector};
 use protocol::{ClusterView, NodeState, NodeView};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -112,7 +112,10 @@ impl Context {
         eligible: Eligible,
     ) -> Result<Vec<String>, String> {
         let text = self.substitute(text);
-        let said = |error: PlaygroundError| error.to_string();
+        let select = |text: &str, eligible| {
+            let selector = text.parse::<Selector>().map_err(|error| error.0)?;
+            selector.resolve(view, eligible).map_err(|refusal| refusal.text)
+        };
         if text == "random" {
             let running = |node: &&NodeView| node.state == NodeState::Running;
             let nodes: Vec<&NodeView> = view.nodes.iter().filter(running).collect();
@@ -128,13 +131,11 @@ impl Context {
             return (!members.is_empty()).then_some(members).ok_or_else(none);
         }
         if let Some(list) = text.strip_prefix("not ") {
-            let without = list.parse::<Selector>().map_err(said)?;
-            let without = without.resolve(view, Eligible::Any).map_err(said)?;
+            let without = select(list, Eligible::Any)?;
             let all = view.nodes.iter().map(|node| node.name.clone());
             return Ok(all.filter(|name| !without.contains(name)).collect());
         }
-        let selector: Selector = text.parse().map_err(said)?;
-        selector.resolve(view, eligible).map_err(said)
+        select(&text, eligible)
     }
 
     /// A line with this text that the node has logged since the drill began.

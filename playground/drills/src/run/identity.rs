@@ -1,6 +1,6 @@
 //! Evaluates conditions about the identity of a cluster: its id, its members' ids, its revisions.
 
-use playground::selector::Eligible;
+use protocol::selector::Eligible;
 use protocol::{ClusterView, NodeView};
 
 use super::context::Context;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use playground::PlaygroundError;
 use playground::link_selector::LinkSelector;
-use playground::selector::Eligible;
+use protocol::selector::Eligible;
 use protocol::{ClusterView, LinkFault, Request};
 
 use super::context::Context;

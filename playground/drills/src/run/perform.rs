@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use client::Wire;
-use playground::selector::Eligible;
+use protocol::selector::Eligible;
 use protocol::{ClusterView, NodeAction, NodeView, Request, Role};
 use tokio::time::Instant;
 

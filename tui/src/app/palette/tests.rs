@@ -70,8 +70,9 @@ fn what_is_wrong_with_an_argument_is_said_before_enter() {
     let mut scene = faulty();
     scene.nodes(&[NodeState::Exited, NodeState::Running, NodeState::Running]);
     for (typed, part) in [
-        ("kill n9", "there is no node n9: write n1, n2, n3, leader"),
-        ("resume all", "there is no node to resume"),
+        ("kill n9", "has no node n9: its nodes are n1, n2, n3"),
+        ("kill followerz", "selects no node"),
+        ("resume all", "has no node that is paused"),
         ("fault n2 sleepy", "sleepy"),
         ("link n1>n2", "write a link and its fault"),
         ("partition n1,n2,n3|rest", "no node is left for `rest`"),

@@ -7,6 +7,7 @@
 
 use super::column::Value;
 use regex::{Regex, RegexBuilder};
+use text::parse::{self, ParseError};
 
 /// Memory that a regular expression may take: a typed one needs a fraction of it.
 const REGEX_BYTES: usize = 1 << 20;
@@ -224,47 +225,39 @@ fn bound(column: &Known, how: Comparison, value: &str) -> Result<Bound, String> 
         _ if how == Comparison::Like => {
             Err(format!("{name} is no text: compare it with =, !=, < or >"))
         }
-        Kind::Number => number(value, &[("k", 1_000), ("m", 1_000_000)])
-            .ok_or_else(|| format!("{name}: write a number such as 120 or 10k")),
-        Kind::Size => number(value, &SIZES)
+        Kind::Number => {
+            number(value, count).ok_or_else(|| format!("{name}: write a number such as 120 or 10k"))
+        }
+        Kind::Size => number(value, |text| saturated(parse::size(text)))
             .ok_or_else(|| format!("{name}: write a size such as 500, 10k, 2M or 1G")),
-        Kind::Time => number(value, &TIMES)
-            .ok_or_else(|| format!("{name}: write a time such as 30s, 5m, 2h or 1d")),
+        Kind::Time => number(value, |text| {
+            saturated(parse::duration_in(text, "s").map(|it| it.as_millis() as u64))
+        })
+        .ok_or_else(|| format!("{name}: write a time such as 30s, 5m, 2h or 1d")),
     }
 }
 
-const SIZES: [(&str, i64); 10] = [
-    ("kib", 1 << 10),
-    ("mib", 1 << 20),
-    ("gib", 1 << 30),
-    ("kb", 1 << 10),
-    ("mb", 1 << 20),
-    ("gb", 1 << 30),
-    ("k", 1 << 10),
-    ("m", 1 << 20),
-    ("g", 1 << 30),
-    ("b", 1),
-];
-
-/// In milliseconds.
-const TIMES: [(&str, i64); 5] =
-    [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-
-/// A number with one of these units. Times without a unit are seconds.
-fn number(text: &str, units: &[(&str, i64)]) -> Option<Bound> {
+/// A number with a sign and separators, whose amount `read` knows.
+fn number(text: &str, read: fn(&str) -> Option<i64>) -> Option<Bound> {
     let text = text.to_lowercase().replace([',', '_'], "");
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = &text[digits.len()..];
-    let factor = match unit {
-        "" if units.first().is_some_and(|(unit, _)| *unit == "ms") => 1_000,
-        "" => 1,
-        unit => units.iter().find(|(known, _)| *known == unit)?.1,
-    };
-    let plain = digits.bytes().all(|b| b.is_ascii_digit() || b == b'.' || b == b'-');
+    let (sign, amount) = text.strip_prefix('-').map_or((1, &*text), |amount| (-1, amount));
+    Some(Bound::Number(sign * read(amount)?))
+}
+
+/// `120`, `1.5k`, `2m`.
+fn count(text: &str) -> Option<i64> {
+    let mut units = [("k", 1_000), ("m", 1_000_000), ("", 1)].into_iter();
+    let (digits, factor) = units.find_map(|(unit, by)| Some((text.strip_suffix(unit)?, by)))?;
+    let plain = digits.bytes().all(|b| b.is_ascii_digit() || b == b'.');
     let value: f64 = digits.parse().ok().filter(|_| plain)?;
-    match digits.parse::<i64>() {
-        Ok(whole) => Some(Bound::Number(whole.saturating_mul(factor))),
-        Err(_) => Some(Bound::Number((value * factor as f64) as i64)),
+    Some(digits.parse().map_or((value * factor as f64) as i64, |it: i64| it.saturating_mul(factor)))
+}
+
+/// A bound may be larger than any value.
+fn saturated(read: Result<u64, ParseError>) -> Option<i64> {
+    match read {
+        Err(ParseError::TooLarge(_)) => Some(i64::MAX),
+        read => read.ok().map(u64::cast_signed),
     }
 }
 

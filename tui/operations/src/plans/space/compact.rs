@@ -63,7 +63,8 @@ impl fmt::Display for Keep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::LastMs(ms) if ms % HOUR_MS == 0 => write!(f, "{}h", ms / HOUR_MS),
-            Self::LastMs(ms) => write!(f, "{}m", ms / 60_000),
+            Self::LastMs(ms) if ms % 60_000 == 0 => write!(f, "{}m", ms / 60_000),
+            Self::LastMs(ms) => write!(f, "{}s", *ms as f64 / 1_000.0),
             Self::Last(revisions) => write!(f, "{revisions} revisions"),
             Self::From(revision) => write!(f, "from {revision}"),
         }
@@ -76,18 +77,10 @@ impl FromStr for Keep {
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim().replace(',', "");
         let number = |text: &str| text.trim().parse::<i64>().ok().filter(|number| *number >= 0);
-        let time = |text: &str, unit_ms: u64| {
-            let ms = u64::try_from(number(text)?).ok()?.checked_mul(unit_ms)?;
-            Some(Self::LastMs(ms))
-        };
-        let keep = if let Some(revision) = text.strip_prefix("from") {
-            number(revision).map(Self::From)
-        } else if let Some(hours) = text.strip_suffix('h') {
-            time(hours, HOUR_MS)
-        } else if let Some(minutes) = text.strip_suffix('m') {
-            time(minutes, 60_000)
-        } else {
-            number(text.trim_end_matches("revisions")).map(Self::Last)
+        let time = || Some(Self::LastMs(text::parse::duration(&text).ok()?.as_millis() as u64));
+        let keep = match text.strip_prefix("from") {
+            Some(revision) => number(revision).map(Self::From),
+            None => number(text.trim_end_matches("revisions")).map(Self::Last).or_else(time),
         };
         keep.ok_or_else(|| "write 1h, 30m, 1000 revisions, or from REVISION".to_owned())
     }
@@ -234,8 +227,9 @@ mod tests {
         {
             assert_eq!(keep.to_string().parse(), Ok(keep));
         }
+        assert_eq!("1m30s".parse::<Keep>().unwrap().to_string(), "90s");
         assert_eq!("1,000".parse(), Ok(Keep::Last(1_000)));
-        for odd in ["", "h", "-1", "from", "1d", "99999999999999999h", "1 000 h 5"] {
+        for odd in ["", "h", "-1", "from", "1w", "99999999999999999h", "1 000 h 5"] {
             assert!(odd.parse::<Keep>().is_err(), "{odd}");
         }
     }

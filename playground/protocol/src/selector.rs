@@ -1,4 +1,5 @@
-//! Selects nodes by name or role: `n2`, `leader`, `follower:2`, `minority`, `majority`, `all`.
+//! Selects nodes by name or role: `n2`, `leader`, `follower:2`, `followers`, `minority`, `majority`,
+//! `all`. The command line, drills and the terminal UI all use this.
 //!
 //! A role is resolved among the nodes that the action can be applied to ([`Eligible`]): `start
 //! majority` selects among nodes that are down, `kill majority` among running ones. A node that is
@@ -7,9 +8,11 @@
 use std::str::FromStr;
 
 use health::quorum;
-use protocol::{ClusterView, NodeState, NodeView, Role};
 
-use crate::PlaygroundError;
+use crate::{ClusterView, NodeState, NodeView, Refusal, Role, UsageError};
+
+/// The selectors that are not names, as lists offer them.
+pub const ROLES: [&str; 6] = ["leader", "follower", "followers", "minority", "majority", "all"];
 
 /// A parsed selector.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -20,9 +23,11 @@ pub enum Selector {
     Leader,
     /// The k-th follower in the order of names, counted from 1.
     Follower(usize),
-    /// As many nodes as may fail without loss of quorum; followers first.
+    /// Every follower.
+    Followers,
+    /// The largest minority; followers first.
     Minority,
-    /// The smallest number of nodes whose failure loses the quorum; followers first.
+    /// The smallest majority; followers first.
     Majority,
     /// Every node.
     All,
@@ -62,18 +67,19 @@ impl Eligible {
 }
 
 impl FromStr for Selector {
-    type Err = PlaygroundError;
+    type Err = UsageError;
 
-    fn from_str(text: &str) -> Result<Self, PlaygroundError> {
+    fn from_str(text: &str) -> Result<Self, UsageError> {
         let wrong = || {
-            PlaygroundError::Usage(format!(
+            UsageError(format!(
                 "{text:?} selects no node: use a name like n2, or leader, follower, follower:2, \
-                 minority, majority, all"
+                 followers, minority, majority, all"
             ))
         };
         match text {
             "leader" => return Ok(Self::Leader),
             "follower" => return Ok(Self::Follower(1)),
+            "followers" => return Ok(Self::Followers),
             "minority" => return Ok(Self::Minority),
             "majority" => return Ok(Self::Majority),
             "all" => return Ok(Self::All),
@@ -94,103 +100,63 @@ impl FromStr for Selector {
 }
 
 impl Selector {
-    /// The selected nodes, in the order of names; never empty.
-    pub fn resolve(
-        &self,
-        view: &ClusterView,
-        eligible: Eligible,
-    ) -> Result<Vec<String>, PlaygroundError> {
-        let all: Vec<&NodeView> = view.nodes.iter().filter(|node| eligible.admits(node)).collect();
-        let names = match self {
-            Self::Named(names) => return named(view, names),
-            Self::Leader => vec![leader(view)?],
-            Self::Follower(number) => vec![follower(view, *number)?],
-            Self::Minority => some(&all, view.nodes.len() - quorum(view.nodes.len())),
-            Self::Majority => some(&all, quorum(view.nodes.len())),
-            Self::All => all.iter().map(|node| node.name.clone()).collect(),
+    /// The selected nodes, in the order of the view; never empty.
+    pub fn resolve(&self, view: &ClusterView, eligible: Eligible) -> Result<Vec<String>, Refusal> {
+        self.among(&view.nodes, eligible).map_err(|why| Refusal {
+            usage: false,
+            text: format!("cluster {} {why}", view.cluster),
+        })
+    }
+
+    /// Like [`Self::resolve`]. The subject of the error, the cluster, is left to the caller.
+    pub fn among(&self, nodes: &[NodeView], eligible: Eligible) -> Result<Vec<String>, String> {
+        let with = |role: Role| nodes.iter().filter(move |node| node.role == role);
+        let mut fitting: Vec<&NodeView> = nodes.iter().filter(|it| eligible.admits(it)).collect();
+        fitting.sort_by_key(|node| node.role == Role::Leader);
+        let some = |count: usize| fitting.iter().copied().take(count).collect();
+        let selected: Vec<&NodeView> = match self {
+            Self::Named(names) => {
+                let find = |name: &String| {
+                    nodes.iter().find(|node| node.name == *name).ok_or_else(|| {
+                        let known: Vec<&str> = nodes.iter().map(|it| it.name.as_str()).collect();
+                        format!("has no node {name}: its nodes are {}", known.join(", "))
+                    })
+                };
+                names.iter().map(find).collect::<Result<_, _>>()?
+            }
+            // A leader that is cut off does not know its successor.
+            Self::Leader => with(Role::Leader).max_by_key(|node| node.term).into_iter().collect(),
+            Self::Follower(number) => with(Role::Follower).nth(number - 1).into_iter().collect(),
+            Self::Followers => with(Role::Follower).collect(),
+            Self::Minority => some(nodes.len().saturating_sub(quorum(nodes.len()))),
+            Self::Majority => some(quorum(nodes.len())),
+            Self::All => some(nodes.len()),
         };
-        if names.is_empty() {
-            let why = if matches!(self, Self::Minority) && view.nodes.len() < 3 {
-                format!("a cluster of {} has no minority that may fail", view.nodes.len())
-            } else {
-                format!("no node of cluster {} {}", view.cluster, eligible.as_str())
-            };
-            return Err(PlaygroundError::Refused(why));
+        if !selected.is_empty() {
+            let is_selected = |node: &&NodeView| selected.iter().any(|it| it.name == node.name);
+            return Ok(nodes.iter().filter(is_selected).map(|node| node.name.clone()).collect());
         }
-        Ok(names)
+        Err(match self {
+            Self::Leader => "has no leader now: name a node instead, like n1".to_owned(),
+            Self::Follower(number) => {
+                let followers = text::count(with(Role::Follower).count(), "follower");
+                format!("has {followers} now, so there is no follower:{number}")
+            }
+            Self::Followers => "has no followers now: name a node instead, like n1".to_owned(),
+            Self::Minority if nodes.len() < 3 => "has no minority that may fail".to_owned(),
+            _ => format!("has no node that {}", eligible.as_str()),
+        })
     }
-}
-
-fn named(view: &ClusterView, names: &[String]) -> Result<Vec<String>, PlaygroundError> {
-    if let Some(unknown) = names.iter().find(|name| view.node(name).is_none()) {
-        let known: Vec<&str> = view.nodes.iter().map(|node| node.name.as_str()).collect();
-        return Err(PlaygroundError::Refused(format!(
-            "cluster {} has no node {unknown}: its nodes are {}",
-            view.cluster,
-            known.join(", ")
-        )));
-    }
-    // In the order of the view, without duplicates.
-    let meant = view.nodes.iter().filter(|node| names.contains(&node.name));
-    Ok(meant.map(|node| node.name.clone()).collect())
-}
-
-fn leader(view: &ClusterView) -> Result<String, PlaygroundError> {
-    view.leader().map(|node| node.name.clone()).ok_or_else(|| {
-        PlaygroundError::Refused(format!(
-            "cluster {} has no leader now ({}): name a node instead, like n1",
-            view.cluster, view.reason
-        ))
-    })
-}
-
-fn follower(view: &ClusterView, number: usize) -> Result<String, PlaygroundError> {
-    let followers: Vec<&NodeView> =
-        view.nodes.iter().filter(|node| node.role == Role::Follower).collect();
-    followers.get(number - 1).map(|node| node.name.clone()).ok_or_else(|| {
-        PlaygroundError::Refused(format!(
-            "cluster {} has {} followers now, so there is no follower:{number}",
-            view.cluster,
-            followers.len()
-        ))
-    })
-}
-
-/// Up to `count` nodes; the leader is selected last.
-fn some(nodes: &[&NodeView], count: usize) -> Vec<String> {
-    let mut order: Vec<&&NodeView> = nodes.iter().collect();
-    order.sort_by_key(|node| node.role == Role::Leader);
-    let mut names: Vec<String> =
-        order.into_iter().take(count).map(|node| node.name.clone()).collect();
-    names.sort();
-    names
 }
 
 #[cfg(test)]
-pub mod tests {
-    use protocol::NodeView;
+mod tests {
 
     use super::*;
 
-    pub fn view(nodes: &[(&str, NodeState, Role)]) -> ClusterView {
-        ClusterView {
-            cluster: "default".into(),
-            engine: "builtin".into(),
-            health: health::State::Healthy,
-            reason: String::new(),
-            voters: nodes.len(),
-            serving: nodes.len(),
-            operation: None,
-            ephemeral: false,
-            event_seq: 0,
-            needs_login: false,
-            nodes: nodes
-                .iter()
-                .map(|(name, state, role)| NodeView::new(name, *state, *role))
-                .collect(),
-            capabilities: Vec::new(),
-            links: Vec::new(),
-        }
+    fn view(nodes: &[(&str, NodeState, Role)]) -> ClusterView {
+        let nodes = nodes.iter().map(|(name, state, role)| NodeView::new(name, *state, *role));
+        ClusterView { nodes: nodes.collect(), ..ClusterView::default() }
     }
 
     fn five() -> ClusterView {
@@ -213,6 +179,7 @@ pub mod tests {
     fn roles_select_among_nodes_that_answer() {
         assert_eq!(names("leader", Eligible::Live), ["n1"]);
         assert_eq!(names("follower", Eligible::Live), ["n2"]);
+        assert_eq!(names("followers", Eligible::Live), ["n2", "n4"]);
         assert_eq!(names("follower:2", Eligible::Live), ["n4"]);
     }
 
@@ -245,9 +212,9 @@ pub mod tests {
     }
 
     #[test]
-    fn an_invalid_selector_is_a_usage_error() {
-        for text in ["", "x", "n0", "n01", "n-1", "follower:0", "follower:x", "n1,", "Leader"] {
-            assert!(text.parse::<Selector>().unwrap_err().is_usage(), "{text:?}");
+    fn an_invalid_selector_is_refused() {
+        for text in ["", "x", "n0", "n01", "n-1", "follower:0", "follower:x", "n1,", "followerz"] {
+            assert!(text.parse::<Selector>().is_err(), "{text:?}");
         }
     }
 }
