@@ -24,7 +24,12 @@ pub fn parse(line: &str) -> Result<(Command, ArgMatches), String> {
 fn leaves_the_cluster_open(command: &Command, matches: &ArgMatches) -> bool {
     let ids = command.get_arguments().map(|argument| argument.get_id().as_str());
     let mut of_cluster = ids.filter(|id| ["cluster", "name"].contains(id));
-    of_cluster.any(|id| matches.value_source(id) != Some(ValueSource::CommandLine))
+    let is_typed = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
+    // A command for any etcd has a flag and an argument for it.
+    match command.get_arguments().any(|it| it.get_id() == "names") {
+        true => !is_typed("names"),
+        false => of_cluster.any(|id| !is_typed(id)),
+    }
 }
 
 #[test]

@@ -4,6 +4,11 @@
 //! Only [`with_etcd_flags`] adds them here, for completions and man pages.
 
 use crate::client_arguments;
+use crate::commands::check::Check;
+use crate::commands::diff::Diff;
+use crate::commands::edits;
+use crate::commands::free_space::FreeSpace;
+use crate::commands::report::Report;
 use clap::parser::ValueSource;
 use clap::{
     Arg, ArgMatches, Command as Definition, CommandFactory, FromArgMatches, Parser, Subcommand,
@@ -90,6 +95,22 @@ pub enum Command {
     Connect(Connect),
     /// Save remote clusters under names, list them, delete them
     Context(Context),
+    /// Check a cluster once, with the exit codes of monitoring plugins
+    Check(Check),
+    /// Write a page about a cluster, without keys or secrets
+    Report(Report),
+    /// Compact, defragment every member, and clear the alarm
+    FreeSpace(FreeSpace),
+    /// Write keys to a file
+    Export(edits::Export),
+    /// Write the keys of a file to a cluster
+    Import(edits::Import),
+    /// Compare keys with another cluster, a snapshot or a revision
+    Diff(Diff),
+    /// Put a prefix back from a snapshot file or a revision
+    PutBack(edits::PutBack),
+    /// Undo a change of keys that was made from this machine
+    Undo(edits::Undo),
     /// Look at the keys in a snapshot file, without a cluster
     Open(Open),
     /// Measure a cluster under load, and compare this program with etcd
@@ -142,6 +163,10 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Faults", &["partition", "isolate", "heal", "fault", "link", "bridge"]),
     ("Drills and course", &["learn", "drill", "app"]),
     ("Any etcd", &["connect", "context", "open", "snapshot", "bench"]),
+    (
+        "Scripts, for any etcd",
+        &["check", "report", "free-space", "export", "import", "diff", "put-back", "undo"],
+    ),
     ("Server", &["node", "gateway", "grpc-proxy"]),
     ("Shell", &["config", "completions", "man"]),
 ];
@@ -180,7 +205,13 @@ pub fn parse() -> Cli {
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit(&error))
 }
 
+/// For a monitoring plugin, 2 would say that the cluster is down.
 fn exit(error: &clap::Error) -> ! {
+    if error.use_stderr() && std::env::args_os().nth(1).is_some_and(|command| command == "check") {
+        // Without standard error, the exit code is all that can be said.
+        let _ = error.print();
+        std::process::exit(operations::checks::Verdict::Unknown.exit_code().into());
+    }
     error.exit()
 }
 

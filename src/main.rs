@@ -5,7 +5,8 @@
 //! holds for the proxies. Under the name `etcdutl` it has etcdutl's commands. `cli` defines all
 //! others.
 //!
-//! Exit codes: 0 success, 1 failure, 2 wrong usage, 130 interrupted; drills have more. An output that
+//! Exit codes: 0 success, 1 failure, 2 wrong usage, 130 interrupted; drills and the commands for
+//! scripts have more. An output that
 //! is closed early is not an error.
 
 #[cfg(test)]
@@ -36,9 +37,9 @@ use playground::PlaygroundError;
 
 use cli::Command;
 use commands::{
-    app, attach, backup, bench, completions, config, connect, context, down, drill, env, fault,
-    guard, home, interrupt, learn, links, login, logs, ls, man, membership, node, node_action,
-    open, proxy, ps, snapshot, supervise, up,
+    app, attach, backup, bench, check, completions, config, connect, context, diff, down, drill,
+    edits, env, fault, free_space, guard, home, interrupt, learn, links, login, logs, ls, man,
+    membership, node, node_action, open, proxy, ps, report, snapshot, supervise, up,
 };
 
 fn main() -> ExitCode {
@@ -93,6 +94,8 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
     let command = match command {
         Command::Connect(arguments) => return connect::run(arguments).await,
         Command::Context(arguments) => return context::run(arguments).await,
+        Command::Check(arguments) => return check::run(&arguments).await,
+        Command::Report(arguments) => return report::run(&arguments).await,
         Command::Config => return config::run(),
         Command::Snapshot(command) => return snapshot::run(command).await,
         Command::Bench(command) => return bench::dispatch(command).await,
@@ -109,6 +112,12 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Ps(arguments) => ps::run(home, &arguments).await,
         Command::Env(cluster) => env::run(home, &cluster).await,
         Command::Open(arguments) => open::run(home, arguments).await,
+        Command::FreeSpace(arguments) => free_space::run(&arguments).await,
+        Command::Export(arguments) => edits::export(&arguments).await,
+        Command::Import(arguments) => edits::import(&arguments).await,
+        Command::Diff(arguments) => diff::run(&arguments).await,
+        Command::PutBack(arguments) => edits::put_back(&arguments).await,
+        Command::Undo(arguments) => edits::undo(&arguments).await,
         Command::Logs(arguments) => logs::run(home, &arguments).await,
         Command::Ls(arguments) => ls::run(home, &arguments).await,
         Command::Down(arguments) => down::run(home, &arguments).await,
@@ -127,6 +136,8 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         // Handled above, or by `main`.
         Command::Connect(_)
         | Command::Context(_)
+        | Command::Check(_)
+        | Command::Report(_)
         | Command::Config
         | Command::Snapshot(_)
         | Command::Bench(_)

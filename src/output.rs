@@ -90,6 +90,11 @@ pub fn sentence(error: &anyhow::Error) -> String {
     text
 }
 
+/// Prints the document of `--json`.
+pub fn print_json(document: &impl serde::Serialize) -> anyhow::Result<()> {
+    Ok(print(&(serde_json::to_string_pretty(document)? + "\n"))?)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

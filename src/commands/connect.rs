@@ -48,7 +48,7 @@ pub async fn open(
     frame: Option<&tui_bridge::Frame>,
 ) -> anyhow::Result<UiExit> {
     let title = connection.title.clone();
-    open::with_files(&state_dir::open()?, &title, async |open_snapshot| {
+    open::with_files(&state_dir::open()?, &title, Some(connection.clone()), async |open_snapshot| {
         tui_bridge::open_remote(connection.clone(), frame, open_snapshot).await
     })
     .await

@@ -43,7 +43,7 @@ async fn visit(place: &Place, notice: Option<String>) -> anyhow::Result<UiExit> 
     match place {
         Place::Home => {
             let mut notice = notice;
-            open::with_files(&state_dir::open()?, "all clusters", async |open_snapshot| {
+            open::with_files(&state_dir::open()?, "all clusters", None, async |open_snapshot| {
                 tui_bridge::open_home(notice.take(), open_snapshot).await
             })
             .await

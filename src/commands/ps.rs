@@ -1,5 +1,6 @@
 //! `ps`: shows the nodes of a cluster, their roles, faults and links.
 
+use crate::contexts::Contexts;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -74,9 +75,20 @@ impl<'a> PsDocument<'a> {
 }
 
 pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
+    let name = arguments.cluster.name();
+    if !home.cluster_names()?.iter().any(|it| it == name)
+        && Contexts::open()
+            .and_then(|it| it.names())
+            .is_ok_and(|names| names.iter().any(|it| it == name))
+    {
+        let check = advice::check(name);
+        anyhow::bail!(
+            "{name} is a remote cluster, whose processes are not known here: {check} shows its state"
+        );
+    }
     let view = launch::view(home, arguments.cluster.name()).await?;
     if arguments.json {
-        output::print(&(serde_json::to_string_pretty(&PsDocument::of(&view))? + "\n"))?;
+        output::print_json(&PsDocument::of(&view))?;
     } else {
         let operation = view.operation.as_ref().map(|text| format!("in progress: {text}\n"));
         output::print(&format!(

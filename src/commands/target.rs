@@ -3,6 +3,8 @@
 //! Invariant: a name that could mean two clusters is refused, and a remote cluster is changed only
 //! with `--write`.
 
+use operations::edits::{EditContext, ReachOther};
+use operations::journal::Journal;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -111,7 +113,7 @@ impl Target {
     }
 
     /// As the user of the command line, or else with the rights of the cluster's owner.
-    async fn local(&self, name: &str) -> anyhow::Result<Found> {
+    pub async fn local(&self, name: &str) -> anyhow::Result<Found> {
         if is_typed("endpoints") {
             return Err(usage(format!("--endpoints does not apply to the local cluster {name}")));
         }
@@ -157,6 +159,18 @@ impl Found {
         Observer::start(self.endpoints.clone(), self.credentials.clone(), POLL_EVERY)
     }
 
+    /// For changes that are recorded in the journal.
+    pub fn edits(&self, pool: Arc<Pool>) -> anyhow::Result<EditContext> {
+        let journal = Some(Journal::new(state_dir::open()?.path()));
+        Ok(EditContext { pool, journal, cluster: self.title.clone(), others: None })
+    }
+
+    /// Makes this the other cluster of an edit or a comparison, under any name.
+    pub fn as_other(&self) -> ReachOther {
+        let found = (self.endpoints.clone(), self.credentials.clone());
+        Arc::new(move |_, _| Box::pin(std::future::ready(Ok(Some(found.clone())))))
+    }
+
     /// The connections, as soon as a member answers. The members are polled from then on, so that
     /// calls go to one that works.
     pub async fn pool(&self) -> anyhow::Result<Arc<Pool>> {
@@ -172,5 +186,26 @@ impl Found {
         });
         pool.set_readable(client::rights::readable(&pool).await);
         Ok(pool)
+    }
+}
+
+/// A prefix of keys, in which `\xNN` stands for a byte.
+#[derive(Clone, Debug, Default)]
+pub struct Prefix(pub Vec<u8>);
+
+impl std::str::FromStr for Prefix {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        text::unescape(text).map(Self)
+    }
+}
+
+impl std::fmt::Display for Prefix {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.0.is_empty() {
+            true => f.write_str("all keys"),
+            false => write!(f, "all keys under {}", text::escape(&self.0)),
+        }
     }
 }

@@ -7,7 +7,11 @@ use tui::{Answer, ClusterList, ContextFields, ContextSummary, LocalCluster, Loca
 use crate::contexts::{self, Connection, Contexts, SavedContext};
 use crate::{output, state_dir};
 
-pub struct KnownClusters;
+#[derive(Default)]
+pub struct KnownClusters {
+    /// The cluster beside which a snapshot file is shown.
+    pub beside: Option<Connection>,
+}
 
 /// Runs some work; its error becomes a sentence.
 fn answer<T>(work: impl Future<Output = anyhow::Result<T>> + Send + 'static) -> Answer<T> {
@@ -34,15 +38,22 @@ impl tui::Clusters for KnownClusters {
         })
     }
 
-    fn other(&self, name: String, writes: bool) -> Answer<(Vec<String>, Credentials)> {
+    fn other(&self, name: String, writes: bool) -> Answer<Option<(Vec<String>, Credentials)>> {
+        let beside = self.beside.clone().filter(|beside| beside.title == name);
         answer(async move {
+            if let Some(Connection { endpoints, credentials, .. }) = beside {
+                return Ok(Some((endpoints, credentials)));
+            }
+            if name.contains("://") {
+                return Ok(None);
+            }
             if !Contexts::open()?.names()?.contains(&name) {
                 let home = state_dir::open()?;
                 if !home.cluster_names()?.contains(&name) {
                     anyhow::bail!("there is no cluster {name}; a space in a key is written \\x20");
                 }
                 let view = Client::connect(&home, &name).await?.view().await?;
-                return Ok((view.endpoints(), Credentials::default()));
+                return Ok(Some((view.endpoints(), Credentials::default())));
             }
             let Connection { endpoints, credentials, write, .. } =
                 Connection::unasked(&name).await?;
@@ -54,7 +65,7 @@ impl tui::Clusters for KnownClusters {
             if let Some(user) = &credentials.user_without_password {
                 anyhow::bail!("the password of {user} is not known yet: `:ctx {name}` asks for it");
             }
-            Ok((endpoints, credentials))
+            Ok(Some((endpoints, credentials)))
         })
     }
 

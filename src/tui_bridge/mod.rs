@@ -171,7 +171,7 @@ pub async fn open_remote(
 pub async fn open(session: tui::Session, frame: Option<&Frame>) -> anyhow::Result<UiExit> {
     let save_snapshot = Some(download::for_terminal_ui());
 
-    let clusters = Some(known_clusters());
+    let clusters = session.clusters.clone().or_else(|| Some(known_clusters(None)));
     let session = with_settings(tui::Session { save_snapshot, clusters, ..session })?;
     match frame {
         Some(frame) => return print(session, frame).await.map(UiExit::Shell),
@@ -211,8 +211,9 @@ fn with_settings(session: tui::Session) -> anyhow::Result<tui::Session> {
     })
 }
 
-fn known_clusters() -> Arc<dyn tui::Clusters> {
-    Arc::new(KnownClusters)
+/// `beside` is the cluster into which the keys of a snapshot file can be put back.
+pub fn known_clusters(beside: Option<Connection>) -> Arc<dyn tui::Clusters> {
+    Arc::new(KnownClusters { beside })
 }
 
 async fn local_session(
@@ -230,7 +231,7 @@ async fn local_session(
         course: course.as_ref().map(|progress| progress.read.clone()),
         read_only: false,
         state_directory: Some(home.path().to_owned()),
-        clusters: Some(known_clusters()),
+        clusters: Some(known_clusters(None)),
         save_snapshot: Some(download::for_terminal_ui()),
         credentials: client::Credentials {
             session: Session::new(user),
@@ -386,7 +387,9 @@ mod tests {
     #[test]
     fn the_palette_has_all_commands_that_act_on_a_cluster() {
         let program = crate::cli::Cli::command();
-        let acts = |verb: &&clap::Command| verb.get_arguments().any(|it| it.get_id() == "cluster");
+        let has = |verb: &clap::Command, id: &str| verb.get_arguments().any(|it| it.get_id() == id);
+        // The commands for any etcd are keys and pages in the UI.
+        let acts = |verb: &&clap::Command| has(verb, "cluster") && !has(verb, "context");
         let verbs: Vec<&str> =
             program.get_subcommands().filter(acts).map(clap::Command::get_name).collect();
         assert!(verbs.contains(&"kill"), "{verbs:?}");

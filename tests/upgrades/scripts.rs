@@ -44,13 +44,28 @@ fn no_json_field_is_lost() {
     run(&machine, &format!("snapshot save {file} --endpoints {url}"));
     let mut found = BTreeSet::new();
     let mut add = |name: &str, arguments: &str| {
-        let output = run(&machine, &format!("{name} {arguments}"));
-        add_fields(&format!("{name}: "), &serde_json::from_str(&output).unwrap(), &mut found);
+        // Some commands have their result in the exit code.
+        let line = format!("{name} {arguments}");
+        let output = machine.command(&line.split(' ').collect::<Vec<_>>()).output().unwrap();
+        let document =
+            serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+        add_fields(&format!("{name}: "), &document, &mut found);
     };
     add("ls", "--json");
     add("drill list", "--json");
     add("snapshot status", &format!("{file} -w json"));
     add("bench put", &format!("--cluster c {SHORT_LOAD}"));
+    let keys = machine.home.path().join("keys.json");
+    std::fs::write(&keys, r#"[{"key":"a","value":"1"}]"#).unwrap();
+    add("import", &format!("{} --cluster c --json", keys.display()));
+    add("export", &format!("{}.yaml --cluster c --json", keys.display()));
+    add("diff", "--revision 1 --cluster c --json");
+    add("undo", "--cluster c --json");
+    add("undo --list", "--cluster c --json");
+    add("put-back", "a --revision 2 --cluster c --json");
+    add("free-space", "c --dry-run --json");
+    add("check", "c --json");
+    add("report", "c --json");
     for fault in ["delay 5", "rate 10000", "flap 900/100"] {
         run(&machine, &format!("link --cluster c leader>rest {fault}"));
         add("ps", "c --json");

@@ -59,6 +59,7 @@ commands! {
     drill_list() => "`etcd-tui drill list`";
     /// Shows a drill that is right.
     drill_example() => "`etcd-tui drill show kill-leader --toml`";
+    check(context) => "`etcd-tui check {context}`";
     /// Opens a saved context.
     connect(context) => "`etcd-tui connect {context}`";
     /// Saves a remote cluster under a name.

@@ -6,6 +6,8 @@
 
 mod viewer;
 
+use super::target::Found;
+use crate::contexts::Connection;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -44,6 +46,22 @@ pub async fn run(home: &Home, arguments: Open) -> anyhow::Result<ExitCode> {
         // The pages for that are not there.
         UiExit::OpenFile(_) | UiExit::CloseFile | UiExit::Visit(_) => Ok(ExitCode::SUCCESS),
     }
+}
+
+/// Serves a file as a cluster while `work` runs. Ctrl-C cancels the opening.
+pub async fn with_file<T>(
+    named: &Path,
+    work: impl AsyncFnOnce(Found) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let viewer = open(&crate::state_dir::open()?, named).await?;
+    let worked = async {
+        let (endpoints, credentials) = (vec![viewer.url()], viewer.credentials()?);
+        work(Found { title: title(named), endpoints, credentials, separator: None, view: None })
+            .await
+    };
+    let outcome = worked.await;
+    viewer.stop().await;
+    outcome
 }
 
 /// Opens a file, and prints the progress if standard error is a terminal. Ctrl-C cancels.
@@ -105,6 +123,7 @@ impl Opened {
 pub async fn with_files(
     home: &Home,
     title: &str,
+    beside: Option<Connection>,
     mut session: impl AsyncFnMut(OpenSnapshot) -> anyhow::Result<UiExit>,
 ) -> anyhow::Result<UiExit> {
     let opened = Opened::default();
@@ -112,7 +131,7 @@ pub async fn with_files(
         let left = session(opened.opener(home)).await;
         let left = match (left, opened.take()) {
             (Ok(UiExit::OpenFile(file)), Some(viewer)) => {
-                show(viewer, &file, Some(title.to_owned()), None).await
+                show(viewer, &file, Some((title, beside.clone())), None).await
             }
             (left, Some(unseen)) => {
                 unseen.stop().await;
@@ -135,8 +154,19 @@ pub async fn local_cluster(
     user: Option<User>,
 ) -> anyhow::Result<UiExit> {
     let cluster = client.cluster.clone();
+    let credentials =
+        client::Credentials { session: client::Session::new(user.clone()), ..Default::default() };
+    let endpoints = client.view().await?.endpoints();
+    let beside = Connection {
+        title: cluster.clone(),
+        endpoints,
+        credentials,
+        write: true,
+        color: None,
+        separator: None,
+    };
     let mut first = Some(client);
-    with_files(home, &cluster, async |open_snapshot| {
+    with_files(home, &cluster, Some(beside), async |open_snapshot| {
         let client = match first.take() {
             Some(client) => client,
             None => supervisor(home, &cluster).await?,
@@ -150,14 +180,18 @@ pub async fn local_cluster(
 async fn show(
     viewer: Viewer,
     named: &Path,
-    beside: Option<String>,
+    beside: Option<(&str, Option<Connection>)>,
     frame: Option<&tui_bridge::Frame>,
 ) -> anyhow::Result<UiExit> {
     let saved_unix_ms = database(named).ok().and_then(|file| saved_unix_ms(&file));
+    let (beside, connection) = beside.unzip();
+    let connection = connection.flatten();
+    let (beside, takes_keys) = (beside.map(str::to_owned), connection.is_some());
     let session = tui::Session {
+        clusters: Some(tui_bridge::known_clusters(connection)),
         title: title(named),
         endpoints: vec![viewer.url()],
-        file: Some(tui::SnapshotFile { saved_unix_ms, beside }),
+        file: Some(tui::SnapshotFile { saved_unix_ms, beside, takes_keys }),
         read_only: true,
         credentials: viewer.credentials()?,
         ..tui::Session::default()

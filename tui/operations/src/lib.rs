@@ -4,6 +4,7 @@
 //! Invariant: progress and results are plain data, and every call goes through the crate `client`.
 
 pub mod certificates;
+pub mod checks;
 pub mod cluster;
 pub mod connection_test;
 pub mod edits;
@@ -13,6 +14,8 @@ pub mod journal;
 pub mod level;
 pub mod maintenance;
 pub mod observer;
+pub mod plan_run;
 pub mod plans;
 pub mod poll;
+pub mod readings;
 pub mod time;

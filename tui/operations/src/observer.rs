@@ -61,6 +61,11 @@ impl Observer {
         is_last
     }
 
+    /// Waits for the end of a round.
+    pub async fn round(&mut self) {
+        while !self.next().await {}
+    }
+
     /// Waits until a member answers, and fails when all endpoints have.
     pub async fn connect(&mut self) -> Result<(), Failure> {
         loop {

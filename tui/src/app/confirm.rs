@@ -5,17 +5,48 @@ use crate::cluster::shared::Shared;
 use crate::commands::Command;
 use crate::commands::dialog::Confirm;
 use crate::keymap::action::Action;
+use crate::keymap::key::Key;
+use crate::messages::msg::Msg;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use client::Failure;
 use operations::cluster::quorum::Severity;
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
 impl Model {
-    pub(super) fn confirm_key(&mut self, action: Option<Action>) {
+    fn name_key(&mut self, key: Key, action: Option<Action>) {
+        let Some(Overlay::Confirm(Confirm { typed: Some(typed), buttons, .. })) = &mut self.overlay
+        else {
+            return;
+        };
+        match action {
+            Some(Action::Submit) if typed.input.text().trim() == typed.name => {
+                let last = buttons.len() - 1;
+                self.press_button(last);
+            }
+            Some(Action::Submit) => typed.is_mistyped = true,
+            Some(Action::Cancel) => self.cancel_question(),
+            _ => {
+                typed.is_mistyped = false;
+                typed.input.press(key);
+            }
+        }
+    }
+
+    fn cancel_question(&mut self) {
+        if let Some(Overlay::Confirm(Confirm { holds: Some(id), .. })) = self.overlay.take() {
+            self.route(Msg::Reply(id, Err(Failure::local("it was not confirmed"))));
+        }
+    }
+
+    pub(super) fn confirm_key(&mut self, key: Key, action: Option<Action>) {
         let Some(Overlay::Confirm(confirm)) = &mut self.overlay else { return };
+        if confirm.typed.is_some() {
+            return self.name_key(key, action);
+        }
         let count = confirm.buttons.len();
         let accepts = confirm.accepts_answer(self.shared.now);
         match action {
@@ -42,6 +73,7 @@ impl Model {
     pub(super) fn click_button(&mut self, index: usize) {
         let now = self.shared.now;
         if let Some(Overlay::Confirm(confirm)) = &mut self.overlay
+            && confirm.typed.is_none()
             && confirm.accepts_answer(now)
         {
             self.press_button(index);
@@ -74,7 +106,12 @@ pub fn draw(confirm: &Confirm, shared: &Shared, canvas: &mut Canvas<'_>) {
         let wrapped = text::wrap(&format!("{mark}{paragraph}"), room);
         lines.extend(wrapped.into_iter().map(|line| (tone, line)));
     }
-    let rows = buttons(confirm, room);
+    if let Some(typed) = &confirm.typed {
+        lines.push((Tone::Text, String::new()));
+        let ask = format!("type {} and press enter to do it; esc cancels", typed.name);
+        lines.extend(text::wrap(&ask, room).into_iter().map(|line| (Tone::Key, line)));
+    }
+    let rows = if confirm.typed.is_some() { vec![Vec::new()] } else { buttons(confirm, room) };
     let height = lines.len() as u16 + rows.len() as u16 + 5;
     let area = layout::centred(shared.size, width, height);
     let inner = canvas.window(area, &[(Tone::Title, question.title)]);
@@ -82,6 +119,19 @@ pub fn draw(confirm: &Confirm, shared: &Shared, canvas: &mut Canvas<'_>) {
     for (tone, line) in &lines {
         canvas.put(inner.x + 1, y, inner.width.saturating_sub(2), line, *tone);
         y += 1;
+    }
+    if let Some(typed) = confirm.typed.as_ref().filter(|_| y + 1 < inner.bottom()) {
+        let line = Rect::new(inner.x + 1, y, inner.width.saturating_sub(2), 1);
+        typed.input.draw_line(canvas, line);
+        if typed.is_mistyped {
+            canvas.put(
+                line.x,
+                y + 1,
+                line.width,
+                "the text does not match: nothing was done",
+                Tone::Bad,
+            );
+        }
     }
     y += 1;
     for row in rows {

@@ -4,6 +4,7 @@
 mod clusters;
 mod confirm;
 mod edits;
+mod guards;
 mod help;
 mod hints;
 mod lists;

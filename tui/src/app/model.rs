@@ -8,6 +8,7 @@ use crate::commands::Outbox;
 use crate::commands::dialog::{Confirm, Prompt};
 use crate::keymap::action::Action;
 use crate::keymap::{Keymap, Mode};
+use crate::messages::effect::Effect;
 use crate::messages::msg::RequestId;
 use crate::screens::{Screen, Screens};
 use crate::widgets::theme::Tone;
@@ -44,6 +45,8 @@ pub struct Model {
     pub keymap: Keymap,
     /// The edits under way that a command began, with their titles.
     pub edits: HashMap<RequestId, String>,
+    /// An edit of Kubernetes' keys whose name the user has just typed.
+    pub confirmed: Option<Effect>,
     /// What the screens have asked for and is not executed yet.
     pub out: Outbox,
     /// Whether the terminal has the mouse, so that it can select text.
@@ -117,6 +120,7 @@ impl Model {
             Some(Overlay::Help(help)) if help.typing => Mode::Prompt,
             Some(Overlay::Help(_)) => Mode::Help,
             Some(Overlay::Palette(_)) => Mode::Palette,
+            Some(Overlay::Confirm(confirm)) if confirm.typed.is_some() => Mode::Prompt,
             Some(Overlay::Confirm(_)) => Mode::Confirm,
             Some(Overlay::Prompt(_)) => Mode::Prompt,
             None => {

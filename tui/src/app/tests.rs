@@ -136,8 +136,8 @@ fn quitting_leaves_a_local_cluster_running_by_default() {
     assert_eq!(scene.effects, [Effect::Quit(Outcome::StopAll { purge: false })]);
     let mut scene = Scene::local(3);
     scene.press(&["q", "right", "right", "enter", "enter"]);
-    assert_eq!(scene.effects, [], "deleting data takes a second, deliberate yes");
-    scene.press(&["q", "right", "right", "enter", "right", "enter"]);
+    assert_eq!(scene.effects, [], "deleting data takes the name of the cluster");
+    scene.confirm();
     assert_eq!(scene.effects, [Effect::Quit(Outcome::StopAll { purge: true })]);
     let mut scene = Scene::remote(3, true);
     scene.press(&["q"]);
@@ -373,7 +373,7 @@ fn a_cluster_that_was_saved_as_read_only_is_changed_only_after_its_name_was_type
     scene.model.shared.session.guarded = true;
     scene.press(&[":"]).write("write").press(&["enter"]).write("yes").press(&["enter"]);
     assert!(scene.model.shared.session.read_only);
-    assert!(scene.text().contains("this is not default"), "{}", scene.text());
+    assert!(scene.text().contains("does not match"), "{}", scene.text());
     scene.press(&["ctrl-u"]).write("default").press(&["enter"]);
     assert!(!scene.model.shared.session.read_only);
 }
@@ -389,4 +389,24 @@ fn a_file_leads_back_to_the_cluster_beside_it() {
     assert_eq!(scene.effects, [Effect::Quit(Outcome::CloseFile)]);
     scene.press(&[":"]).write("write").press(&["enter"]);
     assert!(scene.model.shared.session.read_only);
+}
+
+#[test]
+fn a_secret_is_masked_and_is_deleted_only_by_its_name() {
+    let secret = crate::testing::key("/registry/secrets/db", 5);
+    let mut scene = Scene::remote(3, false);
+    scene.press(&["2"]);
+    let list = |effect: &Effect| if let Effect::List(id, _) = effect { Some(*id) } else { None };
+    let get = |effect: &Effect| if let Effect::Get { id, .. } = effect { Some(*id) } else { None };
+    let children = vec![crate::messages::msg::Child::Key(secret.clone())];
+    scene.answer(list, Ok(Reply::Listing { children, next: None, revision: 9 }));
+    scene.answer(get, Ok(Reply::Value { revision: 9, found: Some((secret, b"hunter2".to_vec())) }));
+    assert!(!scene.text().contains("hunter2"), "{}", scene.text());
+    assert!(scene.press(&["V"]).text().contains("hunter2"), "{}", scene.text());
+    let edits = |scene: &Scene| scene.effects.iter().any(|it| matches!(it, Effect::Edit(..)));
+    for key in ["d", "y", "enter"] {
+        assert!(!edits(scene.press(&[key])), "{key}");
+    }
+    assert!(scene.press(&["esc"]).text().contains("not confirmed"), "{}", scene.text());
+    assert!(edits(scene.press(&["d"]).write("db").press(&["enter"])));
 }

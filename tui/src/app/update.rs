@@ -25,6 +25,7 @@ use operations::cluster::quorum::Severity;
 use operations::cluster::{PollResult, Polling};
 use operations::edits::{Comparison, EditRequest};
 use operations::level::Level;
+use operations::plans::PlanKind;
 use operations::time::Now;
 use protocol::DrillOutcome;
 use protocol::drill::Verdict;
@@ -65,7 +66,7 @@ impl Model {
         self.toast = Some(Toast { tone, text: text.into(), until });
     }
 
-    fn route(&mut self, msg: Msg) {
+    pub(super) fn route(&mut self, msg: Msg) {
         let too_small = layout::is_too_small(self.shared.size);
         match msg {
             // Without a visible screen the session can only be left.
@@ -199,7 +200,23 @@ impl Model {
             self.notify(tone, text);
         }
         let effects = std::mem::take(&mut self.out.effects);
+        let effects = self.without_unconfirmed(effects);
         self.without_writes(effects)
+    }
+
+    fn show_history(&mut self, key: Vec<u8>) {
+        self.screens.history.show(&self.shared, &mut self.out, key);
+        self.show("History");
+    }
+
+    fn open_plan(&mut self, kind: PlanKind) {
+        self.screens.plan.open(&self.shared, &mut self.out, kind);
+        self.show("Plan");
+    }
+
+    fn offer_drill(&mut self, id: String) {
+        self.show_drill(&id);
+        self.screens.drills.offer(&self.shared, &mut self.out);
     }
 
     fn execute_commands(&mut self) {
@@ -210,24 +227,17 @@ impl Model {
         }
     }
 
-    /// Drops the effects that write if the session is read-only.
-    pub(super) fn without_writes(&mut self, effects: Vec<Effect>) -> Vec<Effect> {
-        let Some(refusal) = self.shared.session.write_refusal() else { return effects };
-        let before = effects.len();
-        let allowed: Vec<Effect> = effects.into_iter().filter(|effect| !effect.writes()).collect();
-        if allowed.len() < before {
-            self.notify(Tone::Warn, refusal);
-        }
-        allowed
-    }
-
     fn execute(&mut self, command: Command) {
         let (shared, out) = (&mut self.shared, &mut self.out);
         match command {
             Command::Nothing => {}
             Command::Operate(operation) => operation.start(shared, out),
             Command::Perform(operation) => operation.perform(shared, out),
-            Command::Ask(confirm) => self.overlay = Some(Overlay::Confirm(confirm)),
+            Command::Ask(confirm) => self.ask(confirm),
+            Command::ConfirmEdit(id, edit) => self.confirmed = Some(Effect::Edit(id, edit)),
+            Command::ConfirmStep { index, all } => {
+                self.screens.plan.confirm(shared, out, index, all)
+            }
             Command::Prompt(prompt) => self.overlay = Some(Overlay::Prompt(prompt)),
             Command::Act(action) => self.act(action),
             Command::Show(title) => self.show(title),
@@ -256,10 +266,7 @@ impl Model {
             Command::ShowAccess(question) => self.show_access(&question),
             Command::Access(request) => self.screens.access.request(out, request),
             Command::Edit(edit) => self.edit(edit),
-            Command::ShowHistory(key) => {
-                self.screens.history.show(shared, out, key);
-                self.show("History");
-            }
+            Command::ShowHistory(key) => self.show_history(key),
             Command::ShowDeleted { prefix, since } => {
                 self.screens.deleted.show(shared, out, prefix, since);
                 self.show("Deleted");
@@ -270,15 +277,9 @@ impl Model {
             Command::ReplaceFile => self.screens.keys.replace_file(out),
             Command::ExplainMember(name) => self.explain_member(name),
             Command::ShowLogs(node) => self.show_logs(node),
-            Command::OpenPlan(kind) => {
-                self.screens.plan.open(shared, out, kind);
-                self.show("Plan");
-            }
+            Command::OpenPlan(kind) => self.open_plan(kind),
             Command::ShowDrill(id) => self.show_drill(&id),
-            Command::OfferDrill(id) => {
-                self.show_drill(&id);
-                self.screens.drills.offer(&self.shared, &mut self.out);
-            }
+            Command::OfferDrill(id) => self.offer_drill(id),
             Command::Quit(outcome) => out.send(Effect::Quit(outcome)),
             Command::UseTheme(name) => out.send(Effect::UseTheme(name)),
             Command::Clusters(command) => self.manage_clusters(command),
@@ -394,7 +395,7 @@ impl Model {
         match &self.overlay {
             Some(Overlay::Help(_)) => self.help_key(key, action),
             Some(Overlay::Palette(_)) => self.palette_key(key, action),
-            Some(Overlay::Confirm(_)) => self.confirm_key(action),
+            Some(Overlay::Confirm(_)) => self.confirm_key(key, action),
             Some(Overlay::Prompt(_)) => self.prompt_key(key, action),
             None if self.screen().editing().is_some() => {
                 self.with_screen(|screen, shared, out| screen.edit(shared, out, key, action));
@@ -416,6 +417,7 @@ impl Model {
             Action::Help => self.overlay = Some(Overlay::Help(Help::default())),
             Action::Palette => self.overlay = Some(Overlay::Palette(Palette::default())),
             Action::Mouse => self.toggle_mouse(),
+            Action::Secrets => self.toggle_secrets(),
             Action::StopDrill => self.stop_drill(),
             Action::Screen(number) => self.show_number(number),
             Action::Home if self.offers(action) => self.show("Home"),
@@ -499,21 +501,6 @@ impl Model {
         self.overlay = Some(Overlay::Confirm(Confirm::new(Subject::Fixed(question), buttons)));
     }
 
-    fn ask_to_purge(&mut self) {
-        let question = Question {
-            title: format!("Delete the cluster {}?", self.shared.session.title),
-            lines: vec![
-                "All nodes are stopped.".to_owned(),
-                "All keys and logs of all nodes are deleted. This cannot be undone.".to_owned(),
-            ],
-            severity: Severity::Outage,
-        };
-        let purge = Command::Quit(Outcome::StopAll { purge: true });
-        let label = "Delete everything".to_owned();
-        let confirm = Confirm::cancel_or(Subject::Fixed(question), label, purge);
-        self.overlay = Some(Overlay::Confirm(confirm));
-    }
-
     fn on_paste(&mut self, text: &str) {
         match &mut self.overlay {
             Some(Overlay::Help(help)) if help.typing => help.filter.paste(text),
@@ -523,6 +510,7 @@ impl Model {
                 prompt.input.paste(text);
                 self.prompt_changed();
             }
+            Some(Overlay::Confirm(Confirm { typed: Some(typed), .. })) => typed.input.paste(text),
             // It is no answer, but it counts as input.
             Some(Overlay::Confirm(confirm)) => {
                 confirm.accepts_answer(self.shared.now);
@@ -536,9 +524,6 @@ impl Model {
         match action {
             _ if prompt.purpose == Purpose::Filter => self.filter_key(key, action),
             Some(Action::Cancel) => self.overlay = None,
-            Some(Action::Submit) if prompt.purpose == Purpose::AllowWrites => {
-                self.name_entered();
-            }
             Some(Action::Submit) => {
                 let text = prompt.input.text();
                 let mut screens = self.screens.all_mut();
@@ -548,7 +533,7 @@ impl Model {
                     Err(problem) => prompt.problem = Some(problem),
                 }
             }
-            Some(Action::Complete) if prompt.purpose == Purpose::AllowWrites => {}
+
             Some(Action::Complete) => {
                 let text = prompt.input.text();
                 self.with_screen(|screen, shared, out| {
@@ -568,7 +553,7 @@ impl Model {
         prompt.hint.clear();
         match prompt.purpose {
             Purpose::Filter => return self.filter_changed(),
-            Purpose::AllowWrites => return,
+
             Purpose::Screen => {}
         }
         let text = prompt.input.text();

@@ -1,7 +1,7 @@
 //! Whether this session may change the cluster: a read-only session can be made writable, and back.
 
 use super::model::{Model, Overlay};
-use crate::commands::dialog::{Confirm, Prompt, Purpose, Question, Subject};
+use crate::commands::dialog::{Confirm, Question, Subject};
 use crate::commands::{Command, Entry};
 use crate::widgets::theme::Tone;
 use operations::cluster::quorum::Severity;
@@ -34,15 +34,6 @@ impl Model {
     pub(super) fn ask_to_write(&mut self) {
         let session = &self.shared.session;
         let title = &session.title;
-        if session.guarded {
-            let prompt = Prompt {
-                purpose: Purpose::AllowWrites,
-                hint: format!("{title} is saved as read-only; esc leaves it so"),
-                ..Prompt::new(format!("type {title} to allow changes: "), "")
-            };
-            self.overlay = Some(Overlay::Prompt(prompt));
-            return;
-        }
         let user = match self.shared.user() {
             Some(user) => format!("as {}", text::escape(user.as_bytes())),
             None => "without a user".to_owned(),
@@ -58,20 +49,11 @@ impl Model {
         };
         let allow = Command::ReadOnly(false);
         let label = "Allow changes".to_owned();
-        let confirm = Confirm::cancel_or(Subject::Fixed(question), label, allow);
-        self.overlay = Some(Overlay::Confirm(confirm));
-    }
-
-    /// Takes the name that was typed to allow changes.
-    pub(super) fn name_entered(&mut self) {
-        let title = self.shared.session.title.clone();
-        let Some(Overlay::Prompt(prompt)) = &mut self.overlay else { return };
-        if prompt.input.text().trim() != title {
-            prompt.problem = Some(format!("this is not {title}: nothing was allowed"));
-            return;
+        let mut confirm = Confirm::cancel_or(Subject::Fixed(question), label, allow);
+        if session.guarded {
+            confirm = confirm.typing(session.typed_name());
         }
-        self.overlay = None;
-        self.set_read_only(false);
+        self.overlay = Some(Overlay::Confirm(confirm));
     }
 
     pub(super) fn set_read_only(&mut self, read_only: bool) {

@@ -20,6 +20,8 @@ pub struct Shared {
     /// The progress of the load, while it runs.
     pub load: Option<String>,
     pub now: Now,
+    /// Whether the user has asked to see secrets.
+    pub shows_secrets: bool,
     /// Columns and rows of the terminal.
     pub size: (u16, u16),
 }
@@ -62,6 +64,11 @@ impl SessionInfo {
         self.local || !self.endpoints.is_empty()
     }
 
+    /// What is typed to confirm what cannot be undone.
+    pub fn typed_name(&self) -> String {
+        typed_name(&self.title)
+    }
+
     /// Why nothing can be changed; `None` if something can.
     pub fn write_refusal(&self) -> Option<&'static str> {
         match (&self.file, self.read_only) {
@@ -79,6 +86,8 @@ pub struct SnapshotFile {
     pub saved_unix_ms: Option<u64>,
     /// What is shown again when the file is closed: the name of a cluster. Without it, the session ends.
     pub beside: Option<String>,
+    /// Whether keys of the file can be put back into that cluster.
+    pub takes_keys: bool,
 }
 
 /// Why a read-only session refuses to write.
@@ -99,6 +108,13 @@ impl Shared {
             return Some(refusal.to_owned());
         }
         self.cluster.supervisor_gone.then(|| self.supervisor_gone_text())
+    }
+
+    /// Whether the value of a key is hidden: that of a Kubernetes Secret under any prefix, and of any
+    /// other key in a directory `secrets`.
+    pub fn masks(&self, key: &[u8]) -> bool {
+        let mut directories = key.split(|byte| *byte == b'/').rev().skip(1);
+        !self.shows_secrets && directories.any(|name| name.eq_ignore_ascii_case(b"secrets"))
     }
 
     /// What plans decide by.
@@ -133,3 +149,12 @@ impl Shared {
         cluster.has_only_learners() || (cluster.leader().is_none() && !cluster.status_is_denied())
     }
 }
+
+/// The name of a cluster, or the first host and port of one that has none.
+pub fn typed_name(title: &str) -> String {
+    let first = title.split(',').next().unwrap_or_default();
+    first.rsplit("://").next().unwrap_or_default().to_owned()
+}
+
+/// What stands in place of a value that is masked.
+pub const MASKED: &str = "•••••• a secret: V shows it";

@@ -41,10 +41,10 @@ fn a_single_timeout_is_slow_and_two_are_silence() {
     assert_eq!(cluster(&scene).health().state, State::Working);
     assert_eq!(cluster(&scene).rows()[2].state_label(), "slow");
     scene.report(3, Err(timeout()));
-    assert_eq!(cluster(&scene).health().state, State::AtRisk);
+    assert_eq!(cluster(&scene).health().state, State::Working, "it may serve others");
     assert!(scene.feed().iter().any(|text| text.starts_with("n3 stopped answering")));
     scene.up(3, 1, 3);
-    assert_eq!(scene.feed().iter().rev().nth(1), Some(&"n3 answers again"));
+    assert!(scene.feed().contains(&"n3 answers again"));
 }
 
 #[test]
@@ -254,4 +254,48 @@ fn charts_begin_with_what_was_measured_before_this_session() {
     let reads: Vec<Sample> = cluster(&scene).reads.newest(usize::MAX).take(4).collect();
     let expected = [Sample::Gap, Sample::Value(800.0), Sample::Gap, Sample::Value(900.0)];
     assert_eq!(reads, expected);
+}
+
+#[test]
+fn writes_are_said_to_fail_only_after_a_member_has_shown_it() {
+    let mut scene = Scene::remote(3, true);
+    let overdue = |node| Msg::Poll(PollResult::Overdue { endpoint: url(node), is_read: true });
+    scene.send(overdue(1)).send(overdue(2)).send(overdue(3));
+    assert_eq!(cluster(&scene).health().state, State::Working, "a read was just answered");
+    for _ in 0..4 {
+        scene.send(Msg::Poll(PollResult::RoundEnded));
+    }
+    assert_eq!(cluster(&scene).health().state, State::Unknown, "that read is not the present");
+    for node in 1..=3 {
+        scene.report(node, Err(refused()));
+    }
+    assert_eq!(cluster(&scene).health().state, State::Unknown, "a tunnel may have ended");
+    scene.up(1, 0, 4);
+    assert_eq!(cluster(&scene).health().state, State::NoQuorum);
+}
+
+#[test]
+fn another_cluster_is_announced_and_inherits_nothing() {
+    let mut scene = Scene::remote(3, false);
+    let other = || Err(Failure::new(FailureKind::OtherCluster, "another cluster answers"));
+    scene.report(1, other());
+    assert!(!scene.effects.contains(&Effect::ForgetCluster), "n2 and n3 are still there");
+    assert!(scene.text().contains("belongs to another cluster"), "{}", scene.text());
+    scene.report(2, Err(refused())).report(3, Err(refused()));
+    assert_eq!(scene.effects[..2], [Effect::ForgetCluster, Effect::Poll(vec![url(1)])]);
+    assert!(cluster(&scene).members.is_empty() && scene.model.shared.session.read_only);
+    assert!(scene.text().contains("restored or replaced"), "{}", scene.text());
+}
+
+#[test]
+fn a_proxy_is_no_member() {
+    let mut scene = Scene::new(false, true);
+    let proxy = Member { name: "host".into(), client_urls: vec![url(1)], ..Member::default() };
+    scene
+        .up(1, 1, 3)
+        .send(Msg::Poll(PollResult::Members { from: id(1), members: vec![proxy] }))
+        .round();
+    let text = scene.text();
+    assert!(text.contains("through a gRPC proxy") && !text.contains("not started"), "{text}");
+    assert_eq!(cluster(&scene).rows()[0].id, Some(id(1)));
 }

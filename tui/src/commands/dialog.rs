@@ -3,6 +3,7 @@
 use super::Command;
 use super::operation::Operation;
 use crate::cluster::shared::Shared;
+use crate::messages::msg::RequestId;
 use crate::widgets::text_input::TextInput;
 use operations::cluster::quorum::Severity;
 use operations::time::Now;
@@ -39,7 +40,19 @@ pub struct Confirm {
     pub subject: Subject,
     pub buttons: Vec<(String, Command)>,
     pub focus: usize,
+    /// The name that must be typed, if a button is not enough.
+    pub typed: Option<TypedName>,
+    /// The request that waits for the answer. It fails if the question is cancelled.
+    pub holds: Option<RequestId>,
     readiness: Readiness,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TypedName {
+    pub name: String,
+    pub input: TextInput,
+    /// Whether something else was entered.
+    pub is_mistyped: bool,
 }
 
 /// Whether a question accepts an answer yet.
@@ -60,12 +73,28 @@ const QUIET_MS: u64 = 200;
 
 impl Confirm {
     pub fn new(subject: Subject, buttons: Vec<(String, Command)>) -> Self {
-        Self { subject, buttons, focus: 0, readiness: Readiness::default() }
+        Self {
+            subject,
+            buttons,
+            focus: 0,
+            typed: None,
+            holds: None,
+            readiness: Readiness::default(),
+        }
     }
 
     /// A question with the buttons `Cancel` and `label`.
     pub fn cancel_or(subject: Subject, label: String, command: Command) -> Self {
         Self::new(subject, vec![("Cancel".to_owned(), Command::Nothing), (label, command)])
+    }
+
+    /// The same question, confirmed by typing a name: for what cannot be undone, and for the keys of
+    /// Kubernetes.
+    pub fn typing(self, name: String) -> Self {
+        Self {
+            typed: Some(TypedName { name, input: TextInput::default(), is_mistyped: false }),
+            ..self
+        }
     }
 
     /// The question is on the screen.
@@ -94,8 +123,6 @@ pub enum Purpose {
     Screen,
     /// It filters the screen's list while it is typed.
     Filter,
-    /// It must be the name of the cluster, which can be changed then.
-    AllowWrites,
 }
 
 /// A line to type into, at the bottom of the screen.

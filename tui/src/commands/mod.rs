@@ -62,6 +62,13 @@ pub enum Command {
     Access(AccessRequest),
     /// Change keys that have not changed since the user saw them. A message shows the outcome.
     Edit(EditRequest),
+    /// Send an edit that was held back until its name was typed.
+    ConfirmEdit(RequestId, EditRequest),
+    /// Start a step of the plan that cannot be undone, and with `all` those after it.
+    ConfirmStep {
+        index: usize,
+        all: bool,
+    },
     /// Show the versions of a key.
     ShowHistory(Vec<u8>),
     /// Show the keys that were deleted under a prefix; with `since`, those that existed at this

@@ -26,7 +26,8 @@ pub trait Clusters: Send + Sync {
 
     /// The same for the other side of a comparison or a copy, which may be a local cluster, too. It is
     /// an error if the password is not known, or if it `writes` to a cluster that is saved read-only.
-    fn other(&self, name: String, writes: bool) -> Answer<(Vec<String>, Credentials)>;
+    /// `None` for a URL that it does not know.
+    fn other(&self, name: String, writes: bool) -> Answer<Option<(Vec<String>, Credentials)>>;
 
     /// The fields of a saved cluster, or suggestions for a new one.
     fn read(&self, context: Option<String>) -> Answer<ContextFields>;

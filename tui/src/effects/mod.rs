@@ -220,6 +220,15 @@ impl Executor {
                         .map(Reply::RecentChanges)
                 });
             }
+            other => return self.send_other(other),
+        }
+        None
+    }
+
+    /// The same for requests that read no keys.
+    fn send_other(&mut self, effect: Effect) -> Option<Effect> {
+        let (pool, messages) = (self.pool.clone(), self.messages.clone());
+        match effect {
             Effect::Lease { id, lease } => {
                 self.request(id, async move {
                     let (ttl_s, granted_s) = client::keys::lease(&pool, lease).await?;
@@ -292,7 +301,7 @@ impl Executor {
                     .spawn(pass_on(updates, self.messages.clone(), move |it| Msg::Edit(id, it)));
                 self.planned = Some((id, planned.with_task(self.tasks.spawn(task))));
             }
-            Effect::MakeEdit(id) => {
+            Effect::MakeEdit(id) | Effect::MakeEditBeside(id) => {
                 if let Some((_, planned)) = self.planned.as_mut().filter(|(it, _)| *it == id) {
                     planned.make();
                 }
@@ -360,6 +369,15 @@ impl Executor {
                 self.scan(reads::Scan { generation, prefix, search, revision, serializable });
             }
             Effect::CancelScan => stop(&mut self.scan),
+            other => return self.use_files(other),
+        }
+        None
+    }
+
+    /// Executes an effect that concerns a file; returns any other.
+    fn use_files(&mut self, effect: Effect) -> Option<Effect> {
+        let (pool, messages) = (self.pool.clone(), self.messages.clone());
+        match effect {
             Effect::SaveSnapshot { generation, endpoint, file } => {
                 stop(&mut self.saving);
                 let task = snapshot::save(

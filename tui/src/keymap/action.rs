@@ -36,6 +36,7 @@ pub enum Action {
     Interrupt,
     Suspend,
     Mouse,
+    Secrets,
     // Members
     Explain,
     NextMember,
@@ -206,6 +207,7 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::Interrupt, "interrupt", "quit", "leave; press it twice to leave without a question"),
     d(Action::Suspend, "suspend", "suspend", "return to the shell; `fg` comes back"),
     d(Action::Mouse, "mouse", "mouse", "leave the mouse to the terminal, or take it back"),
+    d(Action::Secrets, "secrets", "secrets", "show the values of secrets, or mask them again"),
     d(Action::Explain, "explain", "explain", "say what is wrong with the member, and what to do"),
     d(Action::NextMember, "next-member", "member", "select the next member"),
     d(Action::PreviousMember, "previous-member", "member", "select the previous member"),

@@ -81,6 +81,8 @@ pub enum Effect {
     },
     /// Make the edit that was planned.
     MakeEdit(RequestId),
+    /// The same for the cluster beside which a snapshot file is shown.
+    MakeEditBeside(RequestId),
     /// Discard a plan, or stop the edit that is being made.
     StopEdit(RequestId),
     ReadJournal(RequestId),
@@ -234,6 +236,7 @@ impl Effect {
             | Self::ForgetCluster
             | Self::List(..)
             | Self::PlanEdit { .. }
+            | Self::MakeEditBeside(_)
             | Self::StopEdit(_)
             | Self::ReadJournal(_)
             | Self::Compare(..)

@@ -262,6 +262,15 @@ impl Scene {
         self
     }
 
+    /// Types the name that an open question asks for, if there is one.
+    pub fn confirm(&mut self) -> &mut Self {
+        let Some(Overlay::Confirm(confirm)) = &self.model.overlay else { return self };
+        let Some(name) = confirm.typed.as_ref().map(|typed| typed.name.clone()) else {
+            return self;
+        };
+        self.write(&name).press(&["enter"])
+    }
+
     pub fn write(&mut self, text: &str) -> &mut Self {
         for c in text.chars() {
             self.send(Msg::Key(Key::plain(Code::Char(c))));

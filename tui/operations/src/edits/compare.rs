@@ -26,8 +26,8 @@ struct Side<'a> {
 }
 
 impl<'a> Side<'a> {
-    fn new(pool: &'a Pool, prefix: &[u8]) -> Self {
-        let pages = Pages::new(vec![KeyRange::of_prefix(prefix)], 0);
+    fn new(pool: &'a Pool, prefix: &[u8], revision: i64) -> Self {
+        let pages = Pages::new(vec![KeyRange::of_prefix(prefix)], revision);
         Self { pool, pages, prefix: prefix.len(), waiting: VecDeque::new() }
     }
 
@@ -67,8 +67,8 @@ impl EditContext {
             Some(cluster) => &self.elsewhere(cluster, false).await?,
             None => self,
         };
-        let mut here = Side::new(&self.pool, &comparison.here);
-        let mut there = Side::new(&other.pool, &comparison.there);
+        let mut here = Side::new(&self.pool, &comparison.here, 0);
+        let mut there = Side::new(&other.pool, &comparison.there, comparison.revision);
         let mut sent = Instant::now();
         loop {
             here.fill().await?;

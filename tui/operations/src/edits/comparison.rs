@@ -8,6 +8,8 @@ pub struct Comparison {
     pub there: Vec<u8>,
     /// The name or URL of another cluster, if the second prefix is there.
     pub cluster: Option<String>,
+    /// The revision of the second prefix; 0 for the present one.
+    pub revision: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,18 +12,19 @@ mod key_change;
 mod maintenance;
 
 mod plan;
+mod put_back;
 #[cfg(test)]
 mod real_tests;
 mod request;
 mod saved_file;
 mod transaction;
+mod versions;
 mod write;
 
-use crate::history;
 use crate::journal::{Journal, JournalEntry};
 use client::keys::kv;
 use client::pool::OPERATIONS_MOST;
-use client::{Credentials, Failure, FailureKind, Pool, members};
+use client::{Credentials, Failure, Pool, members};
 use futures::future::BoxFuture;
 use key_change::{KeyChange, conflicts};
 use plan::Planner;
@@ -38,6 +39,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+pub use crate::journal::{EditOutcome, KeySample};
 pub use comparison::*;
 pub use request::*;
 
@@ -57,9 +59,9 @@ pub struct EditContext {
 }
 
 /// Finds the endpoints and the user of another cluster by its name. The second argument says whether
-/// it is to be changed. The error is a sentence for the user.
+/// it is to be changed. `None` for a URL that it does not know. The error is a sentence for the user.
 pub type ReachOther = Arc<
-    dyn Fn(String, bool) -> BoxFuture<'static, Result<(Vec<String>, Credentials), String>>
+    dyn Fn(String, bool) -> BoxFuture<'static, Result<Option<(Vec<String>, Credentials)>, String>>
         + Send
         + Sync,
 >;
@@ -104,7 +106,7 @@ impl EditContext {
     /// Makes a short edit: all changes or none.
     pub async fn edit(self, mut edit: EditRequest) -> Result<ShortEdit, Failure> {
         if let EditSource::Versions { versions, replace } = &edit.source {
-            let edits = history::edits(&self.pool, versions, *replace).await?;
+            let edits = versions::edits(&self.pool, versions, *replace).await?;
             if edits.is_empty() {
                 let text = "the keys exist again, so nothing is to be put back";
                 return Err(Failure::local(text));
@@ -166,7 +168,8 @@ impl EditContext {
                 return progress.send(exported.unwrap_or_else(EditUpdate::Refused)).await;
             }
             let target = match &edit.source {
-                EditSource::Copy { cluster: Some(other), .. } => {
+                EditSource::Copy { cluster: Some(other), .. }
+                | EditSource::PutBack { into: Some(other), .. } => {
                     match self.elsewhere(other, true).await {
                         Ok(target) => target,
                         Err(failure) => return progress.send(EditUpdate::Refused(failure)).await,
@@ -189,24 +192,23 @@ impl EditContext {
         (planned, task)
     }
 
-    /// The same for another cluster. One with a name is reached as it was saved. A URL gets the TLS
-    /// files of this session, but never its password or token: it may be mistyped, or without TLS.
+    /// The same for another cluster. One that the program knows is reached as it was saved. Any other URL
+    /// gets the TLS files of this session, but never its password or token: it may be mistyped, or
+    /// without TLS.
     async fn elsewhere(&self, cluster: &str, writes: bool) -> Result<Self, Failure> {
-        let (endpoints, credentials) = match &self.others {
-            Some(reach) if !cluster.contains("://") => {
-                let reached = reach(cluster.to_owned(), writes).await;
-                reached.map_err(|text| Failure::new(FailureKind::Address, text))?
-            }
-            _ => {
-                let anonymous =
-                    Credentials { session: Arc::default(), ..self.pool.credentials().clone() };
-                (vec![cluster.to_owned()], anonymous)
-            }
+        let known = match &self.others {
+            Some(reach) => reach(cluster.to_owned(), writes).await.map_err(Failure::local)?,
+            None => None,
         };
+        let (endpoints, credentials) = known.unwrap_or_else(|| {
+            let anonymous =
+                Credentials { session: Arc::default(), ..self.pool.credentials().clone() };
+            (vec![cluster.to_owned()], anonymous)
+        });
         let pool = Arc::new(Pool::new(credentials));
         // No polling ranks these endpoints, so the first one that answers is used.
+        pool.set_endpoints(&endpoints);
         for endpoint in &endpoints {
-            pool.set_endpoints(std::slice::from_ref(endpoint));
             if members::status(&pool, endpoint).await.1.is_ok() {
                 break;
             }
@@ -238,7 +240,7 @@ impl EditContext {
             (EditSource::Keys(edits), _) => planner.change(edits, progress).await?,
             (EditSource::Versions { versions, replace }, _) => {
                 for (index, part) in versions.chunks(OPERATIONS_MOST).enumerate() {
-                    let edits = history::edits(&self.pool, part, *replace).await?;
+                    let edits = versions::edits(&self.pool, part, *replace).await?;
                     planner.change(&edits, progress).await?;
                     let read = (index * OPERATIONS_MOST) as u64;
                     progress.report(read, versions.len() as u64).await;
@@ -251,6 +253,9 @@ impl EditContext {
                     first = planner.preview.total();
                     planner.delete(ranges, revision, progress).await?;
                 }
+            }
+            (EditSource::PutBack { ranges, revision, extent, .. }, _) => {
+                planner.put_back(source, (ranges, *revision), *extent, progress).await?;
             }
             (EditSource::Import(path), _) => planner.import(path, progress).await?,
             (EditSource::Undo(_), Some((journal, undone))) => {

@@ -153,6 +153,7 @@ impl<'a> Planner<'a> {
             (false, true) => preview.created += 1,
         }
         preview.bytes += (content.key.len() + content.value.len()) as u64;
+        preview.of_kubernetes += u64::from(super::is_of_kubernetes(&content.key));
         preview.leased += u64::from(content.lease != 0);
         if let (Some(count), Some(since)) = (&mut preview.recent, self.recent) {
             *count += u64::from(existed && change.before.mod_revision > since);

@@ -3,10 +3,11 @@
 //! Each key is changed only if it is still at the revision that the user has seen. What is replaced is
 //! saved first, so that the edit can be undone.
 
+use crate::journal::{EditOutcome, KeySample};
 use client::Failure;
 use client::key_range::KeyRange;
 use client::keys::KeyMeta;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::path::PathBuf;
 
 /// One set of changes.
@@ -30,12 +31,35 @@ pub enum EditSource {
     /// Write the keys of these ranges with the prefix `to` in place of `from`, and delete the old
     /// ones if `moves`. They are written to another cluster if `cluster` is the URL of one.
     Copy { ranges: Vec<KeyRange>, from: Vec<u8>, to: Vec<u8>, moves: bool, cluster: Option<String> },
+    /// Give the keys of these ranges the values that they had at a revision, or have now if it is 0.
+    /// With `into`, that cluster gets them: this one shows a snapshot of it.
+    PutBack { ranges: Vec<KeyRange>, revision: i64, into: Option<String>, extent: Extent },
     /// Write the keys of a file.
     Import(PathBuf),
     /// Undo an entry of the journal, or the last one that can be undone.
     Undo(Option<String>),
     /// Change nothing, and write the keys of these ranges to a new file.
     Export(Vec<KeyRange>, PathBuf),
+}
+
+/// Which keys are put back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Extent {
+    /// Only those that were deleted.
+    Missing,
+    /// Those that were deleted or changed.
+    #[default]
+    Changed,
+    /// The same, and keys that were created since are deleted.
+    Exact,
+}
+
+/// Kubernetes keeps its objects below this prefix.
+const REGISTRY: &[u8] = b"/registry/";
+
+/// Whether a change of the key goes behind the back of a Kubernetes API server.
+pub fn is_of_kubernetes(key: &[u8]) -> bool {
+    key.starts_with(REGISTRY)
 }
 
 /// More keys are changed only after a preview.
@@ -76,9 +100,21 @@ impl EditRequest {
         Self { title: "undo the last change".to_owned(), source: EditSource::Undo(None) }
     }
 
-    /// Whether it changes the cluster.
+    /// Whether it changes the cluster of the session.
     pub fn writes(&self) -> bool {
-        !matches!(self.source, EditSource::Export(..))
+        !matches!(self.source, EditSource::Export(..) | EditSource::PutBack { into: Some(_), .. })
+    }
+
+    /// The first key of a short edit that belongs to Kubernetes.
+    pub fn key_of_kubernetes(&self) -> Option<&[u8]> {
+        let keys: Vec<&[u8]> = match &self.source {
+            EditSource::Keys(edits) => edits.iter().map(|it| &it.key[..]).collect(),
+            EditSource::Versions { versions, .. } => {
+                versions.iter().map(|it| &it.key[..]).collect()
+            }
+            _ => Vec::new(),
+        };
+        keys.into_iter().find(|key| is_of_kubernetes(key))
     }
 
     /// Whether it is made at once, and not after a preview.
@@ -93,7 +129,7 @@ impl EditRequest {
 }
 
 /// What an edit would do. Its changes are saved, and nothing has been written yet.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct EditPreview {
     pub title: String,
     pub created: u64,
@@ -103,6 +139,8 @@ pub struct EditPreview {
     pub same: u64,
     /// Bytes of keys and values: what is deleted, or what is written.
     pub bytes: u64,
+    /// Keys below `/registry/`.
+    pub of_kubernetes: u64,
     /// Keys that have a lease.
     pub leased: u64,
     /// Keys that would get a lease which does not exist any more, and get none.
@@ -121,66 +159,6 @@ impl EditPreview {
     /// How many keys change.
     pub fn total(&self) -> u64 {
         self.created + self.replaced + self.deleted
-    }
-}
-
-/// How an edit ended.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct EditOutcome {
-    pub done: u64,
-    pub total: u64,
-    /// The last revision that it wrote.
-    pub revision: i64,
-    /// Keys that other clients wrote after the preview. They are left as they are.
-    pub changed: KeySample,
-    /// Keys of a transaction that may or may not have been made.
-    pub unknown: u64,
-    /// Whether the user stopped it.
-    pub stopped: bool,
-    /// Why it ended early.
-    pub failure: Option<String>,
-}
-
-impl EditOutcome {
-    /// Whether every key was changed.
-    pub fn is_clean(&self) -> bool {
-        self.done == self.total && self.failure.is_none()
-    }
-
-    /// Whether no key is left to be changed.
-    pub fn is_complete(&self) -> bool {
-        self.done + self.changed.count == self.total
-    }
-}
-
-/// A number of keys, and the names of the first.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct KeySample {
-    pub count: u64,
-    pub names: Vec<String>,
-}
-
-/// How many keys a sample names.
-const NAMED_MOST: usize = 5;
-
-impl KeySample {
-    pub fn add(&mut self, key: &[u8]) {
-        self.count += 1;
-        if self.names.len() < NAMED_MOST {
-            self.names.push(text::escape(key));
-        }
-    }
-}
-
-impl std::fmt::Display for KeySample {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.names.join(", "))?;
-        match self.count.saturating_sub(self.names.len() as u64) {
-            0 => Ok(()),
-            more => write!(f, " and {} more", text::number(more)),
-        }
     }
 }
 

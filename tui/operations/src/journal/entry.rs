@@ -1,6 +1,5 @@
 //! An entry of the journal: what was changed from this program, for the user to look up and to undo.
 
-use crate::edits::EditOutcome;
 use serde::{Deserialize, Serialize};
 
 /// A change of a cluster. On disk it is a line of JSON; when it has ended, it is written again with
@@ -44,6 +43,66 @@ impl JournalEntry {
             Self { undone: true, .. } => Some("this is undone already"),
             Self { saved: false, .. } => Some("what it replaced is not saved any more"),
             _ => None,
+        }
+    }
+}
+
+/// How an edit ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EditOutcome {
+    pub done: u64,
+    pub total: u64,
+    /// The last revision that it wrote.
+    pub revision: i64,
+    /// Keys that other clients wrote after the preview. They are left as they are.
+    pub changed: KeySample,
+    /// Keys of a transaction that may or may not have been made.
+    pub unknown: u64,
+    /// Whether the user stopped it.
+    pub stopped: bool,
+    /// Why it ended early.
+    pub failure: Option<String>,
+}
+
+impl EditOutcome {
+    /// Whether every key was changed.
+    pub fn is_clean(&self) -> bool {
+        self.done == self.total && self.failure.is_none()
+    }
+
+    /// Whether no key is left to be changed.
+    pub fn is_complete(&self) -> bool {
+        self.done + self.changed.count == self.total
+    }
+}
+
+/// A number of keys, and the names of the first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeySample {
+    pub count: u64,
+    pub names: Vec<String>,
+}
+
+/// How many keys a sample names.
+const NAMED_MOST: usize = 5;
+
+impl KeySample {
+    pub fn add(&mut self, key: &[u8]) {
+        self.count += 1;
+        if self.names.len() < NAMED_MOST {
+            self.names.push(text::escape(key));
+        }
+    }
+}
+
+impl std::fmt::Display for KeySample {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.names.join(", "))?;
+        match self.count.saturating_sub(self.names.len() as u64) {
+            0 => Ok(()),
+            more => write!(f, " and {} more", text::number(more)),
         }
     }
 }

@@ -12,7 +12,7 @@
 
 mod entry;
 
-pub use entry::JournalEntry;
+pub use entry::{EditOutcome, JournalEntry, KeySample};
 use protocol::LaterFormat;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, DirBuilder, File, OpenOptions};

@@ -7,7 +7,8 @@ pub use request::{Answer, Maintenance, MemberChange};
 
 use client::keys::PROBE_KEY;
 use client::members::{self, Alarm};
-use client::{Failure, Pool, within};
+use client::pool::Rank;
+use client::{Failure, FailureKind, Pool, within};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::kv_client::KvClient;
@@ -48,11 +49,7 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
             let answer = within(WORK_WITHIN, client.hash_kv(HashKvRequest { revision })).await?;
             return Ok(Answer::Hash { hash: answer.hash, compacted: answer.compact_revision });
         }
-        Maintenance::Compact { revision } => {
-            let channel = pool.any()?;
-            let request = CompactionRequest { revision, physical: true };
-            within(COMPACT_WITHIN, KvClient::new(channel).compact(request)).await?;
-        }
+        Maintenance::Compact { revision } => compact(pool, revision).await?,
         Maintenance::Defragment { endpoint } => {
             let mut client = MaintenanceClient::new(pool.channel(&endpoint)?);
             within(WORK_WITHIN, client.defragment(DefragmentRequest {})).await?;
@@ -62,6 +59,11 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         }
         Maintenance::Disarm(alarm) => disarm(pool, &alarm).await?,
         Maintenance::Members(change) => membership::change(pool, change).await?,
+        Maintenance::TestRead { endpoint } => {
+            let read =
+                RangeRequest { key: PROBE_KEY.into(), count_only: true, ..Default::default() };
+            pool.within(ANSWER_WITHIN, KvClient::new(pool.channel(&endpoint)?).range(read)).await?;
+        }
         Maintenance::TestWrite { endpoint } => {
             let mut client = KvClient::new(pool.channel(&endpoint)?);
             pool.within(ANSWER_WITHIN, client.txn(test_write())).await?;
@@ -100,6 +102,26 @@ async fn history(pool: &Pool) -> Result<(i64, i64), Failure> {
     let compacted =
         tokio::time::timeout(REFUSED_WITHIN + pool.round_trip(), compacted).await.unwrap_or(0);
     Ok((compacted, keys))
+}
+
+/// Only the member that is asked waits until it has removed the old revisions, so all are asked. The
+/// others refuse a revision that is compacted, but wait before they do.
+async fn compact(pool: &Pool, revision: i64) -> Result<(), Failure> {
+    let mut first = None;
+    for (url, wire) in pool.best() {
+        if first.is_none() || pool.rank(&url) <= Rank::Follower {
+            let request = CompactionRequest { revision, physical: true };
+            let outcome =
+                within(COMPACT_WITHIN, KvClient::new(wire).compact(request)).await.map(drop);
+            if outcome.as_ref().is_err_and(|it| it.kind != FailureKind::Compacted)
+                && first.is_none()
+            {
+                return outcome;
+            }
+            first.get_or_insert(outcome);
+        }
+    }
+    first.unwrap_or_else(|| Err(client::pool::no_endpoint()))
 }
 
 async fn disarm(pool: &Pool, alarm: &Alarm) -> Result<(), Failure> {

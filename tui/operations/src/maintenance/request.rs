@@ -54,6 +54,10 @@ pub enum Maintenance {
     Disarm(Alarm),
     /// Change the members of the cluster.
     Members(MemberChange),
+    /// Read through a member, as the user of this session.
+    TestRead {
+        endpoint: String,
+    },
     /// Ask a member for a write that changes nothing, to see whether it is accepted.
     TestWrite {
         endpoint: String,
@@ -105,7 +109,11 @@ impl Maintenance {
     /// Whether it changes the cluster.
     pub fn writes(&self) -> bool {
         match self {
-            Self::Status { .. } | Self::Alarms | Self::History | Self::HashKv { .. } => false,
+            Self::Status { .. }
+            | Self::Alarms
+            | Self::History
+            | Self::HashKv { .. }
+            | Self::TestRead { .. } => false,
             Self::Compact { .. }
             | Self::Defragment { .. }
             | Self::MoveLeader { .. }
@@ -118,22 +126,28 @@ impl Maintenance {
     /// The command that does the same.
     pub fn etcdctl(&self) -> String {
         match self {
-            Self::Status { endpoint } => format!("etcdctl --endpoints={endpoint} endpoint status"),
+            Self::Status { endpoint } => format!("etcdctl {} endpoint status", at(endpoint)),
             Self::Alarms => "etcdctl alarm list".to_owned(),
             Self::History => "etcdctl watch --rev 1 KEY".to_owned(),
             Self::HashKv { endpoint, revision } => {
-                format!("etcdctl --endpoints={endpoint} endpoint hashkv --rev {revision}")
+                format!("etcdctl {} endpoint hashkv --rev {revision}", at(endpoint))
             }
             Self::Compact { revision } => format!("etcdctl compact --physical {revision}"),
-            Self::Defragment { endpoint } => format!("etcdctl --endpoints={endpoint} defrag"),
+            Self::Defragment { endpoint } => format!("etcdctl {} defrag", at(endpoint)),
             Self::MoveLeader { endpoint, target } => {
-                format!("etcdctl --endpoints={endpoint} move-leader {target:x}")
+                format!("etcdctl {} move-leader {target:x}", at(endpoint))
             }
             Self::Members(change) => change.etcdctl(),
             Self::Disarm(_) => "etcdctl alarm disarm".to_owned(),
+            Self::TestRead { endpoint } => format!("etcdctl {} get /etcd-tui/probe", at(endpoint)),
             Self::TestWrite { endpoint } => {
-                format!("etcdctl --endpoints={endpoint} put /etcd-tui/probe ''")
+                format!("etcdctl {} put /etcd-tui/probe ''", at(endpoint))
             }
         }
     }
+}
+
+/// The flag for an endpoint, which may come from the member list.
+fn at(endpoint: &str) -> String {
+    format!("--endpoints={}", text::shell::quote(endpoint.as_bytes()))
 }

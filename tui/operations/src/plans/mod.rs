@@ -8,6 +8,7 @@ mod space;
 mod step;
 
 pub use runner::{Order, Row, Runner, State};
+pub use space::hashes::{MemberHash, Sameness, sameness};
 pub use step::{Check, Plan, Situation, Step};
 
 /// Which plan to open.

@@ -1,7 +1,8 @@
 //! Runs the steps of a plan, one after the other.
 //!
 //! Pure: events go in, orders come out. The condition of a step is checked right before it
-//! starts, and a step that would stop writes is started by its own key only.
+//! starts, and a step that would stop writes is started by its own key only. One that cannot be undone
+//! is confirmed first.
 
 use super::step::{Check, Context, Event, Next, Step};
 use crate::cluster::quorum::Severity;
@@ -17,8 +18,8 @@ pub enum State {
     Running(Now, String),
     Done(String),
     Failed(String),
-    /// The user left it out.
-    Skipped,
+    /// Left out, by the user or because it cannot be done here.
+    Skipped(String),
 }
 
 /// What the runner wants done.
@@ -27,6 +28,12 @@ pub enum Order {
     /// Only the answer to the latest request is to be passed on.
     Ask(Maintenance),
     PollNow,
+    /// This step starts when the user has accepted its warning; with `all`, those after it as well.
+    Confirm {
+        index: usize,
+        all: bool,
+        warning: String,
+    },
     /// The next step has not started, for this reason.
     Halted(String),
 }
@@ -35,6 +42,8 @@ pub enum Order {
 pub struct Row {
     pub step: Box<dyn Step>,
     pub state: State,
+    /// Whether the user has accepted its warning.
+    pub is_confirmed: bool,
 }
 
 /// The step that runs.
@@ -57,7 +66,10 @@ pub struct Runner {
 
 impl Runner {
     pub fn new(steps: Vec<Box<dyn Step>>) -> Self {
-        let rows = steps.into_iter().map(|step| Row { step, state: State::Waiting }).collect();
+        let rows = steps
+            .into_iter()
+            .map(|step| Row { step, state: State::Waiting, is_confirmed: false })
+            .collect();
         Self { rows, run: None }
     }
 
@@ -72,7 +84,7 @@ impl Runner {
 
     /// The first step that is still to be done.
     pub fn next(&self) -> Option<usize> {
-        self.rows.iter().position(|row| !matches!(row.state, State::Done(_) | State::Skipped))
+        self.rows.iter().position(|row| !matches!(row.state, State::Done(_) | State::Skipped(_)))
     }
 
     /// Whether some steps are done and others are not.
@@ -106,6 +118,10 @@ impl Runner {
                 }
             }
             Check::Ready(_) => {
+                if let Some(warning) = row.step.warning(seen).filter(|_| !row.is_confirmed) {
+                    out.push(Order::Confirm { index, all, warning });
+                    return Ok(());
+                }
                 row.state = State::Running(seen.now, String::new());
                 self.run = Some(Run { index, awaiting: false, all, stopping: false });
                 self.event(seen, out, Event::Started);
@@ -156,7 +172,7 @@ impl Runner {
         if let Some(row) = self.rows.get_mut(index).filter(|_| !running)
             && !matches!(row.state, State::Done(_))
         {
-            row.state = State::Skipped;
+            row.state = State::Skipped("left out".to_owned());
         }
     }
 
@@ -194,15 +210,17 @@ impl Runner {
                 self.run = None;
                 out.push(Order::PollNow);
             }
-            Next::Done(result) => {
-                row.state = State::Done(result);
-                let (index, all) = (run.index, run.all);
-                self.run = None;
-                out.push(Order::PollNow);
-                if all && let Err(why) = self.go_on(seen, out, index + 1) {
-                    out.push(Order::Halted(why));
-                }
-            }
+            Next::Done(result) => self.end(seen, out, State::Done(result)),
+            Next::LeftOut(why) => self.end(seen, out, State::Skipped(why)),
+        }
+    }
+
+    fn end(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>, state: State) {
+        let Some(Run { index, all, .. }) = self.run.take() else { return };
+        self.rows[index].state = state;
+        out.push(Order::PollNow);
+        if all && let Err(why) = self.go_on(seen, out, index + 1) {
+            out.push(Order::Halted(why));
         }
     }
 }

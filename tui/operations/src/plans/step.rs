@@ -88,6 +88,8 @@ pub enum Next {
     Wait(String),
     /// The step is done, with this result.
     Done(String),
+    /// The step cannot be done here, because of this. The steps after it can.
+    LeftOut(String),
     /// The step has failed, because of this.
     Failed(String),
 }
@@ -109,7 +111,7 @@ pub trait Step: Debug {
     /// Whether it can run now, and its effect on clients. Checked again right before it starts.
     fn check(&self, seen: &Situation<'_>) -> Check;
 
-    /// Why the key that starts it must be pressed twice.
+    /// What cannot be undone, if the step does such a thing. It is confirmed by itself then.
     fn warning(&self, _seen: &Situation<'_>) -> Option<String> {
         None
     }

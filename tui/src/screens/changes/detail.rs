@@ -1,7 +1,7 @@
 //! One change in full: its key, its revision, and the value before and after it line by line.
 
 use super::view::time;
-use crate::cluster::shared::Shared;
+use crate::cluster::shared::{MASKED, Shared};
 use crate::keymap::action::Action;
 use crate::messages::change_feed::{Excerpt, ValueChange};
 use crate::values::{Document, Form};
@@ -95,7 +95,9 @@ impl Detail {
             };
             [sign].into_iter().chain(line.iter().map(text)).collect::<Vec<Piece>>()
         });
-        let all = self.head(shared).into_iter().chain(lines);
+        let mask = shared.masks(self.key()).then(|| vec![(Tone::Dim, MASKED.to_owned())]);
+        let lines = lines.take(if mask.is_some() { 0 } else { usize::MAX });
+        let all = self.head(shared).into_iter().chain(mask).chain(lines);
         for (row, pieces) in all.take(usize::from(inner.height)).enumerate() {
             canvas.line(inner.x + 1, inner.y + row as u16, room, &pieces);
         }

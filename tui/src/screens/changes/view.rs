@@ -4,7 +4,7 @@ use super::detail::HEAD_LINES;
 use super::history::{Row, RowKind};
 use super::rates::RateRow;
 use super::{ChangesScreen, Feed};
-use crate::cluster::shared::Shared;
+use crate::cluster::shared::{MASKED, Shared};
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
@@ -240,7 +240,10 @@ impl Columns {
         let key = fit_end(&text::escape(&change.meta.key), self.key);
         let padding = " ".repeat(self.key.saturating_sub(key.width()) + 2);
         pieces.push((Tone::Accent, key + &padding));
-        pieces.extend(row.summary.iter().cloned());
+        match shared.masks(&change.meta.key) {
+            true => pieces.push((Tone::Dim, MASKED.to_owned())),
+            false => pieces.extend(row.summary.iter().cloned()),
+        }
         pieces
     }
 }

@@ -10,6 +10,7 @@ pub fn compared() -> Scene {
     let mut scene = Scene::remote(3, true);
     scene.keys().press(&["down", "=", "ctrl-u"]).write("http://b:2379 /old").press(&["enter"]);
     let comparison = Comparison {
+        revision: 0,
         here: b"/app/".to_vec(),
         there: b"/old/".to_vec(),
         cluster: Some("http://b:2379".into()),

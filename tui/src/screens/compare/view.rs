@@ -1,7 +1,7 @@
 //! Draws the page Compare: the numbers, the keys that differ, and both values of the selected one.
 
 use super::CompareScreen;
-use crate::cluster::shared::Shared;
+use crate::cluster::shared::{MASKED, Shared};
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::table::{Column, Look, Row};
@@ -89,6 +89,11 @@ pub fn draw(screen: &CompareScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let title = [(Tone::Title, "Values from the first difference on".to_owned())];
     let inner = canvas.frame(parts.values, &title, false);
     let Some(key) = screen.table.current() else { return };
+    let is_secret = |prefix: &Vec<u8>| shared.masks(&[prefix, key.name.as_bytes()].concat());
+    if is_secret(&comparison.here) || is_secret(&comparison.there) {
+        canvas.put(inner.x + 1, inner.y, inner.width.saturating_sub(2), MASKED, Tone::Dim);
+        return;
+    }
     let half = inner.height / 2;
     for (y, name, tone, value) in [
         (inner.y, "here  ", Tone::Good, &key.here),

@@ -1,7 +1,7 @@
 //! Draws the page Deleted: the deleted keys, and the last value of one.
 
 use super::{DeletedScreen, Progress};
-use crate::cluster::shared::Shared;
+use crate::cluster::shared::{MASKED, Shared};
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
@@ -40,7 +40,7 @@ pub fn draw(screen: &DeletedScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let line = [(Tone::Title, name), progress(screen)];
     canvas.line(parts.head.x, parts.head.y, parts.head.width, &line);
     keys(screen, shared, canvas, parts.keys);
-    value(screen, canvas, parts.value);
+    value(screen, shared, canvas, parts.value);
 }
 
 fn number(revision: i64) -> String {
@@ -112,13 +112,15 @@ fn keys(screen: &DeletedScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: 
     });
 }
 
-fn value(screen: &DeletedScreen, canvas: &mut Canvas<'_>, area: Rect) {
+fn value(screen: &DeletedScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
     let inner = canvas.frame(area, &[(Tone::Title, "Last value".to_owned())], false);
     let room = inner.width.saturating_sub(2);
     let Some(row) = screen.rows.get(screen.list.cursor) else { return };
     if row.is_directory {
         let text = "enter shows the keys, u puts all of them back";
         canvas.put(inner.x + 1, inner.y, room, text, Tone::Dim);
+    } else if shared.masks(&row.name) {
+        canvas.put(inner.x + 1, inner.y, room, MASKED, Tone::Dim);
     } else if screen.value.key == row.name {
         for (at, row) in screen.value.rows.iter().take(usize::from(inner.height)).enumerate() {
             canvas.line(inner.x + 1, inner.y + at as u16, room, row);

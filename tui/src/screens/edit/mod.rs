@@ -8,7 +8,7 @@ pub mod tests;
 mod view;
 
 use super::Screen;
-use crate::cluster::shared::Shared;
+use crate::cluster::shared::{Shared, typed_name};
 use crate::commands::{Command, Entry, Outbox};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
@@ -37,6 +37,8 @@ struct Edit {
     id: RequestId,
     request: EditRequest,
     stage: Stage,
+    /// The name of the cluster, as it is typed.
+    cluster: String,
     /// What is typed to confirm it.
     typed: TextInput,
     /// Whether something else was entered.
@@ -58,24 +60,32 @@ enum Stage {
 }
 
 impl Edit {
-    /// What must be typed to confirm it, if it takes away the contents of many keys.
+    /// What must be typed to confirm it: if it takes away the contents of many keys, changes those of
+    /// Kubernetes, or changes another cluster than the file that is shown.
     fn word(&self) -> Option<String> {
         let Stage::Planned(preview) = &self.stage else { return None };
-        let harmless = preview.deleted + preview.replaced <= AT_ONCE_MOST as u64;
-        if harmless || matches!(self.request.source, EditSource::Undo(_)) {
+        if let EditSource::PutBack { into: Some(cluster), .. } = &self.request.source {
+            return (preview.total() > 0).then(|| typed_name(cluster));
+        }
+        let is_small = preview.deleted + preview.replaced <= AT_ONCE_MOST as u64;
+        if preview.of_kubernetes == 0
+            && (is_small || matches!(self.request.source, EditSource::Undo(_)))
+        {
             return None;
         }
         Some(match &self.request.source {
-            EditSource::Delete(ranges) => match ranges.as_slice() {
-                [range] => match range.prefix() {
-                    Some([]) => "all keys".to_owned(),
-                    Some(prefix) => text::escape(prefix),
-                    None => preview.total().to_string(),
-                },
-                _ => preview.total().to_string(),
-            },
+            EditSource::Delete(ranges) | EditSource::PutBack { ranges, .. } => {
+                match ranges.as_slice() {
+                    [range] => match range.prefix() {
+                        Some([]) => "all keys".to_owned(),
+                        Some(prefix) => text::escape(prefix),
+                        None => self.cluster.clone(),
+                    },
+                    _ => self.cluster.clone(),
+                }
+            }
             EditSource::Copy { from, .. } => text::escape(from),
-            _ => preview.total().to_string(),
+            _ => self.cluster.clone(),
         })
     }
 
@@ -83,7 +93,10 @@ impl Edit {
         if let Stage::Planned(preview) = &mut self.stage {
             let preview = std::mem::take(preview);
             self.stage = Stage::Writing { preview, done: 0, stopping: false };
-            out.send(Effect::MakeEdit(self.id));
+            out.send(match self.request.writes() {
+                true => Effect::MakeEdit(self.id),
+                false => Effect::MakeEditBeside(self.id),
+            });
         }
     }
 }
@@ -100,6 +113,7 @@ impl EditScreen {
             id,
             request: request.clone(),
             stage: Stage::Reading { done: 0, total: 0 },
+            cluster: shared.session.typed_name(),
             typed: TextInput::default(),
             mistyped: false,
             last_input: shared.now,
@@ -160,7 +174,8 @@ fn success(source: &EditSource, title: &str, done: u64) -> String {
     }
     match source {
         // Each cluster has its own journal.
-        EditSource::Copy { cluster: Some(other), .. } => {
+        EditSource::Copy { cluster: Some(other), .. }
+        | EditSource::PutBack { into: Some(other), .. } => {
             format!("done: {title} ({keys}); open {other} to undo it with U")
         }
         _ => format!("done: {title} ({keys}); U undoes it"),

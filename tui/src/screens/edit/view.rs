@@ -27,7 +27,7 @@ pub fn draw(edit: Option<&Edit>, shared: &Shared, canvas: &mut Canvas<'_>) {
     };
     let room = usize::from(inner.width.saturating_sub(2));
     let mut y = inner.y;
-    for (tone, line) in lines(edit) {
+    for (tone, line) in lines(edit, shared) {
         for part in text::wrap(&line, room) {
             if y < inner.bottom() {
                 canvas.put(inner.x + 1, y, inner.width.saturating_sub(2), &part, tone);
@@ -103,7 +103,7 @@ fn bar(done: u64, total: u64, canvas: &mut Canvas<'_>, rest: Rect) {
     canvas.line(rest.x + 1, rest.y + 1, width, &parts);
 }
 
-fn lines(edit: &Edit) -> Vec<Line> {
+fn lines(edit: &Edit, shared: &Shared) -> Vec<Line> {
     match &edit.stage {
         Stage::Reading { total: 0, .. } => {
             vec![(Tone::Text, "reading what is there …".to_owned())]
@@ -113,7 +113,10 @@ fn lines(edit: &Edit) -> Vec<Line> {
             vec![(Tone::Text, format!("reading what is there: {done} of {total} keys"))]
         }
         Stage::Planned(preview) => {
-            preview_lines(preview, matches!(edit.request.source, EditSource::Undo(_)))
+            let mut lines =
+                preview_lines(preview, matches!(edit.request.source, EditSource::Undo(_)));
+            lines.extend(undo_line(edit, shared).filter(|_| preview.total() > 0));
+            lines
         }
         Stage::Writing { preview, done, stopping } => {
             let (done, total) = (text::number(*done), text::number(preview.total()));
@@ -173,10 +176,27 @@ fn preview_lines(preview: &EditPreview, is_undo: bool) -> Vec<Line> {
     if preview.same > 0 {
         line(Tone::Dim, format!("Already so: {}.", text::keys(preview.same)));
     }
-    if preview.total() > 0 && !is_undo {
-        line(Tone::Good, "What is there now has been saved: U puts it back.".to_owned());
+    if preview.of_kubernetes > 0 {
+        let keys = text::keys(preview.of_kubernetes);
+        line(Tone::Warn, format!("Objects of Kubernetes, changed without its API server: {keys}."));
     }
     lines
+}
+
+/// Whether and how it can be undone.
+fn undo_line(edit: &Edit, shared: &Shared) -> Option<Line> {
+    let saved = "What is there now has been saved";
+    Some(match &edit.request.source {
+        EditSource::Undo(_) => return None,
+        EditSource::Copy { cluster: Some(other), .. }
+        | EditSource::PutBack { into: Some(other), .. } => {
+            (Tone::Good, format!("{saved}: U on {other} puts it back."))
+        }
+        _ if !shared.cluster.alarms.is_empty() => {
+            (Tone::Warn, format!("{saved}, but cannot be put back while the alarm is raised."))
+        }
+        _ => (Tone::Good, format!("{saved}: U puts it back.")),
+    })
 }
 
 fn outcome_lines(outcome: &EditOutcome) -> Vec<Line> {

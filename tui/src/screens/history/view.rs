@@ -1,7 +1,7 @@
 //! Draws the page History: the versions, and what the selected one has changed.
 
 use super::HistoryScreen;
-use crate::cluster::shared::Shared;
+use crate::cluster::shared::{MASKED, Shared};
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
@@ -38,7 +38,7 @@ pub fn draw(screen: &HistoryScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     line.extend(reach(screen));
     canvas.line(parts.key.x, parts.key.y, parts.key.width, &line);
     versions(screen, shared, canvas, parts.versions);
-    comparison(screen, canvas, parts.comparison);
+    comparison(screen, shared, canvas, parts.comparison);
 }
 
 /// How far back the versions go.
@@ -103,12 +103,16 @@ fn describe(version: &KeyVersion, shared: &Shared, widest: usize) -> Vec<Piece> 
     pieces
 }
 
-fn comparison(screen: &HistoryScreen, canvas: &mut Canvas<'_>, area: Rect) {
+fn comparison(screen: &HistoryScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
     let inner = canvas.frame(area, &comparison_title(screen), screen.focus_comparison);
     canvas.hit(area, Hit::Pane);
     let room = inner.width.saturating_sub(2);
     if let Some(failure) = &screen.comparison.failure {
         canvas.put(inner.x + 1, inner.y, room, &failure.text, Tone::Bad);
+        return;
+    }
+    if shared.masks(&screen.key) {
+        canvas.put(inner.x + 1, inner.y, room, MASKED, Tone::Dim);
         return;
     }
     let rows = screen.comparison.lines.iter().skip(screen.comparison.scroll);

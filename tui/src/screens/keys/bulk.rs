@@ -7,7 +7,7 @@ use crate::cluster::shared::Shared;
 use crate::commands::{Command, Outbox};
 use crate::widgets::theme::Tone;
 use client::key_range::{KeyRange, separator};
-use operations::edits::{Comparison, EditRequest, EditSource};
+use operations::edits::{Comparison, EditRequest, EditSource, Extent};
 use std::path::PathBuf;
 
 /// What an operation is about.
@@ -53,6 +53,25 @@ impl KeysScreen {
         out.run(Command::Edit(EditRequest { title, source }));
     }
 
+    /// Puts back what was at a revision; `into` the cluster beside a snapshot file.
+    pub(super) fn put_back_selected(
+        &mut self,
+        out: &mut Outbox,
+        revision: i64,
+        into: Option<String>,
+    ) {
+        let Some(Selection { ranges, name, .. }) = self.selection() else {
+            return out.notify(Tone::Text, "put the cursor on a key or a directory");
+        };
+        self.marks.clear();
+        let title = match &into {
+            Some(cluster) => format!("put back {name} from a snapshot into {cluster}"),
+            None => format!("put back {name} as of revision {revision}"),
+        };
+        let source = EditSource::PutBack { ranges, revision, into, extent: Extent::Changed };
+        out.run(Command::Edit(EditRequest { title, source }));
+    }
+
     /// Opens the prompt of an operation.
     pub(super) fn ask_where(&mut self, shared: &Shared, out: &mut Outbox, asked: PromptFor) {
         let reads = matches!(asked, PromptFor::Export | PromptFor::Compare);
@@ -87,7 +106,7 @@ impl KeysScreen {
         if self.prompt == PromptFor::Compare {
             let here = self.current_directory();
             let (cluster, there) = target(&here, entered, false)?;
-            out.run(Command::Compare(Comparison { here, there, cluster }));
+            out.run(Command::Compare(Comparison { here, there, cluster, revision: 0 }));
             return Ok(());
         }
         let (title, source) = if self.prompt == PromptFor::Import {

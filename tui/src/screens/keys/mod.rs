@@ -153,6 +153,18 @@ impl Screen for KeysScreen {
                 false => vec![Action::Save, Action::EditOutside, Action::Cancel],
             };
         }
+        if shared.session.file.as_ref().is_some_and(|file| file.takes_keys)
+            && self.tree.past.is_none()
+        {
+            return vec![
+                Action::PutBack,
+                Action::Open,
+                Action::Filter,
+                Action::Compare,
+                Action::Export,
+                Action::Back,
+            ];
+        }
         if self.tree.past.is_some() {
             return vec![
                 Action::Back,

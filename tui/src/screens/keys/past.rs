@@ -183,6 +183,12 @@ impl KeysScreen {
     /// Asks whether to write the old versions of the marked keys again, or that of the key under the
     /// cursor. Of a directory, the keys that do not exist any more are shown.
     pub(super) fn put_back(&mut self, shared: &Shared, out: &mut Outbox) {
+        if let Some(file) = &shared.session.file {
+            let Some(into) = file.beside.clone().filter(|_| file.takes_keys) else {
+                return out.notify(Tone::Text, "connect to a cluster, and `:open` this file there");
+            };
+            return self.put_back_selected(out, self.tree.past.unwrap_or(0), Some(into));
+        }
         let Some(revision) = self.tree.past else {
             return out.notify(Tone::Text, "H shows earlier versions, which can be put back");
         };
@@ -193,9 +199,7 @@ impl KeysScreen {
         for item in self.marked() {
             match item {
                 Marked::Key(key) => versions.push(PastVersion { key, revision }),
-                Marked::Prefix(prefix) => {
-                    return out.run(Command::ShowDeleted { prefix, since: revision });
-                }
+                Marked::Prefix(_) => return self.put_back_selected(out, revision, None),
             }
         }
         let what = match versions.as_slice() {

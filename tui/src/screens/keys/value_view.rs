@@ -3,7 +3,7 @@
 use super::KeysScreen;
 use super::tree::RowKind;
 use super::value_pane::{ValuePane, metadata_lines};
-use crate::cluster::shared::Shared;
+use crate::cluster::shared::{MASKED, Shared};
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::theme::Tone;
@@ -47,6 +47,10 @@ pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area:
         y += 1;
     }
     let room = inner.bottom().saturating_sub(y);
+    if pane.found.as_ref().is_some_and(|(meta, _)| shared.masks(&meta.key)) && room > 0 {
+        canvas.put(inner.x + 1, y, inner.width.saturating_sub(2), MASKED, Tone::Dim);
+        return;
+    }
     let rows = pane.document.rows().iter().skip(pane.scroll).take(usize::from(room));
     for (at, row) in rows.enumerate() {
         let line = Rect::new(inner.x + 1, y + at as u16, inner.width.saturating_sub(2), 1);

@@ -81,7 +81,7 @@ fn a_stuck_lock_is_on_top_and_passes_on_when_its_lease_is_revoked() {
     assert!(scene.asks());
     let text = format!("{:?}", scene.model.overlay);
     assert!(text.contains("The lock deploy goes to lease 20"), "{text}");
-    scene.press(&["right", "enter"]);
+    scene.confirm();
     let revoke = |effect: &Effect| match effect {
         Effect::Leases(id, LeaseRequest::Revoke(leases)) if *leases == [0x30] => Some(*id),
         _ => None,

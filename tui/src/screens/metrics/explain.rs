@@ -2,7 +2,7 @@
 //!
 //! Whether it serves is said as on the screen Cluster, from the same facts. Its metrics follow.
 
-use super::{MetricsScreen, style, view};
+use super::{MetricsScreen, style};
 use crate::cluster::shared::Shared;
 use crate::screens::cluster::{reason, trouble};
 use crate::widgets::canvas::{Canvas, Piece};
@@ -10,6 +10,7 @@ use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use health::rules::{Metric, RULES};
 use operations::cluster::member_row::MemberRow;
+use operations::readings;
 
 /// The lines of the explanation.
 pub fn lines(screen: &MetricsScreen, shared: &Shared) -> Vec<Vec<Piece>> {
@@ -84,12 +85,13 @@ fn metrics(
         if !page.lines.is_empty() {
             page.lines.push(Vec::new());
         }
-        page.add(tone, symbol, &view::finding(rule, *value));
+        page.add(tone, symbol, &readings::finding(rule, *value));
         page.add(Tone::Text, " ", rule.advice);
-        let high = rule.high.map(|high| format!("good is below {}", view::show(rule.unit, high)));
+        let high =
+            rule.high.map(|high| format!("good is below {}", readings::show(rule.unit, high)));
         let alert = rule.alert.zip(rule.alarm).map(|(alert, alarm)| {
             let (name, minutes) = (alert.name, alert.minutes);
-            let limit = view::show(rule.unit, alarm);
+            let limit = readings::show(rule.unit, alarm);
             format!("etcd's alert {name} comes after {minutes} min at {limit}")
         });
         let limits: Vec<String> = high.into_iter().chain(alert).collect();

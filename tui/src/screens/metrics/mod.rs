@@ -5,7 +5,6 @@
 //! be read is shown as unknown, with the reason. The limits are in [`health::rules`].
 
 mod explain;
-mod readings;
 #[cfg(test)]
 pub mod tests;
 mod view;
@@ -27,9 +26,9 @@ use client::metrics::MetricsPage;
 use health::rules::{Level, Metric, RULES};
 use operations::cluster::member_row::MemberRow;
 use operations::cluster::samples::{Sample, Samples};
+use operations::readings::Readings;
 use operations::time::Now;
 use protocol::Role;
-use readings::Readings;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use writes::{Verdict, Voter};

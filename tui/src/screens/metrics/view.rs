@@ -12,6 +12,7 @@ use crate::widgets::theme::Tone;
 use health::rules::{Level, Metric, RULES, Rule, Unit};
 use operations::cluster::member_row::MemberRow;
 use operations::cluster::samples::Samples;
+use operations::readings::{finding, show};
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
@@ -105,24 +106,6 @@ fn sentences(screen: &MetricsScreen, shared: &Shared, rows: &[MemberRow]) -> Vec
     found.sort_by_key(|(level, _)| std::cmp::Reverse(*level));
     lines.extend(found.into_iter().map(|(_, line)| line));
     lines
-}
-
-/// `syncing its log to disk takes 48 ms`
-pub fn finding(rule: &Rule, value: f64) -> String {
-    rule.finding.replace("{}", &show(rule.unit, value))
-}
-
-/// A value with its unit.
-pub fn show(unit: Unit, value: f64) -> String {
-    match unit {
-        Unit::Seconds => text::latency((value * 1_000_000.0) as u64),
-        Unit::PerSecond if value > 0.0 && value < 10.0 => format!("{value:.1}/s"),
-        Unit::PerSecond => format!("{}/s", text::number(value.round() as u64)),
-        Unit::Count => text::number(value.round() as u64),
-        Unit::Percent => format!("{value:.0} %"),
-        Unit::Bytes => text::size(value as i64),
-        Unit::BytesPerSecond => format!("{}/s", text::size(value as i64)),
-    }
 }
 
 /// The scale of a metric, the same for all members. Times are logarithmic, so that 2 ms and an alarm

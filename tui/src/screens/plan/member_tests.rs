@@ -92,7 +92,23 @@ fn a_dead_member_is_replaced_as_the_procedure_says() {
     assert_eq!(asked(&scene), None, "not before a second has passed");
     scene.round();
     answer(&mut scene, &promote, Ok(Answer::Done));
+    assert!(!scene.text().contains("it votes"), "only the member list shows that");
+    members(
+        &mut scene,
+        vec![
+            member(1),
+            member(2),
+            Member { learner: false, client_urls: vec![crate::testing::url(4)], ..learner("n3") },
+        ],
+    );
+    scene.round();
     assert!(scene.text().contains("it votes"), "{}", scene.text());
+    let reads = |effect: &Effect| match effect {
+        Effect::Maintain(id, Maintenance::TestRead { .. }) => Some(*id),
+        _ => None,
+    };
+    scene.answer(reads, Err(server_error("etcdserver: user name is empty")));
+    assert!(scene.text().contains("it refuses this session"), "{}", scene.text());
 }
 
 #[test]
@@ -146,7 +162,7 @@ fn the_start_command_names_every_member_and_no_old_one() {
         scene.model.shared.session.with_certificate = with_certificate;
         start_command::of(&new, &scene.model.shared.situation()).expect("a command")
     };
-    assert!(of(true).contains(" --trusted-ca-file CA.crt"));
+    assert!(of(true).contains(" --trusted-ca-file CA.crt --client-cert-auth"));
     let command = of(false);
     assert!(!command.contains(" --trusted-ca-file"), "clients without certificates: {command}");
     for part in [
@@ -163,4 +179,17 @@ fn the_start_command_names_every_member_and_no_old_one() {
     scene.report(1, Ok(MemberStatus { quota, ..status(1, 1, 3) }));
     let command = start_command::of(&new, &scene.model.shared.situation()).expect("a command");
     assert!(command.contains(" --quota-backend-bytes 8589934592"), "{command}");
+}
+
+#[test]
+fn members_of_one_name_are_told_apart_in_the_start_command() {
+    let mut scene = Scene::remote(3, false);
+    members(
+        &mut scene,
+        (1..=3).map(|node| Member { name: "default".into(), ..member(node) }).collect(),
+    );
+    let new = Newcomer { name: "default".into(), peer_urls: vec![peer(4)], replaces: None };
+    let command = start_command::of(&new, &scene.model.shared.situation()).expect("a command");
+    assert_eq!(command.matches("default=").count(), 1, "{command}");
+    assert_eq!(command.matches("=http://").count(), 4, "{command}");
 }

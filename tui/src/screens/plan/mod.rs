@@ -8,6 +8,7 @@ mod view;
 
 use super::Screen;
 use crate::cluster::shared::Shared;
+use crate::commands::dialog::{Confirm, Question, Subject};
 use crate::commands::{Command, Outbox};
 use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
@@ -17,6 +18,7 @@ use crate::widgets::hit::Hit;
 use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
 use client::Failure;
+use operations::cluster::quorum::Severity;
 use operations::maintenance::Answer;
 use operations::plans::{Order, Plan, PlanKind, Row, Runner, Situation, State};
 use operations::time::Now;
@@ -44,11 +46,21 @@ struct OpenPlan {
     ran: Option<usize>,
     /// The step that a key would start, and since when that has been so.
     offered: (Option<usize>, Now),
-    /// The step of whose effect the user was warned.
-    warned: Option<usize>,
 }
 
 impl PlanScreen {
+    /// Starts a step whose warning the user has accepted.
+    pub fn confirm(&mut self, shared: &Shared, out: &mut Outbox, index: usize, all: bool) {
+        let Some(open) = &mut self.open else { return };
+        let Some(row) = open.runner.rows.get_mut(index) else { return };
+        row.is_confirmed = true;
+        if let Err(why) =
+            open.drive(shared, out, |runner, seen, orders| runner.start(seen, orders, index, all))
+        {
+            out.notify(Tone::Warn, why);
+        }
+    }
+
     /// Opens a plan. One that was left before its end continues, and one that runs is not replaced.
     pub fn open(&mut self, shared: &Shared, out: &mut Outbox, kind: PlanKind) {
         if let Some(open) = &self.open {
@@ -75,17 +87,8 @@ impl PlanScreen {
         let runner = Runner::new(plan.steps(&shared.situation()));
         let offered = (None, shared.now);
         let list = List::default();
-        self.open = Some(OpenPlan {
-            kind,
-            plan,
-            runner,
-            list,
-            ran: None,
-            offered,
-            surveying,
-            asked: None,
-            warned: None,
-        });
+        self.open =
+            Some(OpenPlan { kind, plan, runner, list, ran: None, offered, surveying, asked: None });
     }
 }
 
@@ -119,6 +122,20 @@ impl OpenPlan {
                     let id = *self.asked.insert(out.next_id());
                     out.send(Effect::Maintain(id, request));
                 }
+                Order::Confirm { index, all, warning } => {
+                    let title = self.runner.rows[index].step.title(&shared.situation());
+                    let question = Question {
+                        title: format!("{}?", text::capitalized(&title)),
+                        lines: vec![warning, "This cannot be undone.".to_owned()],
+                        severity: Severity::Narrow,
+                    };
+                    let start = Command::ConfirmStep { index, all };
+                    out.run(Command::Ask(Confirm::cancel_or(
+                        Subject::Fixed(question),
+                        String::new(),
+                        start,
+                    )));
+                }
                 Order::PollNow => out.send(Effect::PollNow),
                 Order::Halted(why) => out.notify(Tone::Warn, why),
             }
@@ -138,7 +155,7 @@ impl OpenPlan {
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
         let started = match action {
             Action::RunStep | Action::RunAll if !self.accepts(shared.now) => Ok(()),
-            Action::RunStep | Action::RunAll if self.warns(shared, out) => Ok(()),
+
             Action::RunStep => match self.target() {
                 Some(index) => self.drive(shared, out, |runner, seen, orders| {
                     runner.start(seen, orders, index, false)
@@ -177,18 +194,6 @@ impl OpenPlan {
         if let Err(why) = started {
             out.notify(Tone::Warn, why);
         }
-    }
-
-    /// Whether the next step needs another key press. Says why.
-    fn warns(&mut self, shared: &Shared, out: &mut Outbox) -> bool {
-        let target = self.target();
-        let row = target.and_then(|index| self.runner.rows.get(index));
-        let warning = row.and_then(|row| row.step.warning(&shared.situation()));
-        if target == self.warned || shared.session.read_only {
-            return false;
-        }
-        self.warned = target.filter(|_| warning.is_some());
-        warning.map(|text| out.notify(Tone::Warn, text)).is_some()
     }
 
     fn copy_command(&self, shared: &Shared, out: &mut Outbox) {

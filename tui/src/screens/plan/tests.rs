@@ -49,8 +49,12 @@ fn compacted() -> Scene {
     let mut scene = Scene::remote(3, false);
     full(&mut scene);
     opened(&mut scene);
-    scene.press(&["enter"]);
-    assert_eq!(requests(&scene), [Maintenance::Compact { revision: 1_080 }]);
+    scene.press(&["enter"]).confirm();
+    assert_eq!(
+        requests(&scene),
+        [Maintenance::Compact { revision: 1_200 }],
+        "a full cluster keeps none"
+    );
     answer(&mut scene, Ok(Answer::Done));
     removed(&mut scene);
     assert_eq!(requests(&scene), [], "one key runs one step");
@@ -146,7 +150,7 @@ fn all_steps_go_on_after_a_member_was_silent_during_its_defragmentation() {
 fn a_lost_answer_to_a_compaction_is_found_out() {
     let mut scene = Scene::remote(3, false);
     opened(&mut scene);
-    scene.press(&["enter"]);
+    scene.press(&["enter"]).confirm();
     let request = requests(&scene);
     answer(&mut scene, Err(timeout()));
     scene.round();
@@ -198,6 +202,38 @@ fn an_alarm_is_cleared_only_if_there_is_one() {
     full(&mut scene);
     scene.round();
     assert!(scene.text().contains("clear the NOSPACE alarm"), "{}", scene.text());
+}
+
+#[test]
+fn history_is_removed_only_after_the_name_was_typed() {
+    let mut scene = Scene::remote(3, false);
+    opened(&mut scene);
+    for key in ["a", "y", "enter"] {
+        assert_eq!(requests(scene.press(&[key])), []);
+    }
+    scene.press(&["ctrl-u"]).write("default").press(&["enter"]);
+    assert_eq!(requests(&scene), [Maintenance::Compact { revision: 1_080 }]);
+}
+
+#[test]
+fn a_follower_that_reports_no_free_pages_is_defragmented_and_a_refusing_learner_left_out() {
+    let mut scene = Scene::remote(3, false);
+    let stale = MemberStatus { db_size: 26 * MIB, db_in_use: 26 * MIB, ..status(2, 1, 3) };
+    opened(scene.report(2, Ok(stale)));
+    scene.press(&["s"]).now = scene.now.plus_ms(1_000);
+    assert_eq!(requests(scene.press(&["a"])), [defragment(2)]);
+    answer(&mut scene, Err(Failure::new(FailureKind::Learner, "not supported for learner")));
+    assert_eq!(requests(&scene), [defragment(3)]);
+    assert!(scene.text().contains("– 2  defragment n2"), "{}", scene.text());
+}
+
+#[test]
+fn a_cluster_that_stays_nearly_full_is_not_done() {
+    let mut scene = Scene::remote(1, false);
+    opened(scene.report(1, Ok(MemberStatus { quota: Some(30 * MIB), ..status(1, 1, 3) })));
+    scene.press(&["down", "down"]).now = scene.now.plus_ms(1_000);
+    scene.press(&["enter"]).round();
+    assert!(scene.text().contains("n1 still uses 83 % of its quota"), "{}", scene.text());
 }
 
 #[test]
@@ -334,7 +370,7 @@ proptest! {
                 5 => world.serve(&mut scene, &mut waiting, true),
                 6..9 => world.serve(&mut scene, &mut waiting, false),
                 9 => {
-                    scene.press(&["a"]);
+                    scene.press(&["a"]).confirm();
                     waiting.extend(asked(&scene));
                 }
                 _ => world.poll(&mut scene, &mut waiting),
@@ -343,7 +379,7 @@ proptest! {
         world.up = [true; 3];
         for round in 0..120 {
             if round % 10 == 0 {
-                scene.press(&["a"]);
+                scene.press(&["a"]).confirm();
                 waiting.extend(asked(&scene));
             }
             world.serve(&mut scene, &mut waiting, false);

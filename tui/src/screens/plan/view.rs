@@ -63,6 +63,9 @@ fn progress(open: &OpenPlan) -> Option<Piece> {
     let text = match (runner.running(), runner.next()) {
         (Some(_), _) if runner.is_stopping() => " · stops after this step",
         (Some(_), _) => " · running",
+        (None, None) if runner.rows.iter().any(|row| matches!(row.state, State::Skipped(_))) => {
+            " · done, with steps left out"
+        }
         (None, None) => " · done",
         (None, Some(_)) => return None,
     };
@@ -82,7 +85,7 @@ fn state(row: &Row, shared: &Shared) -> (Tone, &'static str, String) {
         }
         State::Done(result) => (Tone::Good, "✓", result.clone()),
         State::Failed(why) => (Tone::Bad, "✗", why.clone()),
-        State::Skipped => (Tone::Dim, "–", "left out".to_owned()),
+        State::Skipped(why) => (Tone::Dim, "–", why.clone()),
     }
 }
 
@@ -95,7 +98,8 @@ fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
     let Some(row) = open.runner.rows.get(open.list.cursor) else { return lines };
     let number = open.list.cursor + 1;
     match &row.state {
-        State::Waiting | State::Skipped => {
+        State::Skipped(why) => lines.push((Tone::Warn, format!("{number}: {why}"))),
+        State::Waiting => {
             let (tone, text) = outlook(row, shared);
             lines.push((tone, format!("{number}: {text}")));
         }

@@ -6,12 +6,14 @@
 
 pub mod start_command;
 mod steps;
+mod test_read;
 
 use super::step::{Plan, Step};
 use crate::level::Level;
 use crate::plans::{MemberPlan, Situation};
 use client::members::Member;
 use steps::{AddLearner, Promote, Remove, StartProcess, UpdatePeerUrls};
+use test_read::TestRead;
 
 /// A plan for one member.
 #[derive(Debug)]
@@ -135,16 +137,18 @@ impl Plan for ChangeMembers {
             MemberPlan::Add => vec![
                 Box::new(AddLearner(new())),
                 Box::new(StartProcess(new())),
-                Box::new(Promote(new())),
+                Box::new(Promote::new(new())),
+                Box::new(TestRead(new())),
             ],
             MemberPlan::Replace(_) => vec![
                 Box::new(Remove(old)),
                 Box::new(AddLearner(new())),
                 Box::new(StartProcess(new())),
-                Box::new(Promote(new())),
+                Box::new(Promote::new(new())),
+                Box::new(TestRead(new())),
             ],
             MemberPlan::Remove(_) => vec![Box::new(Remove(old))],
-            MemberPlan::Promote(_) => vec![Box::new(Promote(new()))],
+            MemberPlan::Promote(_) => vec![Box::new(Promote::new(new()))],
             MemberPlan::Move(_) => {
                 vec![Box::new(UpdatePeerUrls { member: old, urls: self.new.peer_urls.clone() })]
             }

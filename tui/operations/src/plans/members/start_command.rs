@@ -4,6 +4,7 @@ use super::Newcomer;
 use crate::plans::Situation;
 use advice::quoted;
 use client::members::Member;
+use std::collections::HashSet;
 use std::net::IpAddr;
 
 /// Parts of an URL: scheme, host and port.
@@ -67,20 +68,25 @@ pub fn of(new: &Newcomer, seen: &Situation<'_>) -> Option<String> {
     let client_url = client_url(new, members)?;
     let old = new.replaces.as_ref().map(|old| old.id);
     let others = members.iter().filter(|it| Some(it.id) != old && it.peer_urls != new.peer_urls);
-    let mut cluster: Vec<String> = others
-        .flat_map(|other| {
-            let name = match other.name.as_str() {
-                "" => format!("{:x}", other.id),
-                name => name.to_owned(),
-            };
-            other.peer_urls.iter().map(move |url| format!("{name}={url}"))
-        })
-        .collect();
+    // Members of one name would be taken for one. A member that joins knows the others by their URLs, so
+    // any other name will do.
+    let mut names = HashSet::from([name.as_str()]);
+    let mut cluster = Vec::new();
+    for other in others {
+        let is_usable =
+            !other.name.is_empty() && !other.name.contains(['=', ',', '&', '+', '%', ';']);
+        let name = match is_usable && names.insert(&other.name) {
+            true => other.name.clone(),
+            false => format!("{:x}", other.id),
+        };
+        cluster.extend(other.peer_urls.iter().map(|url| format!("{name}={url}")));
+    }
+    // Not the directory of the old member, whose data must not be used again.
+    let id = new.find(seen).map_or_else(|| "new".to_owned(), |member| format!("{:x}", member.id));
     cluster.extend(new.peer_urls.iter().map(|url| format!("{name}={url}")));
     let mut words = vec![
         format!("etcd --name {}", quoted(name)),
-        // Not that of the old member, whose data must not be used again.
-        format!("--data-dir {}", quoted(&format!("{name}-new.etcd"))),
+        format!("--data-dir {}", quoted(&format!("{name}-{id}.etcd"))),
         format!("--listen-peer-urls {}", quoted(&listen_urls.join(","))),
         format!("--initial-advertise-peer-urls {}", quoted(&peer_urls)),
         format!("--listen-client-urls {}", quoted(&listen_url(&client_url))),
@@ -92,13 +98,13 @@ pub fn of(new: &Newcomer, seen: &Situation<'_>) -> Option<String> {
     if client_url.starts_with("https") {
         words.push("--cert-file SERVER.crt --key-file SERVER.key".into());
         if seen.with_certificate {
-            // Members with this flag refuse clients without a certificate.
-            words.push("--trusted-ca-file CA.crt".into());
+            // Without the second flag, the member would not take a certificate for a user.
+            words.push("--trusted-ca-file CA.crt --client-cert-auth".into());
         }
     }
     if peer_urls.starts_with("https") {
         words.push("--peer-cert-file PEER.crt --peer-key-file PEER.key".into());
-        words.push("--peer-trusted-ca-file CA.crt".into());
+        words.push("--peer-trusted-ca-file CA.crt --peer-client-cert-auth".into());
     }
     Some(words.join(" "))
 }

@@ -101,9 +101,9 @@ impl Step for Remove {
 
     fn warning(&self, seen: &Situation<'_>) -> Option<String> {
         let name = name(&self.0);
-        target(seen, self.0.id).healthy.then(|| {
-            format!("{name} is healthy, and cannot come back with its data: again to remove it")
-        })
+        target(seen, self.0.id)
+            .healthy
+            .then(|| format!("{name} is healthy, and cannot come back with its data."))
     }
 
     fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
@@ -198,16 +198,24 @@ impl Step for StartProcess {
 
 /// Makes the new member a voter as soon as it has the data.
 #[derive(Debug)]
-pub struct Promote(pub Newcomer);
+pub struct Promote {
+    new: Newcomer,
+    /// Whether the leader has agreed.
+    is_accepted: bool,
+}
 
 impl Promote {
+    pub fn new(new: Newcomer) -> Self {
+        Self { new, is_accepted: false }
+    }
+
     fn request(member: &Member) -> Maintenance {
         Maintenance::Members(MemberChange::Promote { member: member.id })
     }
 
     /// How far the member is behind, as far as it can be seen from here.
     fn lag(&self, seen: &Situation<'_>) -> String {
-        let id = self.0.find(seen).map(|member| member.id);
+        let id = self.new.find(seen).map(|member| member.id);
         let row = seen.cluster.rows().into_iter().find(|row| id.is_some() && row.id == id);
         match row.and_then(|row| row.lag) {
             None => "it does not answer from here".to_owned(),
@@ -222,11 +230,11 @@ impl Promote {
 
 impl Step for Promote {
     fn title(&self, _seen: &Situation<'_>) -> String {
-        format!("make {} a voter when it has caught up", self.0.label())
+        format!("make {} a voter when it has caught up", self.new.label())
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
-        match self.0.find(seen) {
+        match self.new.find(seen) {
             None => Check::Blocked("it is not a member yet".to_owned()),
             Some(member) if !member.learner => Check::Done("it votes".to_owned()),
             Some(member) if member.name.is_empty() => {
@@ -241,18 +249,24 @@ impl Step for Promote {
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
-        let member = self.0.find(seen).into_iter();
+        let member = self.new.find(seen).into_iter();
         member.map(|member| Self::request(member).etcdctl()).collect()
     }
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
-        let Some(member) = self.0.find(context.seen) else {
+        let Some(member) = self.new.find(context.seen) else {
             return Next::Failed("it is no longer a member".to_owned());
         };
         let ask = |text: String| Next::Ask(Self::request(member), text);
         match event {
             _ if !member.learner => Next::Done("it votes".to_owned()),
-            Event::Answered(Ok(_)) => Next::Done("it votes".to_owned()),
+            Event::Answered(Ok(_)) => {
+                self.is_accepted = true;
+                Next::Wait("waiting for the member list".to_owned())
+            }
+            Event::Polled if self.is_accepted => {
+                Next::Wait("waiting for the member list".to_owned())
+            }
             Event::Answered(Err(failure))
                 if !failure.kind.is_temporary() && failure.kind != FailureKind::LearnerBehind =>
             {
@@ -315,7 +329,7 @@ impl Step for UpdatePeerUrls {
 }
 
 impl Newcomer {
-    fn label(&self) -> &str {
+    pub(super) fn label(&self) -> &str {
         if self.name.is_empty() { "the new member" } else { &self.name }
     }
 }

@@ -28,8 +28,11 @@ pub enum Keep {
 
 impl Keep {
     /// The last hour, if its revisions are known and are less than half of the history. History
-    /// before `compacted` is gone already.
+    /// before `compacted` is gone already. Where space is short, none: a few versions may take all of it.
     pub fn default_for(seen: &Situation<'_>, compacted: i64) -> Self {
+        if super::is_short(seen) {
+            return Self::Last(0);
+        }
         let history = seen.cluster.revision().unwrap_or(0) - compacted;
         let hour = Self::LastMs(HOUR_MS);
         match hour.revision(seen) {
@@ -160,6 +163,13 @@ impl Step for Compact {
                 Check::Ready(Consequence::new(Severity::Harmless, text))
             }
         }
+    }
+
+    fn warning(&self, seen: &Situation<'_>) -> Option<String> {
+        let revision = text::number(self.keep.revision(seen).ok()?.max(0) as u64);
+        Some(format!(
+            "All versions of keys before revision {revision} are removed, and watches that are behind it end."
+        ))
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {

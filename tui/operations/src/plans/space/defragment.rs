@@ -1,15 +1,13 @@
 //! Defragmentation of one member. The member rewrites its database without free pages, and does not
 //! serve clients until it has finished. A leader transfers leadership first.
 
-use super::writes::is_nospace;
 use crate::cluster::member_row::MemberRow;
 use crate::cluster::quorum::{Consequence, Severity, Voters};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::Situation;
 use crate::plans::step::{Check, Context, Event, Next, Step};
-use client::Failure;
 use client::members::MemberStatus;
-use health::rules::QUOTA_HIGH;
+use client::{Failure, FailureKind};
 use protocol::Role;
 
 /// A member counts as caught up if it is at most this many entries behind: writes continue.
@@ -34,8 +32,7 @@ enum Phase {
 #[derive(Debug)]
 pub struct Defragment {
     member: u64,
-    /// Whether it is done even if there is little to win.
-    always: bool,
+
     phase: Phase,
     /// Size of the database at the start.
     before: i64,
@@ -44,8 +41,8 @@ pub struct Defragment {
 }
 
 impl Defragment {
-    pub fn new(member: u64, always: bool) -> Self {
-        Self { member, always, phase: Phase::default(), before: 0, since_ms: 0 }
+    pub fn new(member: u64) -> Self {
+        Self { member, phase: Phase::default(), before: 0, since_ms: 0 }
     }
 
     fn row(&self, seen: &Situation<'_>) -> Option<MemberRow> {
@@ -94,6 +91,10 @@ impl Defragment {
     fn on_status(&mut self, context: &Context<'_>, status: &MemberStatus) -> Next {
         let leads = status.leader == status.member_id;
         match self.phase {
+            _ if status.member_id != self.member => Next::Failed(
+                "another member answers at its address now: connect to the members directly"
+                    .to_owned(),
+            ),
             Phase::Moving if status.leader != 0 && !leads => self.write(context),
             Phase::Moving => Next::Wait("waiting for another leader".to_owned()),
             Phase::Lost if free(status) > worth(status) => Next::Failed(format!(
@@ -127,6 +128,10 @@ impl Defragment {
         match self.phase {
             // Whether leadership moved is asked at the next round.
             Phase::Moving => Next::Wait(failure.text),
+            Phase::Writing if failure.kind == FailureKind::Learner => Next::LeftOut(
+                "left out: this etcd defragments no learner; stop it and run `etcdutl defrag`"
+                    .to_owned(),
+            ),
             Phase::Writing if !failure.kind.is_temporary() => Next::Failed(failure.text),
             Phase::Writing => {
                 self.enter(context, Phase::Lost);
@@ -183,15 +188,9 @@ impl Step for Defragment {
         let Some(row) = self.row(seen) else {
             return Check::Done("it is no longer a member".to_owned());
         };
-        let Some(status) = row.status.as_ref().filter(|_| row.healthy()) else {
-            return Check::Blocked("it does not answer; s leaves it out".to_owned());
-        };
-        // etcd counts the pages that a compaction has freed only after later writes, and a full
-        // cluster has none. So the figure is trusted only where space is not short.
-        let is_short = seen.cluster.alarms.iter().any(is_nospace)
-            || status.quota_percent().is_some_and(|percent| percent >= QUOTA_HIGH);
-        if free(status) < worth(status) && !self.always && !is_short {
-            return Check::Done("no free pages to give back".to_owned());
+        // Never left out for its number of free pages: a quiet etcd reports them late.
+        if !row.healthy() {
+            return Check::Blocked("it does not answer from here; s leaves it out".to_owned());
         }
         Check::Ready(effect(seen, &row))
     }
@@ -229,8 +228,12 @@ fn effect(seen: &Situation<'_>, row: &MemberRow) -> Consequence {
     let voters = seen.cluster.voters();
     let after = Voters { healthy: voters.healthy.saturating_sub(1), ..voters };
     if !row.voter {
-        let text = "a learner: clients notice nothing";
+        let text = "a learner: clients notice nothing; left out if its etcd refuses";
         return Consequence::new(Severity::Harmless, text);
+    }
+    if seen.cluster.members.is_empty() {
+        let text = "does not answer meanwhile; whether others serve is not known from here";
+        return Consequence::new(Severity::Narrow, text);
     }
     if voters.total == 1 {
         let text = "the only member: all clients wait meanwhile";

@@ -28,10 +28,18 @@ impl Plan for CompareHashes {
 
 /// What a member answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct MemberHash {
-    name: String,
+pub struct MemberHash {
+    pub name: String,
     /// The hash, and the revision up to which the member has compacted: that is part of the hash.
-    hash: Result<(u32, i64), String>,
+    pub hash: Result<(u32, i64), String>,
+}
+
+/// Whether the members have the same data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sameness {
+    Same,
+    Different,
+    Unknown,
 }
 
 #[derive(Debug, Default)]
@@ -51,7 +59,10 @@ impl Hashes {
             }
             self.take(Err("it does not answer".to_owned()));
         }
-        verdict(&self.answers, self.revision)
+        match sameness(&self.answers, self.revision) {
+            (Sameness::Same, text) => Next::Done(text),
+            (_, text) => Next::Failed(text),
+        }
     }
 
     fn take(&mut self, hash: Result<(u32, i64), String>) {
@@ -62,18 +73,18 @@ impl Hashes {
 }
 
 /// Which member differs from most others.
-fn verdict(answers: &[MemberHash], revision: i64) -> Next {
+pub fn sameness(answers: &[MemberHash], revision: i64) -> (Sameness, String) {
     let known: Vec<(&str, (u32, i64))> =
         answers.iter().filter_map(|it| Some((it.name.as_str(), *it.hash.as_ref().ok()?))).collect();
     let silent = answers.iter().filter_map(|it| Some((it.name.as_str(), it.hash.as_ref().err()?)));
     let unknown: String = silent.map(|(name, why)| format!("; {name} is unknown: {why}")).collect();
     let votes = |hash: (u32, i64)| known.iter().filter(|(_, it)| *it == hash).count();
     let Some(common) = known.iter().map(|(_, hash)| *hash).max_by_key(|hash| votes(*hash)) else {
-        return Next::Failed(format!("no member has answered{unknown}"));
+        return (Sameness::Unknown, format!("no member has answered{unknown}"));
     };
     if known.iter().any(|(_, (_, compacted))| *compacted != common.1) {
         let text = "the members have not compacted to the same revision: try again soon";
-        return Next::Failed(format!("{text}{unknown}"));
+        return (Sameness::Unknown, format!("{text}{unknown}"));
     }
     let names = |equal: bool| -> Vec<&str> {
         known.iter().filter(|(_, it)| (*it == common) == equal).map(|(name, _)| *name).collect()
@@ -86,8 +97,8 @@ fn verdict(answers: &[MemberHash], revision: i64) -> Next {
             _ => format!("{} have the same data at revision {at}", same.join(", ")),
         };
         return match unknown.is_empty() {
-            true => Next::Done(text),
-            false => Next::Failed(format!("{text}{unknown}")),
+            true => (Sameness::Same, text),
+            false => (Sameness::Unknown, format!("{text}{unknown}")),
         };
     }
     let text = match same.len() > different.len() {
@@ -102,7 +113,7 @@ fn verdict(answers: &[MemberHash], revision: i64) -> Next {
             different.join(", ")
         ),
     };
-    Next::Failed(format!("{text}{unknown}"))
+    (Sameness::Different, format!("{text}{unknown}"))
 }
 
 impl Step for Hashes {
@@ -136,6 +147,10 @@ impl Step for Hashes {
                 };
                 self.left = rows.map(member).collect();
                 self.answers.clear();
+                self.ask()
+            }
+            Event::Answered(Err(failure)) if failure.kind == client::FailureKind::Learner => {
+                self.left.pop_front();
                 self.ask()
             }
             Event::Answered(answer) => {
@@ -182,10 +197,9 @@ mod tests {
             (vec![None, None], "no member has answered"),
         ] {
             let complete = hashes == [a, a, a];
-            let (text, done) = match verdict(&answers(&hashes), 9) {
-                Next::Done(text) => (text, true),
-                Next::Failed(text) => (text, false),
-                other => panic!("{other:?}"),
+            let (text, done) = match sameness(&answers(&hashes), 9) {
+                (Sameness::Same, text) => (text, true),
+                (_, text) => (text, false),
             };
             assert!(text.contains(expected), "{hashes:?}: {text}");
             assert_eq!(done, complete, "{text}");

@@ -5,7 +5,7 @@
 
 mod compact;
 mod defragment;
-mod hashes;
+pub mod hashes;
 mod writes;
 
 use super::step::{Plan, Step};
@@ -18,7 +18,7 @@ use defragment::Defragment;
 pub use hashes::CompareHashes;
 use health::rules::QUOTA_HIGH;
 use protocol::Role;
-use writes::{Disarm, TestWrites, is_nospace};
+use writes::{Disarm, HasRoom, TestWrites, is_nospace};
 
 /// The whole plan, or one of its steps alone.
 #[derive(Debug)]
@@ -29,8 +29,16 @@ pub struct Space {
     history: Option<(i64, i64)>,
     /// Bytes in use when that was found out.
     in_use: i64,
+    /// Whether space was short when the plan was opened.
+    was_short: bool,
     /// Size of each member's database when the plan was opened.
     before: Vec<(u64, i64)>,
+}
+
+/// Whether the cluster is full, or nearly so.
+fn is_short(seen: &Situation<'_>) -> bool {
+    seen.cluster.alarms.iter().any(is_nospace)
+        || seen.cluster.answers().any(|it| it.quota_percent().is_some_and(|it| it >= QUOTA_HIGH))
 }
 
 impl Space {
@@ -41,7 +49,7 @@ impl Space {
             PlanKind::Compact(Some(revision)) => Keep::From(revision),
             _ => Keep::default_for(seen, 0),
         };
-        Self { kind, keep, history: None, in_use: 0, before }
+        Self { kind, keep, history: None, in_use: 0, was_short: is_short(seen), before }
     }
 
     /// Whether history is removed.
@@ -90,7 +98,7 @@ impl Space {
         let size = match before.map(|(_, before)| *before) {
             Some(before) if before - status.db_size > before / 20 => {
                 let won = text::size(before - status.db_size);
-                format!("{} → {now}, {won} won", text::size(before))
+                format!("{} → {now}, {won} freed", text::size(before))
             }
             _ => now,
         };
@@ -138,7 +146,7 @@ impl Plan for Space {
         let compact = Compact::new(self.keep);
         match self.kind {
             PlanKind::Compact(_) => return vec![Box::new(compact)],
-            PlanKind::Defragment(id) => return vec![Box::new(Defragment::new(id, true))],
+            PlanKind::Defragment(id) => return vec![Box::new(Defragment::new(id))],
             PlanKind::Disarm => return vec![Box::new(Disarm), Box::new(TestWrites::default())],
             PlanKind::FreeSpace | PlanKind::CompareHashes | PlanKind::Members(_) => {}
         }
@@ -146,11 +154,14 @@ impl Plan for Space {
         rows.sort_by_key(|row| row.role == Role::Leader);
         let mut steps: Vec<Box<dyn Step>> = vec![Box::new(compact)];
         for id in rows.into_iter().filter_map(|row| row.id) {
-            steps.push(Box::new(Defragment::new(id, false)));
+            steps.push(Box::new(Defragment::new(id)));
         }
         if seen.cluster.alarms.iter().any(is_nospace) {
             steps.push(Box::new(Disarm));
             steps.push(Box::new(TestWrites::default()));
+        }
+        if self.was_short && seen.cluster.answers().any(|status| status.quota.is_some()) {
+            steps.push(Box::new(HasRoom));
         }
         steps
     }

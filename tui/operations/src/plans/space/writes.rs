@@ -5,6 +5,7 @@ use crate::maintenance::{Answer, Maintenance};
 use crate::plans::Situation;
 use crate::plans::step::{Check, Context, Event, Next, Step};
 use client::members::{Alarm, MemberStatus};
+use health::rules::QUOTA_HIGH;
 use std::collections::VecDeque;
 
 /// How long a cluster that gives no clear answer is asked.
@@ -131,5 +132,45 @@ impl Step for TestWrites {
             }
             Event::Polled => Next::Wait("waiting for an answer".to_owned()),
         }
+    }
+}
+
+/// Checks that the plan has made room, so that the cluster is not full again soon.
+#[derive(Debug)]
+pub struct HasRoom;
+
+impl Step for HasRoom {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        "check that there is room".to_owned()
+    }
+
+    fn check(&self, _seen: &Situation<'_>) -> Check {
+        let text = format!("every member is to use less than {QUOTA_HIGH} % of its quota");
+        Check::Ready(Consequence::new(Severity::Harmless, text))
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        vec!["etcdctl endpoint status --cluster -w table".to_owned()]
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let cluster = context.seen.cluster;
+        let fullest =
+            cluster.answers().filter_map(|it| Some((it.quota_percent()?, it.member_id))).max();
+        match (event, fullest) {
+            (Event::Started, _) => Next::Wait("asking the members".to_owned()),
+            (_, None) => Next::Failed("no member answers".to_owned()),
+            (_, Some((percent, member))) if percent >= QUOTA_HIGH => Next::Failed(format!(
+                "{} still uses {percent} % of its quota: keep less history, delete keys, or raise --quota-backend-bytes",
+                cluster.member_name(member)
+            )),
+            (_, Some((percent, _))) => {
+                Next::Done(format!("at most {percent} % of the quota is used"))
+            }
+        }
+    }
+
+    fn writes(&self) -> bool {
+        false
     }
 }

@@ -3,11 +3,11 @@
 //! Times are the p99 of a minute and traffic is that of 10 seconds. What etcd measures or counts
 //! rarely has longer windows. At most about 60 pages are kept, each of a bounded size.
 
+use crate::cluster::samples::{Sample, Samples};
+use crate::time::Now;
 use client::metrics::quantile::{increase, observed, predict_linear, quantile};
 use client::metrics::{Histogram, MetricsPage, Requests};
-use health::rules::{Level, METRICS, Metric, RULES, Rule};
-use operations::cluster::samples::{Sample, Samples};
-use operations::time::Now;
+use health::rules::{Level, METRICS, Metric, RULES, Rule, Unit};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 
@@ -216,6 +216,24 @@ impl Readings {
     /// How long syncing the log to disk takes in half of all cases.
     pub fn typical_sync(&self) -> Option<f64> {
         self.quantile(0.5, |page| &page.disk_sync)
+    }
+}
+
+/// `syncing its log to disk takes 48 ms`
+pub fn finding(rule: &Rule, value: f64) -> String {
+    rule.finding.replace("{}", &show(rule.unit, value))
+}
+
+/// A value with its unit.
+pub fn show(unit: Unit, value: f64) -> String {
+    match unit {
+        Unit::Seconds => text::latency((value * 1_000_000.0) as u64),
+        Unit::PerSecond if value > 0.0 && value < 10.0 => format!("{value:.1}/s"),
+        Unit::PerSecond => format!("{}/s", text::number(value.round() as u64)),
+        Unit::Count => text::number(value.round() as u64),
+        Unit::Percent => format!("{value:.0} %"),
+        Unit::Bytes => text::size(value as i64),
+        Unit::BytesPerSecond => text::rate(value as u64),
     }
 }
 

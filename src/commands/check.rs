@@ -1,0 +1,145 @@
+//! `check`: checks clusters once, with the output and the exit codes of a monitoring plugin.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+use futures::future::join_all;
+use operations::checks::{self, CHECKS, Finding, Survey, Verdict};
+use playground::launch;
+use serde::Serialize;
+
+use super::target::{Found, Target};
+use crate::contexts::Contexts;
+use crate::output::{self, Meter};
+use crate::state_dir;
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Exit codes: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN; of several clusters, the worst."
+)]
+pub struct Check {
+    /// Saved contexts, local clusters, or client URLs
+    #[arg(value_name = "CLUSTER")]
+    pub names: Vec<String>,
+    /// Check all saved contexts and all local clusters that run
+    #[arg(long, conflicts_with_all = ["names", "cluster", "context"])]
+    pub all: bool,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub scope: Scope,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+/// What `check` and `report` ask.
+#[derive(Debug, Args)]
+pub struct Scope {
+    /// Checks to leave out; hashes reads the whole database of each member
+    #[arg(long, value_name = "CHECK,…", value_delimiter = ',', value_parser = PossibleValuesParser::new(&CHECKS[1..]))]
+    pub skip: Vec<String>,
+    /// Where members serve /metrics, if not at their client URLs (their --listen-metrics-urls)
+    #[arg(long, value_name = "URL,URL…", value_delimiter = ',')]
+    pub metrics_urls: Vec<String>,
+}
+
+/// One cluster in `check --json`. Scripts read its fields, so they keep their names and meaning.
+#[derive(Serialize)]
+pub struct Checked {
+    pub cluster: String,
+    pub status: Verdict,
+    pub findings: Vec<Finding>,
+}
+
+impl Scope {
+    pub async fn examine(&self, mut found: Found) -> (Checked, Survey) {
+        let wants = |check: &str| !self.skip.iter().any(|it| it == check);
+        found.credentials.metrics_urls.clone_from(&self.metrics_urls);
+        let mut observer = found.observer();
+        if let Some(view) = found.view {
+            let polling = observer.cluster.on_view(observer.now(), view);
+            observer.follow(polling);
+        }
+        let survey = checks::survey(observer, wants).await;
+        (Checked::new(found.title, checks::findings(&survey, wants)), survey)
+    }
+}
+
+impl Checked {
+    fn new(cluster: String, findings: Vec<Finding>) -> Self {
+        let status = findings.iter().map(|it| it.status).max().unwrap_or(Verdict::Unknown);
+        Self { cluster, status, findings }
+    }
+
+    /// Of a cluster that could not be asked.
+    fn unknown(cluster: &str, error: &anyhow::Error) -> Self {
+        let finding =
+            Finding { check: CHECKS[0], status: Verdict::Unknown, text: output::sentence(error) };
+        Self::new(cluster.to_owned(), vec![finding])
+    }
+
+    /// The first of the worst findings.
+    pub fn summary(&self) -> &str {
+        self.findings.iter().find(|it| it.status == self.status).map_or("", |it| &it.text)
+    }
+
+    /// Monitoring shows the first line.
+    fn text(&self) -> String {
+        let row = |it: &Finding| {
+            vec![format!("  {}", it.status.label()), it.check.to_owned(), it.text.clone()]
+        };
+        let rows: Vec<Vec<String>> = self.findings.iter().map(row).collect();
+        format!(
+            "{} {}: {}\n{}",
+            self.status.label(),
+            self.cluster,
+            self.summary(),
+            output::table(&rows)
+        )
+    }
+}
+
+pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
+    let mut meter = Meter::default();
+    let clusters =
+        clusters(arguments).await.unwrap_or_else(|error| vec![("all".to_owned(), Err(error))]);
+    meter.print("asking the members …");
+    let check = async |(name, found): (String, anyhow::Result<Found>)| match found {
+        Ok(found) => arguments.scope.examine(found).await.0,
+        Err(error) => Checked::unknown(&name, &error),
+    };
+    let mut checked = join_all(clusters.into_iter().map(check)).await;
+    drop(meter);
+    checked.sort_by_key(|it| std::cmp::Reverse(it.status));
+    let status = checked.first().map_or(Verdict::Unknown, |it| it.status);
+    match arguments.json {
+        true => output::print_json(&serde_json::json!({ "status": status, "clusters": checked }))?,
+        false => output::print(&checked.iter().map(Checked::text).collect::<String>())?,
+    }
+    Ok(ExitCode::from(status.exit_code()))
+}
+
+/// One after the other, because each may ask for a password.
+async fn clusters(arguments: &Check) -> anyhow::Result<Vec<(String, anyhow::Result<Found>)>> {
+    let Check { names, all, target, .. } = arguments;
+    let mut found = Vec::new();
+    for name in names {
+        found.push((name.clone(), target.find(Some(name)).await));
+    }
+    if *all {
+        for name in Contexts::open()?.names()? {
+            found.push((name.clone(), target.saved(&name).await));
+        }
+        let local = launch::list(&state_dir::open()?).await?;
+        for name in local.into_iter().filter(|it| it.health.is_some()).map(|it| it.cluster) {
+            found.push((name.clone(), target.local(&name).await));
+        }
+        anyhow::ensure!(!found.is_empty(), "no context is saved, and no local cluster runs");
+    } else if names.is_empty() {
+        let name = target.cluster.clone().or(target.context.clone());
+        found.push((name.unwrap_or_else(|| "etcd".to_owned()), target.find(None).await));
+    }
+    Ok(found)
+}

@@ -1,0 +1,312 @@
+//! `export`, `import`, `put-back` and `undo`: the edits of the terminal UI, with the same journal.
+//!
+//! Invariant: an edit is planned as a whole, and what it replaces is saved, before a key is written.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use client::key_range::KeyRange;
+use operations::edits::{
+    EditContext, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate, Extent,
+};
+use operations::journal::JournalEntry;
+use operations::time;
+use serde_json::json;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::interrupt::{Interrupted, stop_signal};
+use super::open;
+use super::target::{Found, Permission, Prefix, Target};
+use crate::output::{self, Meter};
+
+const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 done without some keys, which \
+    others have written or this user may not read; 130 interrupted.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct Export {
+    /// File to create: .json, .yaml, or .sh for etcdctl commands
+    pub file: PathBuf,
+    /// Only the keys with this prefix
+    #[arg(long)]
+    pub prefix: Option<Prefix>,
+    /// Take the keys from a snapshot file
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "context"])]
+    pub snapshot: Option<PathBuf>,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+/// The flags of every edit that changes keys.
+#[derive(Debug, Args)]
+pub struct EditFlags {
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub permission: Permission,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct Import {
+    /// File with keys and values
+    pub file: PathBuf,
+    #[command(flatten)]
+    pub flags: EditFlags,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct PutBack {
+    /// Prefix of the keys; '' for all
+    pub prefix: Prefix,
+    /// Take them from a snapshot file
+    #[arg(long, value_name = "FILE", required_unless_present = "revision")]
+    pub snapshot: Option<PathBuf>,
+    /// Take them from this revision, of the cluster or of the snapshot
+    #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
+    pub revision: Option<i64>,
+    /// Only bring back keys that are missing; keys that exist keep their values
+    #[arg(long, conflicts_with = "exact")]
+    pub missing: bool,
+    /// Also delete the keys that were created since
+    #[arg(long)]
+    pub exact: bool,
+    #[command(flatten)]
+    pub flags: EditFlags,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct Undo {
+    /// Entry of the journal [default: the last one that can be undone]
+    #[arg(value_name = "ID")]
+    pub entry: Option<String>,
+    /// List the entries of the journal, and change nothing
+    #[arg(long, conflicts_with = "entry")]
+    pub list: bool,
+    #[command(flatten)]
+    pub flags: EditFlags,
+}
+
+pub async fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
+    let prefix = arguments.prefix.clone().unwrap_or_default();
+    let source = EditSource::Export(vec![KeyRange::of_prefix(&prefix.0)], arguments.file.clone());
+    let request =
+        EditRequest { title: format!("export {prefix} to {}", arguments.file.display()), source };
+    let export = async |found: Found| {
+        let context = found.edits(found.pool().await?)?;
+        carry_out(context, &found.title, request, false, arguments.json).await
+    };
+    match &arguments.snapshot {
+        Some(file) => open::with_file(file, export).await,
+        None => export(arguments.target.find(None).await?).await,
+    }
+}
+
+pub async fn import(Import { file, flags }: &Import) -> anyhow::Result<ExitCode> {
+    flags.edit(format!("import {}", file.display()), EditSource::Import(file.clone())).await
+}
+
+pub async fn put_back(arguments: &PutBack) -> anyhow::Result<ExitCode> {
+    let PutBack { prefix, snapshot, flags, .. } = arguments;
+    let (ranges, revision) =
+        (vec![KeyRange::of_prefix(&prefix.0)], arguments.revision.unwrap_or(0));
+    let extent = match (arguments.missing, arguments.exact) {
+        (true, _) => Extent::Missing,
+        (_, true) => Extent::Exact,
+        _ => Extent::Changed,
+    };
+    let Some(file) = snapshot else {
+        let source = EditSource::PutBack { ranges, revision, into: None, extent };
+        return flags.edit(format!("put back {prefix} as of revision {revision}"), source).await;
+    };
+    let cluster = flags.find().await?;
+    // Before a large file is loaded.
+    cluster.pool().await?;
+    let source =
+        EditSource::PutBack { ranges, revision, into: Some(cluster.title.clone()), extent };
+    let request =
+        EditRequest { title: format!("put back {prefix} from {}", file.display()), source };
+    open::with_file(file, async |shown| {
+        let context =
+            EditContext { others: Some(cluster.as_other()), ..shown.edits(shown.pool().await?)? };
+        carry_out(context, &cluster.title, request, flags.permission.dry_run, flags.json).await
+    })
+    .await
+}
+
+pub async fn undo(Undo { entry, list, flags }: &Undo) -> anyhow::Result<ExitCode> {
+    if !list {
+        return flags.edit("undo".to_owned(), EditSource::Undo(entry.clone())).await;
+    }
+    let found = flags.target.find(None).await?;
+    let entries = found.edits(found.pool().await?)?.entries().await?;
+    let offset_s = time::utc_offset_s();
+    if flags.json {
+        let entry = |it: &JournalEntry| json!({ "id": it.id, "unix_ms": it.unix_ms, "text": it.text, "keys": it.keys, "can_be_undone": it.undo_refusal().is_none() });
+        output::print_json(&entries.iter().map(entry).collect::<Vec<_>>())?;
+    } else {
+        let row = |it: &JournalEntry| {
+            vec![
+                it.id.clone(),
+                time::date_and_minute(it.unix_ms, offset_s),
+                it.keys.to_string(),
+                it.text.clone(),
+                it.undo_refusal().unwrap_or("possible").to_owned(),
+            ]
+        };
+        let heading = ["ID", "TIME", "KEYS", "CHANGE", "UNDO"].map(str::to_owned).to_vec();
+        output::print(&output::table(
+            &[vec![heading], entries.iter().map(row).collect()].concat(),
+        ))?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+impl EditFlags {
+    async fn find(&self) -> anyhow::Result<Found> {
+        let found = self.target.find(None).await?;
+        found.permits(self.permission)?;
+        Ok(found)
+    }
+
+    async fn edit(&self, title: String, source: EditSource) -> anyhow::Result<ExitCode> {
+        let found = self.find().await?;
+        let context = found.edits(found.pool().await?)?;
+        carry_out(
+            context,
+            &found.title,
+            EditRequest { title, source },
+            self.permission.dry_run,
+            self.json,
+        )
+        .await
+    }
+}
+
+/// Plans an edit and makes it. A signal stops it after the transactions that are under way.
+async fn carry_out(
+    context: EditContext,
+    cluster: &str,
+    request: EditRequest,
+    dry_run: bool,
+    as_json: bool,
+) -> anyhow::Result<ExitCode> {
+    let title = request.title.clone();
+    let (sender, mut updates) = mpsc::channel(1);
+    let (planned, task) = context.plan_and_make(request, None, sender);
+    let mut running = JoinSet::new();
+    let mut planned = planned.with_task(running.spawn(task));
+    let (mut meter, mut preview, mut is_stopped) = (Meter::default(), None, false);
+    let mut signal = std::pin::pin!(stop_signal());
+    let ended = loop {
+        tokio::select! {
+            update = updates.recv() => match update {
+                Some(EditUpdate::Progress { done, total }) => meter.print(&progress(preview.is_some(), done, total)),
+                Some(EditUpdate::Planned(it)) if !dry_run && it.total() > 0 => {
+                    preview = Some(it);
+                    planned.make();
+                }
+                other => break other,
+            },
+            () = &mut signal, if !is_stopped => {
+                is_stopped = true;
+                planned.stop();
+            }
+        }
+    };
+    drop(meter);
+    // Removes the file of a plan that was not made.
+    running.shutdown().await;
+    let (preview, outcome) = match ended {
+        Some(EditUpdate::Exported { keys, partial }) => {
+            match as_json {
+                true => output::print_json(
+                    &json!({ "cluster": cluster, "keys": keys, "partial": partial }),
+                )?,
+                false => output::print_lines(&[format!(
+                    "done: {title} ({}){}",
+                    text::keys(keys),
+                    if partial { UNREAD } else { "" }
+                )])?,
+            }
+            return Ok(ExitCode::from(if partial { 3 } else { 0 }));
+        }
+        Some(EditUpdate::Planned(preview)) => (preview, None),
+        Some(EditUpdate::Ended(outcome)) => (preview.unwrap_or_default(), Some(outcome)),
+        Some(EditUpdate::Refused(failure)) => anyhow::bail!("{failure}; nothing was changed"),
+        _ => return Err(Interrupted("nothing was changed".to_owned()).into()),
+    };
+    match as_json {
+        true => output::print_json(
+            &json!({ "cluster": cluster, "dry_run": dry_run, "plan": preview, "outcome": outcome.clone().unwrap_or_default() }),
+        )?,
+        false => output::print_lines(&lines(&preview, outcome.as_ref()))?,
+    }
+    let outcome = outcome.unwrap_or_default();
+    let is_partial = preview.partial || preview.refused.count + outcome.changed.count > 0;
+    match outcome.failure {
+        Some(failure) => anyhow::bail!("it ended early: {failure}"),
+        None if outcome.stopped => {
+            Err(Interrupted("what was done can be undone".to_owned()).into())
+        }
+        None => Ok(ExitCode::from(if is_partial { 3 } else { 0 })),
+    }
+}
+
+const UNREAD: &str = "; keys that this user may not read are left out";
+
+fn progress(is_writing: bool, done: u64, total: u64) -> String {
+    let verb = if is_writing { "writing" } else { "reading" };
+    match total {
+        0 => format!("{verb}: {}", text::keys(done)),
+        _ => format!(
+            "{verb} {} {} of {}",
+            text::progress_bar(done * 100 / total),
+            text::number(done),
+            text::keys(total)
+        ),
+    }
+}
+
+/// What is planned, and what was done if the plan was made.
+fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String> {
+    let [created, replaced, deleted, same] =
+        [preview.created, preview.replaced, preview.deleted, preview.same].map(text::number);
+    let unread = if preview.partial { UNREAD } else { "" };
+    let mut lines = vec![format!(
+        "{}: {created} to create, {replaced} to replace, {deleted} to delete, {same} already so{unread}",
+        preview.title
+    )];
+    if preview.leases_gone > 0 {
+        lines.push(format!(
+            "their lease has ended, so they do not expire: {}",
+            text::keys(preview.leases_gone)
+        ));
+    }
+    let changed = outcome.map(|outcome| &outcome.changed);
+    for left in [Some(&preview.refused), changed].into_iter().flatten().filter(|it| it.count > 0) {
+        lines.push(format!("written by others since, and left alone: {left}"));
+    }
+    let Some(outcome) = outcome else {
+        lines.extend(preview.first.iter().map(|key| format!("  {key}")));
+        let more = preview.total().saturating_sub(preview.first.len() as u64);
+        lines.extend((more > 0).then(|| format!("  … and {} more", text::number(more))));
+        lines.push("nothing was changed".to_owned());
+        return lines;
+    };
+    lines.extend((outcome.unknown > 0).then(|| {
+        format!("no answer, so it may or may not have been done: {}", text::keys(outcome.unknown))
+    }));
+    lines.push(format!("done for {} of {}", text::number(outcome.done), text::keys(outcome.total)));
+    lines
+}

@@ -1,0 +1,222 @@
+//! The commands for scripts, and the client below them, on our node and on etcd.
+
+#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
+
+#[macro_use]
+extern crate test_attribute;
+
+mod support;
+
+use serde_json::{Value, json};
+use support::cluster::Cluster;
+use support::etcdctl::Etcdctl;
+use support::harness::main;
+use support::machine::Machine;
+use support::tools::{self, Ctl, Engine};
+
+/// A cluster that is saved as the context `prod`.
+struct Site {
+    machine: Machine,
+    cluster: Cluster,
+}
+
+impl Site {
+    fn start(engine: Engine, members: usize, flags: &[&str]) -> Self {
+        let site =
+            Self { machine: Machine::new(), cluster: Cluster::start(engine, members, flags) };
+        site.machine.ok(&["context", "add", "prod", &site.cluster.endpoints().join(",")]);
+        site
+    }
+
+    fn file(&self, name: &str) -> String {
+        self.machine.home.path().join(name).to_str().unwrap().to_owned()
+    }
+
+    /// Runs a command on `prod`, and returns its exit code and its document.
+    fn json(&self, arguments: &[&str]) -> (i32, Value) {
+        let arguments = [arguments, &["--context", "prod", "--json"]].concat();
+        let output = self.machine.command(&arguments).output().unwrap();
+        let document = serde_json::from_slice(&output.stdout);
+        (output.status.code().unwrap(), document.unwrap_or_else(|_| panic!("{output:?}")))
+    }
+
+    fn get(&self, key: &str) -> Option<String> {
+        self.cluster.client(0).get(key, false).unwrap()
+    }
+
+    /// A file with the keys `app/0`, `app/1`, …
+    fn keys_file(&self, count: usize) -> String {
+        let keys: Vec<Value> =
+            (0..count).map(|it| json!({ "key": format!("app/{it}"), "value": "v" })).collect();
+        std::fs::write(self.file("keys.json"), Value::from(keys).to_string()).unwrap();
+        self.file("keys.json")
+    }
+}
+
+/// The checks that a starved machine does not disturb.
+const CHECK: [&str; 3] = ["check", "--skip", "metrics"];
+
+fn check_follows_the_failures_of_members(engine: Engine) {
+    let mut site = Site::start(engine, 3, &[]);
+    let becomes = |site: &Site, wanted: i32| {
+        support::eventually("the exit code", || match site.json(&CHECK) {
+            (code, document) if code == wanted => Ok(document),
+            (_, document) => Err(document.to_string()),
+        })
+    };
+    assert_eq!(becomes(&site, 0)["status"], "ok");
+    site.cluster.nodes[2].kill();
+    assert!(becomes(&site, 1).to_string().contains("n3 does not answer"));
+    site.cluster.nodes[1].kill();
+    becomes(&site, 2);
+    site.cluster.nodes[0].kill();
+    assert!(becomes(&site, 2).to_string().contains("no member answers"));
+    let (code, said) = site.machine.run(&["check", "staging"]);
+    assert!(code == 3 && said.starts_with("UNKNOWN staging"), "{said}");
+    site.machine.fails(3, &["check", "--no-such-flag"]);
+}
+
+fn a_full_cluster_is_critical_until_space_is_freed(engine: Engine) {
+    let site = Site::start(engine, 1, &["--quota-backend-bytes=4000000"]);
+    let (client, value) = (site.cluster.client(0), "v".repeat(200_000));
+    assert!((0..500).any(|_| client.put("hot", &value).is_err()), "it is never full");
+    let (code, document) = site.json(&CHECK);
+    assert!(code == 2 && document.to_string().contains("NOSPACE"), "{document}");
+    assert!(site.machine.fails(2, &["free-space", "prod"]).contains("--write"));
+    assert_eq!(site.json(&["free-space", "--dry-run"]).1["steps"][0]["state"], "planned");
+    assert!(client.put("hot", "v").is_err(), "a dry run frees nothing");
+    let (code, document) = site.json(&["free-space", "--write"]);
+    assert_eq!(code, 0, "{document}");
+    client.put("hot", "v").unwrap();
+    assert_eq!(site.json(&CHECK).0, 0);
+}
+
+fn edits_respect_the_limits_of_the_member(engine: Engine) {
+    let site = Site::start(engine, 1, &["--max-txn-ops=5", "--max-request-bytes=4000"]);
+    let file = site.keys_file(80);
+    assert!(site.machine.fails(2, &["import", &file, "--cluster", "prod"]).contains("--write"));
+    assert_eq!(site.json(&["import", &file, "--dry-run"]).1["plan"]["created"], 80);
+    assert_eq!(site.get("app/0"), None);
+    // It fits into a put, and not into a transaction.
+    let (key, large) = (format!("app/{}", "k".repeat(200)), "x".repeat(3_700));
+    let before = site.cluster.client(0).put("app/first", "1").unwrap().to_string();
+    site.cluster.client(0).put(&key, &large).unwrap();
+    assert_eq!(site.json(&["import", &file, "--write"]).1["outcome"]["done"], 80);
+    let (code, document) =
+        site.json(&["put-back", "app/", "--revision", &before, "--exact", "--write"]);
+    assert_eq!((code, &document["plan"]["deleted"]), (0, &json!(81)));
+    assert_eq!(site.json(&["undo", "--write"]).1["outcome"]["done"], 81);
+    assert_eq!((site.get(&key), site.get("app/79")), (Some(large), Some("v".to_owned())));
+    let (_, entries) = site.json(&["undo", "--list"]);
+    assert_eq!(entries[1]["can_be_undone"], false, "{entries}");
+}
+
+fn a_prefix_comes_back_from_a_snapshot(engine: Engine) {
+    let site = Site::start(engine, 1, &[]);
+    let (client, snapshot) = (site.cluster.client(0), site.file("monday.db"));
+    site.json(&["import", &site.keys_file(3), "--write"]);
+    site.machine.ok(&["snapshot", "save", &snapshot, "--cluster", "prod"]);
+    assert_eq!(site.json(&["diff", "--snapshot", &snapshot]).0, 0);
+    site.json(&["undo", "--write"]);
+    client.put("app/1", "changed").unwrap();
+    client.put("app/new", "kept").unwrap();
+    let (code, document) = site.json(&["diff", "app/", "--snapshot", &snapshot]);
+    assert_eq!(
+        (code, &document["keys"][1]),
+        (1, &json!({ "key": "app/1", "difference": "changed" }))
+    );
+    site.json(&["put-back", "app/", "--snapshot", &snapshot, "--missing", "--write"]);
+    assert_eq!(
+        (site.get("app/0").unwrap(), site.get("app/1").unwrap()),
+        ("v".into(), "changed".into())
+    );
+    site.json(&["put-back", "app/", "--snapshot", &snapshot, "--write"]);
+    assert_eq!(
+        (site.get("app/1").unwrap(), site.get("app/new").unwrap()),
+        ("v".into(), "kept".into())
+    );
+    assert_eq!(site.json(&["export", &site.file("out.yaml"), "--prefix", "app/"]).1["keys"], 4);
+    site.machine.fails(2, &["diff", "--snapshot", &site.file("out.yaml"), "--cluster", "prod"]);
+}
+
+/// As if the member list had an address at which another cluster answers.
+fn no_call_goes_to_another_cluster(engine: Engine) {
+    let (ours, other) = (
+        Site::start(engine, 1, &[]),
+        Cluster::start(engine, 1, &["--initial-cluster-token=other"]),
+    );
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let (pool, urls) = (
+            client::Pool::new(Default::default()),
+            [ours.cluster.endpoints(), other.endpoints()].concat(),
+        );
+        pool.set_endpoints(&urls[..1]);
+        client::members::status(&pool, &urls[0]).await.1.unwrap();
+        pool.set_endpoints(&urls);
+        let put = proto::etcdserverpb::PutRequest { key: "k".into(), ..Default::default() };
+        let refused = client::keys::kv(pool.channel(&urls[1]).unwrap()).put(put).await.unwrap_err();
+        assert_eq!(client::Failure::from(refused).kind, client::FailureKind::OtherCluster);
+    });
+    assert_eq!(other.client(0).get("k", false).unwrap(), None);
+}
+
+fn a_user_with_some_rights_is_told_what_is_missing(engine: Engine) {
+    let site = Site::start(engine, 1, &["--bcrypt-cost=4"]);
+    let ctl = Etcdctl::new(Ctl::V35, &site.cluster.endpoints());
+    for command in [
+        "put app/a top-secret",
+        "put other 1",
+        "user add root:pw",
+        "role add root",
+        "user grant-role root root",
+        "user add ann:pw",
+        "role add app",
+        "role grant-permission app --prefix read app/",
+        "user grant-role ann app",
+        "auth enable",
+    ] {
+        ctl.ok(&command.split(' ').collect::<Vec<_>>());
+    }
+    assert_eq!(site.json(&["check", "--skip", "metrics", "--user", "root:pw"]).0, 0);
+    assert_eq!(site.json(&["check", "--user", "root:wrong"]).0, 3);
+    let (code, document) = site.json(&["export", &site.file("ann.json"), "--user", "ann:pw"]);
+    assert_eq!((code, &document["keys"], &document["partial"]), (3, &json!(1), &json!(true)));
+    let page = site.machine.ok(&["report", "prod", "--user", "root:pw", "--format", "html"]);
+    assert!(
+        page.contains("<td>n1</td>") && !page.contains("secret") && !page.contains("pw"),
+        "{page}"
+    );
+}
+
+macro_rules! on_engines {
+    ($($test:ident),*) => {
+        mod ours {
+            $(#[test]
+            fn $test() {
+                super::on(super::Engine::Ours, super::$test);
+            })*
+        }
+        mod etcd37 {
+            $(#[test]
+            fn $test() {
+                super::on(super::Engine::Etcd37, super::$test);
+            })*
+        }
+    };
+}
+
+fn on(engine: Engine, test: fn(Engine)) {
+    if tools::are_there([engine.program(), Ctl::V35.program()]) {
+        test(engine);
+    }
+}
+
+on_engines!(
+    check_follows_the_failures_of_members,
+    a_full_cluster_is_critical_until_space_is_freed,
+    edits_respect_the_limits_of_the_member,
+    a_prefix_comes_back_from_a_snapshot,
+    no_call_goes_to_another_cluster,
+    a_user_with_some_rights_is_told_what_is_missing
+);

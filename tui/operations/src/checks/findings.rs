@@ -1,0 +1,203 @@
+//! Judges what a survey has found. Pure.
+
+use super::{CHECKS, Finding, Survey, Verdict};
+use crate::cluster::Cluster;
+use crate::plans::Sameness;
+use crate::readings::finding;
+use client::FailureKind;
+use client::members::Member;
+use health::State;
+use health::rules::{LAG_HIGH, Level, Metric};
+use std::collections::BTreeSet;
+
+type Found = Vec<(Verdict, String)>;
+
+/// At least one finding of every check for which `wants` is true. Of a cluster that does not answer,
+/// only that.
+pub fn findings(survey: &Survey, wants: impl Fn(&str) -> bool) -> Vec<Finding> {
+    let cluster = &survey.cluster;
+    if let Some(failure) = cluster.unreachable() {
+        let is_ours = failure.kind.is_about_rights() || failure.kind == FailureKind::Address;
+        let status = if is_ours { Verdict::Unknown } else { Verdict::Critical };
+        return vec![Finding {
+            check: CHECKS[0],
+            status,
+            text: format!("no member answers: {failure}"),
+        }];
+    }
+    let found = [
+        quorum(cluster),
+        alarms(cluster),
+        quota(survey),
+        lag(cluster),
+        hashes(survey),
+        members(survey),
+        versions(cluster),
+        Vec::new(),
+        metrics(survey),
+    ];
+    let wanted = CHECKS.into_iter().zip(found).filter(|(check, _)| wants(check));
+    wanted
+        .flat_map(|(check, found)| {
+            found.into_iter().map(move |(status, text)| Finding { check, status, text })
+        })
+        .collect()
+}
+
+/// The problems, or else that all is well.
+fn or_fine(mut problems: Found, text: impl Into<String>) -> Found {
+    if problems.iter().all(|(verdict, _)| *verdict == Verdict::Ok) {
+        problems.insert(0, (Verdict::Ok, text.into()));
+    }
+    problems
+}
+
+fn quorum(cluster: &Cluster) -> Found {
+    let health = cluster.health();
+    let verdict = match health.state {
+        State::Healthy => Verdict::Ok,
+        State::Working if cluster.members.is_empty() => Verdict::Unknown,
+        State::Working | State::Degraded | State::AtRisk => Verdict::Warning,
+        State::Unknown if cluster.has_only_learners() => Verdict::Unknown,
+        // Members answer, and no read through them does.
+        State::WritesRefused | State::NoLeader | State::NoQuorum | State::Unknown => {
+            Verdict::Critical
+        }
+    };
+    vec![(verdict, health.reason)]
+}
+
+fn alarms(cluster: &Cluster) -> Found {
+    let raised = cluster
+        .alarms
+        .iter()
+        .map(|it| format!("{} on {}", it.kind, cluster.member_name(it.member)));
+    let raised: Found = raised.map(|text| (Verdict::Critical, text)).collect();
+    let why = match &cluster.alarms_asked {
+        Some(Ok(())) => return or_fine(raised, "none"),
+        Some(Err(failure)) => &failure.text,
+        None => "that needs a leader",
+    };
+    // A member's status has the alarms that it knows, too.
+    match cluster.answers().find(|it| it.leader != 0 && !it.errors.is_empty()) {
+        Some(it) => vec![(
+            Verdict::Critical,
+            format!("{} reports: {}", cluster.member_name(it.member_id), it.errors.join(", ")),
+        )],
+        None => vec![(Verdict::Unknown, format!("not listed: {why}"))],
+    }
+}
+
+/// etcd before 3.6 has its quota only among its metrics.
+fn quota(survey: &Survey) -> Found {
+    let rule = Metric::Quota.rule();
+    let of_metrics = |name: &str| {
+        let (_, readings) = survey.metrics.iter().find(|(it, _)| it == name)?;
+        readings.as_ref().ok()?.value(Metric::Quota)
+    };
+    let (mut found, mut most) = (Vec::new(), 0.0_f64);
+    for row in survey.cluster.rows().into_iter().filter(|row| row.healthy()) {
+        let of_status = row.status.and_then(|status| status.quota_percent());
+        let Some(percent) = of_status.map(|it| it as f64).or_else(|| of_metrics(&row.name)) else {
+            found.push((Verdict::Unknown, format!("{} reports no quota", row.name)));
+            continue;
+        };
+        most = most.max(percent);
+        let verdict = match rule.level(percent) {
+            Level::Fine => continue,
+            Level::High => Verdict::Warning,
+            Level::Alarm => Verdict::Critical,
+        };
+        found.push((verdict, format!("{} uses {percent:.0} % of its quota", row.name)));
+    }
+    or_fine(found, format!("at most {most:.0} % used"))
+}
+
+fn lag(cluster: &Cluster) -> Found {
+    let lags: Vec<(String, u64)> =
+        cluster.rows().into_iter().filter_map(|row| Some((row.name, row.lag?))).collect();
+    let most = lags.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
+    let behind = lags.iter().filter(|(_, lag)| *lag >= LAG_HIGH);
+    let behind = behind.map(|(name, lag)| {
+        (Verdict::Warning, format!("{name} is {} entries behind", text::number(*lag)))
+    });
+    or_fine(behind.collect(), format!("at most {} entries behind", text::number(most)))
+}
+
+fn hashes(survey: &Survey) -> Found {
+    vec![match survey.hashes.clone() {
+        Some((Sameness::Same, text)) => (Verdict::Ok, text),
+        Some((Sameness::Different, text)) => (Verdict::Critical, text),
+        Some((Sameness::Unknown, text)) => (Verdict::Unknown, text),
+        None if survey.cluster.members.iter().filter(|it| !it.learner).count() == 1 => {
+            (Verdict::Ok, "one voter: nothing to compare".to_owned())
+        }
+        None => (Verdict::Unknown, "fewer than two voters answer".to_owned()),
+    }]
+}
+
+fn members(survey: &Survey) -> Found {
+    let cluster = &survey.cluster;
+    let mut found = Vec::new();
+    for endpoint in cluster.endpoints.iter().filter(|it| cluster.given.contains(&it.url)) {
+        if let Some(failure) =
+            endpoint.failure.as_ref().filter(|it| it.kind == FailureKind::OtherCluster)
+        {
+            found.push((Verdict::Critical, format!("{}: {failure}", endpoint.url)));
+        }
+    }
+    let Some((first, list)) = survey.member_lists.first().filter(|_| !cluster.members.is_empty())
+    else {
+        found.push((Verdict::Unknown, "no member lists them".to_owned()));
+        return found;
+    };
+    let seats = |list: &[Member]| -> Vec<_> {
+        list.iter().map(|it| (it.id, it.learner, it.peer_urls.clone())).collect()
+    };
+    for (name, _) in survey.member_lists.iter().filter(|(_, other)| seats(other) != seats(list)) {
+        found.push((Verdict::Critical, format!("{first} and {name} list different members")));
+    }
+    for row in cluster.rows().into_iter().filter(|row| row.id.is_some() && !row.healthy()) {
+        let why =
+            row.failure.as_ref().map_or_else(|| row.state_label().to_owned(), |it| it.text.clone());
+        found.push((Verdict::Warning, format!("{} does not answer: {why}", row.name)));
+    }
+    or_fine(found, format!("{}, the same in every list", text::count(list.len(), "member")))
+}
+
+fn versions(cluster: &Cluster) -> Found {
+    let versions: BTreeSet<&str> =
+        cluster.answers().map(|status| status.version.as_str()).collect();
+    let text = versions.iter().copied().collect::<Vec<_>>().join(", ");
+    vec![match versions.len() {
+        1 => (Verdict::Ok, text),
+        _ => (Verdict::Warning, format!("the members run different versions: {text}")),
+    }]
+}
+
+/// A few seconds are a small sample. So only the limits of etcd's own alerts warn.
+fn metrics(survey: &Survey) -> Found {
+    let mut found = Vec::new();
+    for (name, readings) in &survey.metrics {
+        let readings = match readings {
+            Ok(readings) => readings,
+            Err(failure) => {
+                found.push((
+                    Verdict::Unknown,
+                    format!("{name}: not read ({failure}); --metrics-urls names another place"),
+                ));
+                continue;
+            }
+        };
+        let others = readings
+            .findings()
+            .into_iter()
+            .filter(|(rule, _)| !matches!(rule.metric, Metric::Quota | Metric::Lag));
+        found.extend(others.map(|(rule, value)| {
+            let verdict =
+                if rule.level(value) == Level::Alarm { Verdict::Warning } else { Verdict::Ok };
+            (verdict, format!("{name}: {}", finding(rule, value)))
+        }));
+    }
+    or_fine(found, "below the limits of etcd's alerts")
+}

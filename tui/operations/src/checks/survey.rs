@@ -1,0 +1,152 @@
+//! Asks a cluster all that the checks need. Changes nothing.
+
+use crate::cluster::Cluster;
+use crate::maintenance::{Answer, Maintenance, perform};
+use crate::observer::Observer;
+use crate::plans::{MemberHash, Sameness, sameness};
+use crate::readings::Readings;
+use crate::time::{Clock, Now};
+use client::members::{Member, member_list};
+use client::{Failure, FailureKind, Pool, metrics};
+use futures::future::{join, join_all};
+use std::time::Duration;
+
+/// Time between the two pages from which rates and times follow.
+const MEASURE_FOR: Duration = Duration::from_secs(2);
+/// A compaction or a change of the members makes the members differ for a moment.
+const ATTEMPTS: usize = 3;
+const ATTEMPTS_APART: Duration = Duration::from_millis(700);
+
+/// What was found out. A part that was not asked for is empty.
+#[derive(Debug, Default)]
+pub struct Survey {
+    pub now: Now,
+    pub cluster: Cluster,
+    pub hashes: Option<(Sameness, String)>,
+    /// By the name of the member that was asked.
+    pub member_lists: Vec<(String, Vec<Member>)>,
+    pub metrics: Vec<(String, Result<Readings, Failure>)>,
+}
+
+/// The name, the id and the endpoint of a member that answers.
+struct Reached {
+    name: String,
+    id: Option<u64>,
+    endpoint: String,
+}
+
+/// Asks what the checks need for which `wants` is true.
+pub async fn survey(mut observer: Observer, wants: impl Fn(&str) -> bool) -> Survey {
+    observer.survey().await;
+    let (pool, cluster, now) = (observer.pool.clone(), observer.cluster.clone(), observer.now());
+    drop(observer);
+    let answering = cluster.rows().into_iter().filter(|row| row.healthy() && row.failure.is_none());
+    let reached: Vec<Reached> = answering
+        .filter_map(|row| Some(Reached { name: row.name, id: row.id, endpoint: row.endpoint? }))
+        .collect();
+    let of = |check: &str| if wants(check) { &reached[..] } else { &[] };
+    let revision = cluster.answers().map(|status| status.revision).min().unwrap_or(0);
+    // A hash reads the whole database, and would show in the metrics.
+    let (metrics, member_lists) = join(
+        join_all(of("metrics").iter().map(|member| measure(&pool, member))),
+        member_lists(&pool, of("members")),
+    )
+    .await;
+    let hashes = hashes(&pool, of("hashes"), revision).await;
+    Survey { now, cluster, hashes, member_lists, metrics }
+}
+
+async fn measure(pool: &Pool, member: &Reached) -> (String, Result<Readings, Failure>) {
+    let (clock, mut readings) = (Clock::default(), Readings::default());
+    let measured = async {
+        let (url, first) = first_page(pool, member).await?;
+        readings.add(clock.now(), first, None);
+        tokio::time::sleep(MEASURE_FOR).await;
+        let second = metrics::read(pool, url).await?;
+        readings.add(clock.now(), second, None);
+        Ok(())
+    };
+    let outcome = measured.await;
+    (member.name.clone(), outcome.map(|()| readings))
+}
+
+/// The page of a member at a URL that the user named for pages, or else at its endpoint.
+async fn first_page<'a>(
+    pool: &'a Pool,
+    member: &'a Reached,
+) -> Result<(&'a str, metrics::MetricsPage), Failure> {
+    for url in &pool.credentials().metrics_urls {
+        if let Ok(page) = metrics::read(pool, url).await
+            && page.member == member.id
+        {
+            return Ok((url, page));
+        }
+    }
+    Ok((&member.endpoint, metrics::read(pool, &member.endpoint).await?))
+}
+
+async fn member_lists(pool: &Pool, members: &[Reached]) -> Vec<(String, Vec<Member>)> {
+    let mut lists = Vec::new();
+    for _ in 0..ATTEMPTS {
+        let list = async |member: &Reached| {
+            let mut list = member_list(pool, &member.endpoint).await.ok()?;
+            list.sort_by_key(|member| member.id);
+            Some((member.name.clone(), list))
+        };
+        lists = join_all(members.iter().map(list)).await.into_iter().flatten().collect();
+        if lists.windows(2).all(|pair: &[(String, Vec<Member>)]| pair[0].1 == pair[1].1) {
+            break;
+        }
+        tokio::time::sleep(ATTEMPTS_APART).await;
+    }
+    lists
+}
+
+/// One member after the other, because each is slower while it computes its hash.
+async fn hashes(pool: &Pool, members: &[Reached], mut revision: i64) -> Option<(Sameness, String)> {
+    let mut found = None;
+    for _ in 0..ATTEMPTS {
+        let (mut answers, mut is_passing) = (Vec::new(), false);
+        for Reached { name, endpoint, .. } in members.iter().filter(|_| members.len() > 1) {
+            let hash = match hash(pool, endpoint, revision).await {
+                Err(failure) if failure.kind == FailureKind::Learner => continue,
+                hash => hash,
+            };
+            is_passing |= hash.as_ref().is_err_and(|it| it.kind == FailureKind::Compacted);
+            answers.push(MemberHash { name: name.clone(), hash: hash.map_err(|it| it.text) });
+        }
+        if answers.len() < 2 {
+            return None;
+        }
+        let (verdict, _) = found.insert(sameness(&answers, revision));
+        if *verdict != Sameness::Unknown
+            || (!is_passing && answers.iter().any(|it| it.hash.is_err()))
+        {
+            break;
+        }
+        revision = present_revision(pool, &members[0].endpoint).await.unwrap_or(revision);
+        tokio::time::sleep(ATTEMPTS_APART).await;
+    }
+    found
+}
+
+async fn present_revision(pool: &Pool, endpoint: &str) -> Option<i64> {
+    client::members::status(pool, endpoint).await.1.ok().map(|status| status.revision)
+}
+
+async fn hash(pool: &Pool, endpoint: &str, revision: i64) -> Result<(u32, i64), Failure> {
+    let ask =
+        |revision| perform(pool, Maintenance::HashKv { endpoint: endpoint.to_owned(), revision });
+    let mut answer = ask(revision).await;
+    // Before etcd 3.6, the revision of the last compaction has a hash only as the present one.
+    if answer.as_ref().is_err_and(|failure| failure.kind == FailureKind::Compacted) {
+        let present = ask(0).await;
+        if present_revision(pool, endpoint).await == Some(revision) {
+            answer = present;
+        }
+    }
+    match answer? {
+        Answer::Hash { hash, compacted } => Ok((hash, compacted)),
+        _ => Err(Failure::local("the answer cannot be read")),
+    }
+}
