@@ -3,6 +3,7 @@
 //! Invariant: the page has no key, no value and no credential, and all text from the cluster is
 //! escaped.
 
+use operations::certificates::{self, Certificate};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -59,6 +60,7 @@ struct Page {
     cluster_id: Option<String>,
     revision: Option<i64>,
     members: Vec<PageMember>,
+    certificates: Vec<Certificate>,
     #[serde(skip)]
     tables: Vec<(&'static str, Vec<Vec<String>>)>,
 }
@@ -128,6 +130,22 @@ fn with_heading(heading: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Ve
     std::iter::once(heading.iter().map(|it| (*it).to_owned()).collect()).chain(rows).collect()
 }
 
+fn certificates_table(survey: &Survey) -> Vec<Vec<String>> {
+    let row = |it: &Certificate| {
+        vec![
+            it.role.as_str().to_owned(),
+            it.place.clone(),
+            or_unknown(it.subject.as_ref()),
+            or_unknown(it.not_after.map(certificates::date)),
+            it.state(survey.now.unix_ms).1,
+        ]
+    };
+    with_heading(
+        &["role", "where", "subject", "valid until", "state"],
+        survey.certificates.iter().map(row),
+    )
+}
+
 fn metrics_table(survey: &Survey) -> Vec<Vec<String>> {
     let read: Vec<_> = survey
         .metrics
@@ -158,6 +176,7 @@ impl Page {
         let mut tables = vec![
             ("Checks", with_heading(&["check", "status", "finding"], findings)),
             ("Members", with_heading(&MEMBER_COLUMNS, members.iter().map(PageMember::cells))),
+            ("Certificates", certificates_table(survey)),
             ("Metrics, over two seconds", metrics_table(survey)),
         ];
         tables.retain(|(_, rows)| rows.len() > 1);
@@ -167,6 +186,7 @@ impl Page {
             revision: cluster.revision(),
             checked,
             members,
+            certificates: survey.certificates.clone(),
             tables,
         }
     }

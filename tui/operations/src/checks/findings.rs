@@ -1,6 +1,7 @@
 //! Judges what a survey has found. Pure.
 
 use super::{CHECKS, Finding, Survey, Verdict};
+use crate::certificates::{CertificateRole, days, urgent};
 use crate::cluster::Cluster;
 use crate::plans::Sameness;
 use crate::readings::finding;
@@ -19,11 +20,12 @@ pub fn findings(survey: &Survey, wants: impl Fn(&str) -> bool) -> Vec<Finding> {
     if let Some(failure) = cluster.unreachable() {
         let is_ours = failure.kind.is_about_rights() || failure.kind == FailureKind::Address;
         let status = if is_ours { Verdict::Unknown } else { Verdict::Critical };
-        return vec![Finding {
-            check: CHECKS[0],
-            status,
-            text: format!("no member answers: {failure}"),
-        }];
+        let text = format!("no member answers: {failure}");
+        // An expired certificate may be the reason.
+        let urgent =
+            certificates(survey).into_iter().filter(|(status, _)| *status > Verdict::Unknown);
+        let urgent = urgent.map(|(status, text)| Finding { check: "certificates", status, text });
+        return std::iter::once(Finding { check: CHECKS[0], status, text }).chain(urgent).collect();
     }
     let found = [
         quorum(cluster),
@@ -33,7 +35,7 @@ pub fn findings(survey: &Survey, wants: impl Fn(&str) -> bool) -> Vec<Finding> {
         hashes(survey),
         members(survey),
         versions(cluster),
-        Vec::new(),
+        certificates(survey),
         metrics(survey),
     ];
     let wanted = CHECKS.into_iter().zip(found).filter(|(check, _)| wants(check));
@@ -173,6 +175,26 @@ fn versions(cluster: &Cluster) -> Found {
         1 => (Verdict::Ok, text),
         _ => (Verdict::Warning, format!("the members run different versions: {text}")),
     }]
+}
+
+/// Peer ports, and members that are not seen from here, are checked where they can be reached.
+fn certificates(survey: &Survey) -> Found {
+    let (all, now) = (&survey.certificates, survey.now.unix_ms);
+    let verdict = |(level, text)| {
+        (if level == crate::level::Level::Bad { Verdict::Critical } else { Verdict::Warning }, text)
+    };
+    let mut found: Found = urgent(all, now).into_iter().map(|it| verdict(it.judge(now))).collect();
+    for unread in all.iter().filter(|it| it.unread.is_some()) {
+        let is_used =
+            survey.cluster.endpoints.iter().any(|it| it.url == unread.place && it.answers());
+        let is_needed =
+            is_used || matches!(unread.role, CertificateRole::Client | CertificateRole::Authority);
+        found.push((if is_needed { Verdict::Unknown } else { Verdict::Ok }, unread.judge(now).1));
+    }
+    match all.iter().filter_map(|it| it.seconds_left(now)).min() {
+        Some(left) => or_fine(found, format!("the first expires in {}", days(left))),
+        None => or_fine(found, "none was seen"),
+    }
 }
 
 /// A few seconds are a small sample. So only the limits of etcd's own alerts warn.

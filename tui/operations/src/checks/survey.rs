@@ -1,5 +1,6 @@
 //! Asks a cluster all that the checks need. Changes nothing.
 
+use crate::certificates::{self, Certificate};
 use crate::cluster::Cluster;
 use crate::maintenance::{Answer, Maintenance, perform};
 use crate::observer::Observer;
@@ -8,7 +9,7 @@ use crate::readings::Readings;
 use crate::time::{Clock, Now};
 use client::members::{Member, member_list};
 use client::{Failure, FailureKind, Pool, metrics};
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
 use std::time::Duration;
 
 /// Time between the two pages from which rates and times follow.
@@ -26,6 +27,7 @@ pub struct Survey {
     /// By the name of the member that was asked.
     pub member_lists: Vec<(String, Vec<Member>)>,
     pub metrics: Vec<(String, Result<Readings, Failure>)>,
+    pub certificates: Vec<Certificate>,
 }
 
 /// The name, the id and the endpoint of a member that answers.
@@ -46,14 +48,21 @@ pub async fn survey(mut observer: Observer, wants: impl Fn(&str) -> bool) -> Sur
         .collect();
     let of = |check: &str| if wants(check) { &reached[..] } else { &[] };
     let revision = cluster.answers().map(|status| status.revision).min().unwrap_or(0);
-    // A hash reads the whole database, and would show in the metrics.
-    let (metrics, member_lists) = join(
+    let certificates = async {
+        match wants("certificates") {
+            true => certificates::read(&pool, &cluster.given, &cluster.members).await,
+            false => Vec::new(),
+        }
+    };
+    let (certificates, metrics, member_lists) = join3(
+        certificates,
         join_all(of("metrics").iter().map(|member| measure(&pool, member))),
         member_lists(&pool, of("members")),
     )
     .await;
+    // A hash reads the whole database, and would show in the metrics.
     let hashes = hashes(&pool, of("hashes"), revision).await;
-    Survey { now, cluster, hashes, member_lists, metrics }
+    Survey { now, cluster, hashes, member_lists, metrics, certificates }
 }
 
 async fn measure(pool: &Pool, member: &Reached) -> (String, Result<Readings, Failure>) {

@@ -1,6 +1,7 @@
 //! Tests of the findings, with surveys that are made by hand.
 
 use super::*;
+use crate::certificates::{Certificate, CertificateRole};
 use crate::cluster::PollResult;
 use crate::plans::Sameness;
 use crate::time::Now;
@@ -86,4 +87,22 @@ fn what_was_not_found_out_is_not_good() {
     survey.metrics = vec![("n1".into(), Err(denied))];
     survey.hashes = None;
     assert_eq!(problems(&survey), ["alarms", "hashes", "metrics"].map(|it| (it, Verdict::Unknown)));
+}
+
+#[test]
+fn a_certificate_warns_before_it_expires() {
+    for (days, expected) in [(31, None), (5, Some(Verdict::Warning)), (-1, Some(Verdict::Critical))]
+    {
+        let mut survey = survey(Ok(status(3)));
+        survey.certificates.push(Certificate {
+            role: CertificateRole::Server,
+            place: url(1),
+            member: None,
+            subject: None,
+            not_before: Some(i64::from(i32::MIN)),
+            not_after: Some(days * 86_400),
+            unread: None,
+        });
+        assert_eq!(problems(&survey), Vec::from_iter(expected.map(|it| ("certificates", it))));
+    }
 }
