@@ -96,7 +96,7 @@ impl Checked {
             self.status.label(),
             self.cluster,
             self.summary(),
-            output::table(&rows)
+            text::table(&rows)
         )
     }
 }

@@ -165,9 +165,7 @@ pub async fn undo(Undo { entry, list, flags }: &Undo) -> anyhow::Result<ExitCode
             ]
         };
         let heading = ["ID", "TIME", "KEYS", "CHANGE", "UNDO"].map(str::to_owned).to_vec();
-        output::print(&output::table(
-            &[vec![heading], entries.iter().map(row).collect()].concat(),
-        ))?;
+        output::print(&text::table(&[vec![heading], entries.iter().map(row).collect()].concat()))?;
     }
     Ok(ExitCode::SUCCESS)
 }

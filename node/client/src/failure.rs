@@ -284,7 +284,7 @@ fn of_io(error: &io::Error) -> Option<Failure> {
 /// Adds the likely reason why a first connection was closed: etcd with TLS closes those without it.
 pub fn suggest_https(failure: &mut Failure, endpoint: &str) {
     if endpoint.starts_with("http://") && failure.kind == FailureKind::Broken {
-        failure.text += "; does the member use https?";
+        failure.text += "; does the member use https, or is this a peer URL?";
     }
 }
 

@@ -7,7 +7,6 @@ use playground::spec::ClusterSpec;
 use protocol::drill::{DrillPhase, DrillProgress, StepState, Verdict};
 use serde::Serialize;
 
-
 /// An element of `drill list --json`. Scripts read it.
 #[derive(Serialize)]
 struct Listed<'a> {

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use node::config::AutoCompaction;
 
+use crate::etcd_flags::FlagError;
 use crate::etcd_flags::syntax::Settings;
 use crate::etcd_flags::table::{Section, text};
-use crate::etcd_flags::FlagError;
 
 pub const SECTION: Section = Section {
     title: "Compaction",

@@ -233,7 +233,7 @@ pub fn show(unit: Unit, value: f64) -> String {
         Unit::Count => text::number(value.round() as u64),
         Unit::Percent => format!("{value:.0} %"),
         Unit::Bytes => text::size(value as i64),
-        Unit::BytesPerSecond => text::rate(value as u64),
+        Unit::BytesPerSecond => format!("{}/s", text::size(value as i64)),
     }
 }
 

@@ -18,7 +18,8 @@ type Found = Vec<(Verdict, String)>;
 pub fn findings(survey: &Survey, wants: impl Fn(&str) -> bool) -> Vec<Finding> {
     let cluster = &survey.cluster;
     if let Some(failure) = cluster.unreachable() {
-        let is_ours = failure.kind.is_about_rights() || failure.kind == FailureKind::Address;
+        let is_ours = failure.kind.is_about_rights()
+            || matches!(failure.kind, FailureKind::Address | FailureKind::Tls);
         let status = if is_ours { Verdict::Unknown } else { Verdict::Critical };
         let text = format!("no member answers: {failure}");
         // An expired certificate may be the reason.
@@ -123,7 +124,7 @@ fn lag(cluster: &Cluster) -> Found {
     let behind = behind.map(|(name, lag)| {
         (Verdict::Warning, format!("{name} is {} entries behind", text::number(*lag)))
     });
-    or_fine(behind.collect(), format!("at most {} entries behind", text::number(most)))
+    or_fine(behind.collect(), format!("entries behind: at most {}", text::number(most)))
 }
 
 fn hashes(survey: &Survey) -> Found {

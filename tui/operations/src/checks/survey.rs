@@ -1,7 +1,7 @@
 //! Asks a cluster all that the checks need. Changes nothing.
 
 use crate::certificates::{self, Certificate};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, EndpointState};
 use crate::maintenance::{Answer, Maintenance, perform};
 use crate::observer::Observer;
 use crate::plans::{MemberHash, Sameness, sameness};
@@ -48,9 +48,12 @@ pub async fn survey(mut observer: Observer, wants: impl Fn(&str) -> bool) -> Sur
         .collect();
     let of = |check: &str| if wants(check) { &reached[..] } else { &[] };
     let revision = cluster.answers().map(|status| status.revision).min().unwrap_or(0);
+    let is_used = |it: &&EndpointState| it.answers() || cluster.given.contains(&it.url);
+    let used: Vec<String> =
+        cluster.endpoints.iter().filter(is_used).map(|it| it.url.clone()).collect();
     let certificates = async {
         match wants("certificates") {
-            true => certificates::read(&pool, &cluster.given, &cluster.members).await,
+            true => certificates::read(&pool, &used, &cluster.members).await,
             false => Vec::new(),
         }
     };

@@ -65,7 +65,11 @@ impl MemberRow {
     pub fn seen(&self, led: bool) -> Seen {
         let joined = self.endpoint.is_some() || self.named;
         match &self.failure {
-            _ if self.node.is_none() && self.reach == Reach::Slow && !self.cut_off => {
+            _ if self.node.is_none()
+                && self.reach == Reach::Slow
+                && !self.cut_off
+                && !self.leaderless() =>
+            {
                 Seen::Unseen("an answer is overdue".to_owned())
             }
             _ if self.serves(led) => Seen::Serves,

@@ -80,7 +80,8 @@ pub fn sameness(answers: &[MemberHash], revision: i64) -> (Sameness, String) {
     let unknown: String = silent.map(|(name, why)| format!("; {name} is unknown: {why}")).collect();
     let votes = |hash: (u32, i64)| known.iter().filter(|(_, it)| *it == hash).count();
     let Some(common) = known.iter().map(|(_, hash)| *hash).max_by_key(|hash| votes(*hash)) else {
-        return (Sameness::Unknown, format!("no member has answered{unknown}"));
+        let why = answers.iter().find_map(|it| it.hash.as_ref().err()).map_or("", String::as_str);
+        return (Sameness::Unknown, format!("no member has answered with a hash: {why}"));
     };
     if known.iter().any(|(_, (_, compacted))| *compacted != common.1) {
         let text = "the members have not compacted to the same revision: try again soon";
