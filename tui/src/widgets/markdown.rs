@@ -9,12 +9,15 @@ use unicode_width::UnicodeWidthStr;
 /// The lines of a document, of at most `width` columns.
 pub fn lines(document: &str, width: usize) -> Vec<Vec<Piece>> {
     let mut out: Vec<Vec<Piece>> = Vec::new();
-    let mut fenced = false;
+    // The backticks with which fenced text has begun.
+    let mut fence = 0;
     let mut table: Vec<Vec<String>> = Vec::new();
     for line in document.lines() {
         let line = line.trim_end();
-        if line.starts_with("```") {
-            fenced = !fenced;
+        let ticks = line.len() - line.trim_start_matches('`').len();
+        let fenced = fence > 0;
+        if ticks >= fence.max(3) {
+            fence = if fenced { 0 } else { ticks };
             continue;
         }
         if !fenced && line.starts_with('|') {
@@ -56,9 +59,20 @@ fn wrap(out: &mut Vec<Vec<Piece>>, head: &str, content: &str, width: usize, tone
     }
 }
 
-/// Removes the marks for bold and code.
+/// Removes the marks for bold and code, and the backslashes that protect other marks.
 fn unmarked(text: &str) -> String {
-    text::printable(&text.replace("**", "").replace('`', ""))
+    let (mut out, mut is_code) = (String::new(), false);
+    let mut characters = text.chars().peekable();
+    while let Some(c) = characters.next() {
+        match c {
+            '`' => is_code = !is_code,
+            _ if is_code => out.push(c),
+            '\\' => out.push(characters.next_if(char::is_ascii_punctuation).unwrap_or(c)),
+            '*' if characters.next_if_eq(&'*').is_some() => {}
+            _ => out.push(c),
+        }
+    }
+    text::printable(&out)
 }
 
 /// The cells of a table row; `None` for the line below the head.
@@ -67,7 +81,13 @@ fn row(line: &str) -> Option<Vec<String>> {
     if inner.chars().all(|c| matches!(c, '-' | ':' | '|' | ' ')) {
         return None;
     }
-    Some(inner.split('|').map(|cell| unmarked(cell.trim())).collect())
+    let mut is_escaped = false;
+    let cells = inner.split(|c| {
+        let ends_cell = c == '|' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+        ends_cell
+    });
+    Some(cells.map(|cell| unmarked(cell.trim())).collect())
 }
 
 /// Adds the table that was collected. If it is too wide, the widest columns are wrapped.
@@ -155,5 +175,15 @@ mod tests {
         for width in 0..20 {
             lines(document, width);
         }
+    }
+
+    #[test]
+    fn escaped_text_is_shown_as_it_was() {
+        let text = r"<a>|`b` **c** \";
+        assert_eq!(
+            shown(&format!("| {} | d |", text::markup::markdown(text)), 40),
+            [format!("{text}  d")]
+        );
+        assert_eq!(shown(&text::markup::markdown_block("```\n# a"), 40), ["```", "# a"]);
     }
 }

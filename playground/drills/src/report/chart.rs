@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use protocol::timeline::{CELL_MS, Cell};
 
 use super::Report;
-use super::markup::escaped;
+use text::markup::html;
 
 /// Width of the time axis.
 const WIDTH: f64 = 900.0;
@@ -55,7 +55,7 @@ pub fn write(out: &mut String, report: &Report) -> std::fmt::Result {
     }
     writeln!(out, "</svg><ul class=\"marks\">")?;
     for (mark, at_ms, text) in &marks {
-        let (seconds, text) = (*at_ms as f64 / 1000.0, escaped(text));
+        let (seconds, text) = (*at_ms as f64 / 1000.0, html(text));
         writeln!(out, "<li><b>{mark}</b> {seconds:.1} s: <code>{text}</code></li>")?;
     }
     writeln!(out, "</ul>")
@@ -84,7 +84,7 @@ impl Chart {
     }
 
     fn row(&self, out: &mut String, row: usize, name: &str, cells: &[Cell]) -> std::fmt::Result {
-        let (y, name) = (self.y(row), escaped(name));
+        let (y, name) = (self.y(row), html(name));
         writeln!(out, "<text x=\"0\" y=\"{}\" font-size=\"12\">{name}</text>", y + 12.0)?;
         let mut at = 0;
         for run in cells.chunk_by(|left, right| left == right) {
@@ -111,7 +111,7 @@ impl Chart {
         for (span, to_ms) in report.leader.iter().zip(ends) {
             let Some(node) = &span.node else { continue };
             let (left, right) = (self.x(span.from_ms), self.x(to_ms));
-            let text = escaped(&format!("{node}, term {}", span.term));
+            let text = html(&format!("{node}, term {}", span.term));
             writeln!(
                 out,
                 "<rect x=\"{left:.1}\" y=\"{y}\" width=\"{:.1}\" height=\"{}\" fill=\"#dbe4f0\" \

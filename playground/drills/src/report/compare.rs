@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use text::markup::markdown;
+
 use super::{Report, Row};
 
 /// Compares row by row. Rows belong together if they have the same subject and expectation.
@@ -14,10 +16,15 @@ pub fn render(left: &Report, right: &Report) -> String {
 
 fn both(out: &mut String, left: &Report, right: &Report) -> std::fmt::Result {
     if left.drill != right.drill {
-        writeln!(out, "These are different drills: {} and {}.\n", left.drill, right.drill)?;
+        writeln!(
+            out,
+            "These are different drills: {} and {}.\n",
+            markdown(&left.drill),
+            markdown(&right.drill)
+        )?;
     }
-    let name = |it: &Report| format!("{} {}", it.engine, it.engine_version);
-    writeln!(out, "| {} | {} | {} | |", left.drill, name(left), name(right))?;
+    let name = |it: &Report| markdown(&format!("{} {}", it.engine, it.engine_version));
+    writeln!(out, "| {} | {} | {} | |", markdown(&left.drill), name(left), name(right))?;
     writeln!(out, "|---|---|---|---|")?;
     let (one, other) = (left.verdict.as_str(), right.verdict.as_str());
     writeln!(out, "| verdict | {one} | {other} | |")?;
@@ -49,13 +56,12 @@ fn line(
     right: &str,
     difference: &str,
 ) -> std::fmt::Result {
-    let cell = |text: &str| text.replace('|', "\\|").replace('\n', " ");
     writeln!(
         out,
         "| {}: {} | {} | {} | {difference} |",
-        cell(&row.what),
-        cell(&row.expected),
-        cell(left),
-        cell(right)
+        markdown(&row.what),
+        markdown(&row.expected),
+        markdown(left),
+        markdown(right)
     )
 }

@@ -1,15 +1,15 @@
 //! The report as one HTML file without external resources.
 //!
 //! # Invariant
-//! Every text passes [`escaped`], so that log lines of nodes cannot contain markup.
+//! Every text passes [`html`], so that log lines of nodes cannot contain markup.
 
 use std::fmt::Write as _;
 
 use playground::spec::ClusterSpec;
 use protocol::drill::Verdict;
 
-use super::markup::escaped;
 use super::{Report, chart};
+use text::markup::html;
 
 const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;max-width:72rem;margin:2rem auto;\
 padding:0 1rem;color:#1c2024;background:#fff}table{border-collapse:collapse;margin:1rem 0}\
@@ -29,23 +29,23 @@ pub fn render(report: &Report) -> String {
 }
 
 fn page(out: &mut String, report: &Report) -> std::fmt::Result {
-    let (title, word) = (escaped(&report.title), report.verdict.as_str());
+    let (title, word) = (html(&report.title), report.verdict.as_str());
     writeln!(out, "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">")?;
     writeln!(out, "<title>{word}: {title}</title><style>{STYLE}</style></head><body>")?;
     writeln!(out, "<h1><span class=\"v {word}\">{word}</span> {title}</h1>")?;
-    writeln!(out, "<p>{}</p>", escaped(&report.why))?;
-    writeln!(out, "<p><b>Hypothesis.</b> {}</p>", escaped(&report.hypothesis))?;
+    writeln!(out, "<p>{}</p>", html(&report.why))?;
+    writeln!(out, "<p><b>Hypothesis.</b> {}</p>", html(&report.hypothesis))?;
     let seconds = report.duration_ms as f64 / 1000.0;
     writeln!(
         out,
         "<p>{}, {seconds:.1} s. {} {}, {}, etcd-tui {}, seed {}. Repeat: <code>{}</code></p>",
         report.started(),
-        escaped(&report.engine),
-        escaped(&report.engine_version),
+        html(&report.engine),
+        html(&report.engine_version),
         ClusterSpec::count(report.nodes),
-        escaped(&report.tool_version),
+        html(&report.tool_version),
         report.seed,
-        escaped(&report.repeat)
+        html(&report.repeat)
     )?;
     rows(out, report)?;
     chart::write(out, report)?;
@@ -53,10 +53,10 @@ fn page(out: &mut String, report: &Report) -> std::fmt::Result {
     steps(out, report)?;
     consistency(out, report)?;
     application(out, report)?;
-    writeln!(out, "<h2>What this teaches</h2><p>{}</p>", escaped(report.teaches.trim()))?;
+    writeln!(out, "<h2>What this teaches</h2><p>{}</p>", html(report.teaches.trim()))?;
     for excerpt in &report.logs {
-        let (step, node) = (escaped(&excerpt.step), escaped(&excerpt.node));
-        let lines = escaped(&excerpt.lines.join("\n"));
+        let (step, node) = (html(&excerpt.step), html(&excerpt.node));
+        let lines = html(&excerpt.lines.join("\n"));
         writeln!(out, "<h3>{step}: log of {node}</h3><pre>{lines}</pre>")?;
     }
     writeln!(out, "</body></html>")
@@ -66,8 +66,8 @@ fn rows(out: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(out, "<table><tr><th></th><th>what</th><th>expected</th><th>observed</th></tr>")?;
     for row in &report.table {
         let (class, tick) = if row.ok { ("yes", "✓") } else { ("no", "✗") };
-        let (what, expected) = (escaped(&row.what), escaped(&row.expected));
-        let observed = escaped(&row.observed);
+        let (what, expected) = (html(&row.what), html(&row.expected));
+        let observed = html(&row.observed);
         writeln!(
             out,
             "<tr class=\"{class}\"><td>{tick}</td><td>{what}</td><td>{expected}</td>\
@@ -86,7 +86,7 @@ fn series(out: &mut String, report: &Report) -> std::fmt::Result {
             out,
             "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{} ms</td><td>{:.1} ms</td>\
              <td>{:.1} ms</td></tr>",
-            escaped(&series.name),
+            html(&series.name),
             series.ok,
             series.refused,
             series.unknown,
@@ -102,14 +102,14 @@ fn steps(out: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(out, "<h2>Steps</h2><table><tr><th>t+ms</th><th>step</th><th>result</th></tr>")?;
     for step in &report.steps {
         let class = if step.ok { "yes" } else { "no" };
-        let (text, said) = (escaped(&step.text), escaped(&step.said));
+        let (text, said) = (html(&step.text), html(&step.said));
         let at = step.at_ms;
         writeln!(
             out,
             "<tr class=\"{class}\"><td>{at}</td><td><code>{text}</code></td><td>{said}</td></tr>"
         )?;
     }
-    let (at, said) = (report.rollback_ms, escaped(&report.rollback));
+    let (at, said) = (report.rollback_ms, html(&report.rollback));
     writeln!(out, "<tr><td>{at}</td><td>rollback</td><td>{said}</td></tr></table>")
 }
 
@@ -117,7 +117,7 @@ fn consistency(out: &mut String, report: &Report) -> std::fmt::Result {
     let it = &report.consistency;
     writeln!(out, "<h2>Consistency</h2>")?;
     if let Some(why) = &it.unjudged {
-        return writeln!(out, "<p>The history was not checked: {}.</p>", escaped(why));
+        return writeln!(out, "<p>The history was not checked: {}.</p>", html(why));
     }
     writeln!(
         out,
@@ -130,7 +130,7 @@ fn consistency(out: &mut String, report: &Report) -> std::fmt::Result {
         it.unknown
     )?;
     for violation in &it.violations {
-        writeln!(out, "<pre>{}</pre>", escaped(violation))?;
+        writeln!(out, "<pre>{}</pre>", html(violation))?;
     }
     debug_assert!(it.violations.is_empty() || report.verdict == Verdict::Unsafe);
     Ok(())
@@ -139,34 +139,22 @@ fn consistency(out: &mut String, report: &Report) -> std::fmt::Result {
 /// The application and whether its guarantee was kept.
 fn application(out: &mut String, report: &Report) -> std::fmt::Result {
     let Some(it) = &report.application else { return Ok(()) };
-    let (name, about, claim) = (escaped(&it.application), escaped(&it.about), escaped(&it.claim));
-    let (verdict, counts) = (escaped(&it.verdict()), escaped(&it.counts()));
+    let (name, about, claim) = (html(&it.application), html(&it.about), html(&it.claim));
+    let (verdict, counts) = (html(&it.verdict()), html(&it.counts()));
     writeln!(out, "<h2>Application: {name}</h2><p>{about}.</p>")?;
     writeln!(out, "<p><b>Guarantee.</b> {claim}.</p><p><b>Observed.</b> {verdict}.</p>")?;
     writeln!(out, "<p>{counts}.</p><table><tr><th>client</th><th>at the end</th></tr>")?;
     for client in &it.clients {
-        let (name, text) = (escaped(&client.name), escaped(&client.text));
+        let (name, text) = (html(&client.name), html(&client.text));
         writeln!(out, "<tr><td>{name}</td><td>{}{text}</td></tr>", client.state.prefix())?;
     }
     if let Some(outside) = &it.outside {
-        writeln!(out, "<tr><td>outside the cluster</td><td>{}</td></tr>", escaped(outside))?;
+        writeln!(out, "<tr><td>outside the cluster</td><td>{}</td></tr>", html(outside))?;
     }
     writeln!(out, "</table><table><tr><th>t+ms</th><th>event</th></tr>")?;
     for happened in &it.happened {
-        let text = escaped(&happened.text);
+        let text = html(&happened.text);
         writeln!(out, "<tr><td>{}</td><td>{text}</td></tr>", happened.at_ms)?;
     }
     writeln!(out, "</table>")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn log_lines_are_escaped_in_html() {
-        let text = escaped("<script>alert('&\"')</script>\u{1b}[31m");
-        assert!(!text.contains(['<', '>', '"', '\'', '\u{1b}']), "{text}");
-        assert!(text.contains("&amp;") && text.starts_with("&lt;script&gt;"));
-    }
 }

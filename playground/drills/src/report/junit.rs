@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use protocol::drill::Verdict;
 
 use super::Report;
-use super::markup::escaped;
+use text::markup::html;
 
 /// The whole file.
 pub fn render(report: &Report) -> String {
@@ -27,36 +27,36 @@ fn suite(out: &mut String, report: &Report) -> std::fmt::Result {
         out,
         "<testsuite name=\"drill {}\" tests=\"{}\" failures=\"{}\" skipped=\"{skipped}\" \
          time=\"{seconds:.3}\">",
-        escaped(&report.drill),
+        html(&report.drill),
         report.table.len() + 1 + usize::from(application.is_some()),
         bad + whole
     )?;
-    let class = format!("{}.{}", escaped(&report.engine), escaped(&report.drill));
+    let class = format!("{}.{}", html(&report.engine), html(&report.drill));
     writeln!(out, "  <testcase classname=\"{class}\" name=\"verdict\" time=\"{seconds:.3}\">")?;
-    let why = escaped(&report.why);
+    let why = html(&report.why);
     match report.verdict {
         Verdict::Pass => {}
         Verdict::Skipped => writeln!(out, "    <skipped message=\"{why}\"/>")?,
         verdict => {
-            let violations = escaped(&report.consistency.violations.join("\n"));
+            let violations = html(&report.consistency.violations.join("\n"));
             let word = verdict.as_str();
             writeln!(out, "    <failure message=\"{word}: {why}\">{violations}</failure>")?;
         }
     }
     writeln!(out, "  </testcase>")?;
     if let Some(it) = &report.application {
-        let name = escaped(&format!("application {}: {}", it.application, it.claim));
+        let name = html(&format!("application {}: {}", it.application, it.claim));
         write!(out, "  <testcase classname=\"{class}\" name=\"{name}\">")?;
         if !it.is_well() {
-            write!(out, "<failure message=\"{}\"/>", escaped(&it.verdict()))?;
+            write!(out, "<failure message=\"{}\"/>", html(&it.verdict()))?;
         }
         writeln!(out, "</testcase>")?;
     }
     for row in &report.table {
-        let name = escaped(&format!("{}: {}", row.what, row.expected));
+        let name = html(&format!("{}: {}", row.what, row.expected));
         write!(out, "  <testcase classname=\"{class}\" name=\"{name}\">")?;
         if !row.ok {
-            write!(out, "<failure message=\"{}\"/>", escaped(&row.observed))?;
+            write!(out, "<failure message=\"{}\"/>", html(&row.observed))?;
         }
         writeln!(out, "</testcase>")?;
     }

@@ -1,9 +1,13 @@
 //! The report as Markdown.
+//!
+//! # Invariant
+//! Every text passes [`text::markup`], so that values and log lines cannot contain markup.
 
 use std::fmt::Write as _;
 
 use playground::spec::ClusterSpec;
 use protocol::timeline::{CELL_MS, Cell};
+use text::markup::{markdown, markdown_block, markdown_code, markdown_prose};
 
 use super::{Report, SeriesReport};
 
@@ -19,26 +23,33 @@ pub fn render(report: &Report) -> String {
 }
 
 fn write_all(out: &mut String, report: &Report) -> std::fmt::Result {
-    writeln!(out, "# {}: {}\n", report.verdict.as_str(), report.title)?;
-    writeln!(out, "{}\n", report.why)?;
+    writeln!(out, "# {}: {}\n", report.verdict.as_str(), markdown(&report.title))?;
+    writeln!(out, "{}\n", markdown(&report.why))?;
     writeln!(out, "| | |\n|---|---|")?;
-    writeln!(out, "| drill | `{}` |", report.drill)?;
+    writeln!(out, "| drill | {} |", markdown_code(&report.drill))?;
     writeln!(out, "| started | {} |", report.started())?;
-    writeln!(out, "| engine | {} {} |", report.engine, report.engine_version)?;
+    writeln!(
+        out,
+        "| engine | {} {} |",
+        markdown(&report.engine),
+        markdown(&report.engine_version)
+    )?;
     writeln!(out, "| cluster | {} |", ClusterSpec::count(report.nodes))?;
     writeln!(out, "| seed | {} |", report.seed)?;
     writeln!(out, "| duration | {:.1} s |", report.duration_ms as f64 / 1000.0)?;
-    writeln!(out, "| repeat | `{}` |\n", report.repeat)?;
-    writeln!(out, "**Hypothesis.** {}\n", report.hypothesis)?;
+    writeln!(out, "| repeat | {} |\n", markdown_code(&report.repeat))?;
+    writeln!(out, "**Hypothesis.** {}\n", markdown_prose(&report.hypothesis))?;
     table(out, report)?;
     availability(out, report)?;
     steps(out, report)?;
     consistency(out, report)?;
     application(out, report)?;
     members(out, report)?;
-    writeln!(out, "## What this teaches\n\n{}\n", report.teaches.trim())?;
+    writeln!(out, "## What this teaches\n\n{}\n", markdown_prose(&report.teaches))?;
     if let Some(docs) = &report.docs {
-        writeln!(out, "More: <{docs}>\n")?;
+        let is_link = docs.starts_with("https://")
+            && !docs.contains(|c: char| c <= ' ' || c == '<' || c == '>');
+        writeln!(out, "More: {}\n", if is_link { format!("<{docs}>") } else { markdown(docs) })?;
     }
     logs(out, report)
 }
@@ -51,15 +62,10 @@ fn table(out: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(out, "|---|---|---|---|")?;
     for row in &report.table {
         let tick = if row.ok { "✓" } else { "✗" };
-        let (what, expected) = (cell(&row.what), cell(&row.expected));
-        writeln!(out, "| {tick} | {what} | {expected} | {} |", cell(&row.observed))?;
+        let (what, expected) = (markdown(&row.what), markdown(&row.expected));
+        writeln!(out, "| {tick} | {what} | {expected} | {} |", markdown(&row.observed))?;
     }
     writeln!(out)
-}
-
-/// Escapes text for a cell of a table.
-fn cell(text: &str) -> String {
-    text.replace('|', "\\|").replace(['\n', '\r'], " ")
 }
 
 fn availability(out: &mut String, report: &Report) -> std::fmt::Result {
@@ -83,13 +89,14 @@ fn availability(out: &mut String, report: &Report) -> std::fmt::Result {
     }
     writeln!(out, "```\n")?;
     for span in &report.leader {
-        let node = span.node.as_deref().unwrap_or("no node");
+        let node = markdown(span.node.as_deref().unwrap_or("no node"));
         writeln!(out, "- t+{} ms: {node} is leader, term {}", span.from_ms, span.term)?;
     }
     writeln!(out, "\n| request | ok | refused | unknown | longest outage | p50 | p99 | p99.9 |")?;
     writeln!(out, "|---|---|---|---|---|---|---|---|")?;
     for series in &report.series {
         let SeriesReport { name, ok, refused, unknown, longest_outage_ms: outage, .. } = series;
+        let name = markdown(name);
         writeln!(
             out,
             "| {name} | {ok} | {refused} | {unknown} | {outage} ms | {:.1} | {:.1} | {:.1} ms |",
@@ -126,17 +133,17 @@ fn steps(out: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(out, "## Steps\n\n| t+ms | took | step | result |\n|---|---|---|---|")?;
     for step in &report.steps {
         let tick = if step.ok { "" } else { "✗ " };
-        let (text, said) = (cell(&step.text), cell(&step.said));
-        writeln!(out, "| {} | {} | `{text}` | {tick}{said} |", step.at_ms, step.took_ms)?;
+        let (text, said) = (markdown_code(&step.text), markdown(&step.said));
+        writeln!(out, "| {} | {} | {text} | {tick}{said} |", step.at_ms, step.took_ms)?;
     }
-    writeln!(out, "| {} | | rollback | {} |\n", report.rollback_ms, cell(&report.rollback))
+    writeln!(out, "| {} | | rollback | {} |\n", report.rollback_ms, markdown(&report.rollback))
 }
 
 fn consistency(out: &mut String, report: &Report) -> std::fmt::Result {
     let it = &report.consistency;
     writeln!(out, "## Consistency\n")?;
     if let Some(why) = &it.unjudged {
-        return writeln!(out, "The history was not checked: {why}.\n");
+        return writeln!(out, "The history was not checked: {}.\n", markdown(why));
     }
     writeln!(
         out,
@@ -151,27 +158,32 @@ fn consistency(out: &mut String, report: &Report) -> std::fmt::Result {
         it.equal_hashes
     )?;
     for violation in &it.violations {
-        writeln!(out, "```text\n{violation}\n```\n")?;
+        writeln!(out, "{}\n", markdown_block(violation))?;
     }
-    it.undecided.iter().try_for_each(|why| writeln!(out, "- undecided: {why}"))
+    it.undecided.iter().try_for_each(|why| writeln!(out, "- undecided: {}", markdown(why)))
 }
 
 /// The application and whether its guarantee was kept.
 fn application(out: &mut String, report: &Report) -> std::fmt::Result {
     let Some(it) = &report.application else { return Ok(()) };
-    writeln!(out, "## Application: {}\n\n{}.\n", it.application, it.about)?;
-    writeln!(out, "**Guarantee.** {}.\n\n**Observed.** {}.\n", it.claim, it.verdict())?;
-    writeln!(out, "{}.\n\n| client | at the end |\n|---|---|", it.counts())?;
+    writeln!(out, "## Application: {}\n\n{}.\n", markdown(&it.application), markdown(&it.about))?;
+    writeln!(
+        out,
+        "**Guarantee.** {}.\n\n**Observed.** {}.\n",
+        markdown(&it.claim),
+        markdown(&it.verdict())
+    )?;
+    writeln!(out, "{}.\n\n| client | at the end |\n|---|---|", markdown(&it.counts()))?;
     for client in &it.clients {
-        let text = cell(&client.text);
-        writeln!(out, "| {} | {}{text} |", client.name, client.state.prefix())?;
+        let text = markdown(&client.text);
+        writeln!(out, "| {} | {}{text} |", markdown(&client.name), client.state.prefix())?;
     }
     if let Some(outside) = &it.outside {
-        writeln!(out, "| outside the cluster | {} |", cell(outside))?;
+        writeln!(out, "| outside the cluster | {} |", markdown(outside))?;
     }
     writeln!(out)?;
     for happened in &it.happened {
-        writeln!(out, "- t+{} ms: {}", happened.at_ms, happened.text)?;
+        writeln!(out, "- t+{} ms: {}", happened.at_ms, markdown(&happened.text))?;
     }
     writeln!(out)
 }
@@ -182,7 +194,7 @@ fn members(out: &mut String, report: &Report) -> std::fmt::Result {
     }
     writeln!(out, "## Members\n\n| before | after |\n|---|---|")?;
     let count = report.members_before.len().max(report.members_after.len());
-    let line = |list: &[String], at: usize| list.get(at).cloned().unwrap_or_default();
+    let line = |list: &[String], at: usize| list.get(at).map(|it| markdown(it)).unwrap_or_default();
     for at in 0..count {
         let (before, after) = (line(&report.members_before, at), line(&report.members_after, at));
         writeln!(out, "| {before} | {after} |")?;
@@ -196,11 +208,38 @@ fn logs(out: &mut String, report: &Report) -> std::fmt::Result {
     }
     writeln!(out, "## Logs around the steps\n")?;
     for excerpt in &report.logs {
-        writeln!(out, "`{}`, log of {}:\n\n```text", excerpt.step, excerpt.node)?;
-        for line in &excerpt.lines {
-            writeln!(out, "{}", line.replace("```", "'''"))?;
-        }
-        writeln!(out, "```\n")?;
+        let (step, node) = (markdown_code(&excerpt.step), markdown(&excerpt.node));
+        writeln!(out, "{step}, log of {node}:\n\n{}\n", markdown_block(&excerpt.lines.join("\n")))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::overview::{self, Run};
+    use super::super::{compare, html, tests::report};
+    use super::*;
+
+    #[test]
+    fn no_text_of_a_report_becomes_markup() {
+        let text = || "`|\n<img/src=x>".to_owned();
+        let report = Report {
+            why: text(),
+            hypothesis: text(),
+            teaches: text(),
+            docs: Some(text()),
+            engine_version: text(),
+            repeat: text(),
+            members_before: vec![text()],
+            ..report(&text())
+        };
+        let runs = [Run { name: text(), reports: vec![report.clone()] }];
+        for page in
+            [render(&report), compare::render(&report, &report), overview::render(&runs, &[])]
+        {
+            assert!(page.contains(r"\`\| \<img"), "{page}");
+            assert!(!page.replace(r"\<", "").contains('<'), "{page}");
+        }
+        assert!(!html::render(&report).contains("<img"));
+    }
 }

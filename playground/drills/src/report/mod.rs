@@ -8,7 +8,6 @@ pub mod compare;
 pub mod html;
 pub mod junit;
 pub mod markdown;
-mod markup;
 pub mod overview;
 
 use protocol::application::ApplicationReport;

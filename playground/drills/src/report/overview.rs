@@ -5,6 +5,7 @@
 use std::fmt::Write as _;
 
 use protocol::drill::Verdict;
+use text::markup::markdown;
 
 use super::{Report, SeriesReport};
 
@@ -39,12 +40,12 @@ pub fn render(runs: &[Run], order: &[String]) -> String {
 
 fn table(out: &mut String, runs: &[Run], drills: &[&str]) -> std::fmt::Result {
     write!(out, "| drill |")?;
-    runs.iter().try_for_each(|run| write!(out, " {} |", run.name.replace('|', "\\|")))?;
+    runs.iter().try_for_each(|run| write!(out, " {} |", markdown(&run.name)))?;
     writeln!(out, " outage of puts | outage of linearizable gets | slowest puts |")?;
     writeln!(out, "|---|{}---|---|---|", "---|".repeat(runs.len()))?;
     for drill in drills {
         let reports: Vec<Option<&Report>> = runs.iter().map(|run| run.report(drill)).collect();
-        write!(out, "| {drill} |")?;
+        write!(out, "| {} |", markdown(drill))?;
         for report in &reports {
             write!(out, " {} |", report.map_or("–", |it| it.verdict.as_str()))?;
         }
