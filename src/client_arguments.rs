@@ -251,6 +251,8 @@ pub fn user(text: &str, password: Option<&str>) -> Result<User, PlaygroundError>
 
 /// An endpoint in etcdctl's syntax as a URL with a scheme.
 fn url(text: &str, secure: bool) -> Result<String, PlaygroundError> {
+    // etcdctl ignores a user in a URL. Its password must not get into a title or a message.
+    let text = &without_user(text).unwrap_or_else(|| text.to_owned())[..];
     let wrong = |why: &str| {
         PlaygroundError::Usage(format!(
             "--endpoints {text:?}: {why}; a client URL looks like http://127.0.0.1:2379"
@@ -276,10 +278,33 @@ fn url(text: &str, secure: bool) -> Result<String, PlaygroundError> {
     if host.is_empty() || host.contains('/') {
         return Err(wrong("the host is missing"));
     }
+    let (name, is_ipv6) = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        Some(address) => (address, true),
+        None => (host, false),
+    };
+    let is_allowed =
+        |c: char| c.is_alphanumeric() || "-._".contains(c) || is_ipv6 && ":%".contains(c);
+    if !name.chars().all(is_allowed) {
+        return Err(wrong(
+            "this is not one host; separate endpoints with commas, and put an IPv6 address in []",
+        ));
+    }
     match port.parse::<u16>() {
         Ok(port) if port != 0 => Ok(format!("{scheme}://{host}:{port}")),
         _ => Err(wrong("the port is not a number from 1 to 65535")),
     }
+}
+
+/// The endpoint without `user:password@`, if it has that.
+pub fn without_user(endpoint: &str) -> Option<String> {
+    let (start, host) = endpoint
+        .rsplit_once('@')
+        .filter(|_| !endpoint.starts_with("unix:") && !endpoint.starts_with("unixs:"))?;
+    Some(
+        start
+            .split_once("://")
+            .map_or_else(|| host.to_owned(), |(scheme, _)| format!("{scheme}://{host}")),
+    )
 }
 
 #[cfg(test)]
@@ -313,13 +338,24 @@ mod tests {
             ("--endpoints a:1 --insecure-skip-tls-verify", "https://a:1"),
             ("--endpoints http://a:1 --cacert ca.pem", "http://a:1"),
             ("--endpoints https://[::1]:1/", "https://[::1]:1"),
+            ("--endpoints http://root:se@cret@a:1", "http://a:1"),
             ("--endpoints unix:///run/etcd.sock", "unix:///run/etcd.sock"),
             ("--endpoints unix:etcd.sock", "unix://etcd.sock"),
             ("--endpoints unix:///run/etcd.sock --cacert ca.pem", "unixs:///run/etcd.sock"),
         ] {
             assert_eq!(arguments(line).urls().await.unwrap(), [expected], "{line}");
         }
-        for wrong in ["x", "http://", "http://:1", "a:0", "a:99999", "ftp://a:1"] {
+        for wrong in [
+            "x",
+            "http://",
+            "http://:1",
+            "a:0",
+            "a:99999",
+            "ftp://a:1",
+            "a:1;b:2",
+            "\"a:1",
+            "::1:2",
+        ] {
             let error = arguments(&format!("--endpoints {wrong}")).urls().await.unwrap_err();
             assert!(error.is_usage() && error.to_string().contains("looks like"), "{wrong}");
         }

@@ -19,7 +19,7 @@ pub fn path() -> anyhow::Result<PathBuf> {
 
 /// Reads a file; `None` if there is none.
 pub fn read<T: DeserializeOwned>(file: &Path) -> anyhow::Result<Option<T>> {
-    match fs::read_to_string(file) {
+    match text::encoding::read_file(file) {
         Ok(text) => parse(file, &text).map(Some),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error).with_context(|| format!("cannot read {}", file.display())),
@@ -86,5 +86,15 @@ mod tests {
     fn a_mistake_is_named_with_file_and_line() {
         let error = parse::<toml::Table>(Path::new("x.toml"), "a = 1\n\nb = \n").unwrap_err();
         assert!(error.to_string().starts_with("x.toml:3: "), "{error}");
+    }
+
+    #[test]
+    fn a_file_from_windows_is_read() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("x.toml");
+        let saved: Vec<u8> =
+            "\u{feff}a = 'ü'\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        fs::write(&file, saved).unwrap();
+        assert_eq!(read::<toml::Table>(&file).unwrap().unwrap()["a"].as_str(), Some("ü"));
     }
 }

@@ -177,7 +177,7 @@ impl Settings {
 
 /// The values in the file, with the lines on which they are.
 fn read(file: &Path) -> anyhow::Result<BTreeMap<String, (String, Source)>> {
-    let text = match std::fs::read_to_string(file) {
+    let text = match text::encoding::read_file(file) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
         Err(error) => return Err(error).with_context(|| format!("cannot read {}", file.display())),
@@ -206,7 +206,7 @@ fn read_keymap(file: &Path, path: &str) -> anyhow::Result<Option<String>> {
     }
     let path = config_dir::in_home(Path::new(path));
     let path = file.parent().map_or_else(|| path.clone(), |directory| directory.join(&path));
-    let text = std::fs::read_to_string(&path)
+    let text = text::encoding::read_file(&path)
         .with_context(|| format!("cannot read the keymap {}", path.display()))?;
     tui::check_keymap(&text).map_err(|problem| anyhow!("{}: {problem}", path.display()))?;
     Ok(Some(text))

@@ -45,7 +45,7 @@ const SOURCES: &[&str] = &[
 /// Crates of the workspace that each crate may depend on.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/proto", &[]),
-    ("node/net", &[]),
+    ("node/net", &["text"]),
     ("node/bbolt", &[]),
     ("node", &["bbolt", "net", "proto", "state"]),
     ("node/state", &["proto"]),

@@ -27,7 +27,7 @@ const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 done wi
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
 pub struct Export {
-    /// File to create: .json, .yaml, or .sh for etcdctl commands
+    /// File to create: .json, .yaml, .env, or .sh for etcdctl commands
     pub file: PathBuf,
     /// Only the keys with this prefix
     #[arg(long)]

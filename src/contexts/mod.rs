@@ -26,7 +26,7 @@ pub use connection::Connection;
 pub use import::{Found, KUBERNETES_DIRECTORY, found};
 pub use password::PasswordSource;
 
-use crate::client_arguments::ClientArguments;
+use crate::client_arguments::{ClientArguments, without_user};
 use crate::{config_dir, settings};
 
 const NAME_LENGTH_MAX: usize = 60;
@@ -78,6 +78,10 @@ impl SavedContext {
     pub async fn of_arguments(client: &ClientArguments) -> anyhow::Result<Self> {
         if client.auth_jwt_token.as_ref().is_some_and(|token| !token.is_empty()) {
             let text = "a token is a secret and is not saved: use --user instead of it";
+            return Err(PlaygroundError::Usage(text.to_owned()).into());
+        }
+        if client.endpoints.iter().any(|endpoint| without_user(endpoint.trim()).is_some()) {
+            let text = "a user or a password in a URL is not saved: use --user and --password-from";
             return Err(PlaygroundError::Usage(text.to_owned()).into());
         }
         client.check()?;
@@ -416,6 +420,19 @@ mod tests {
             config_dir::write(&file, text).unwrap();
             let error = contexts.load("prod").unwrap_err().to_string();
             assert!(error.contains(part), "{text}: {error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_list_with_blanks_and_a_password_in_a_url_are_not_saved() {
+        for (endpoint, fix) in [
+            ("a:1 b:2", "commas"),
+            ("http://a:1\nhttp://b:2", "looks like"),
+            ("http://root:secret@a:1", "--user"),
+        ] {
+            let client = ClientArguments::of_endpoints(vec![endpoint.into()]);
+            let error = SavedContext::of_arguments(&client).await.unwrap_err().to_string();
+            assert!(error.contains(fix) && !error.contains("secret"), "{error}");
         }
     }
 }

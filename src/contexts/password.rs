@@ -92,7 +92,7 @@ impl PasswordSource {
             Self::Prompt => return Ok(None),
             Self::Variable(name) => std::env::var(name)
                 .with_context(|| format!("the variable {name} with the password is not set"))?,
-            Self::File(path) => std::fs::read_to_string(config_dir::in_home(path))
+            Self::File(path) => text::encoding::read_file(config_dir::in_home(path))
                 .with_context(|| format!("cannot read the password from {}", path.display()))?,
             Self::Command(line) => output_of(line)?,
         };

@@ -1,6 +1,7 @@
 //! The fuzzer's entry to `--config-file`. `tests/fuzz` compiles this file beside `etcd_flags`.
 
-use crate::etcd_flags::{parse, read_text};
+use crate::etcd_flags::parse;
+use text::encoding::read_text;
 
 /// Parses a configuration file, and returns whether it is accepted.
 pub fn config_file(input: &[u8]) -> bool {

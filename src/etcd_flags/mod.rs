@@ -32,7 +32,6 @@ pub use groups::logging::{LogFormat, LogLevel, LogOutput, LogRotation};
 pub use options::NodeOptions;
 pub use table::{Kind, Section, help};
 pub use urls::HttpUrl;
-pub use yaml::read_text;
 
 /// The meaning of a command line.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 //! exactly the same bytes, so that keys that are not UTF-8 can be shown and typed.
 
 pub mod diff;
+pub mod encoding;
 pub mod glyph;
 pub mod markup;
 pub mod parse;

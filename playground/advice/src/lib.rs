@@ -4,7 +4,7 @@
 //! Messages of the supervisor, the command line and the terminal UI take their commands from here and
 //! nowhere else. Tests of the binary read every one of them with the command line's own definition.
 
-use std::borrow::Cow;
+pub use text::shell::quote as quoted;
 
 /// Defines a function for each command, and [`all`] of them for tests.
 macro_rules! commands {
@@ -66,15 +66,6 @@ commands! {
     context_add(context) => "`etcd-tui context add {context} https://HOST:2379`";
     context_remove(context) => "`etcd-tui context remove {context}`";
     drill_rollback() => "`etcd-tui drill rollback`";
-}
-
-/// A word as a shell takes it: paths may have blanks.
-pub fn quoted(word: &str) -> Cow<'_, str> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./,:=+@%".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return Cow::Borrowed(word);
-    }
-    Cow::Owned(format!("'{}'", word.replace('\'', r"'\''")))
 }
 
 /// A value for a part of a command.

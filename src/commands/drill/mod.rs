@@ -58,7 +58,7 @@ fn find(name: &str) -> anyhow::Result<(Drill, String)> {
         );
         return Err(PlaygroundError::Usage(why).into());
     }
-    let text = std::fs::read_to_string(name)
+    let text = text::encoding::read_file(name)
         .map_err(|error| PlaygroundError::Usage(format!("cannot read {name}: {error}")))?;
     let mut drill =
         Drill::parse(name, &text).map_err(|error| PlaygroundError::Usage(error.to_string()))?;
@@ -259,9 +259,13 @@ fn compare(arguments: &Compare) -> anyhow::Result<()> {
     Ok(())
 }
 
+const REPORT_BYTES_MAX: u64 = 256 << 20;
+
 fn read_report(path: &Path) -> anyhow::Result<Report> {
     let wrong = |why: String| PlaygroundError::Usage(format!("{}: {why}", path.display()));
-    let text = std::fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
+    let text =
+        std::fs::File::open(path).and_then(|it| text::encoding::read_within(it, REPORT_BYTES_MAX));
+    let text = text.map_err(|error| wrong(error.to_string()))?;
     let not_one = |error| wrong(format!("this is not a report of a drill: {error}"));
     // The version is checked first, because other versions may have other fields.
     let version: Versioned = serde_json::from_str(&text).map_err(not_one)?;

@@ -45,7 +45,7 @@ fn read(arguments: Vec<OsString>) -> Result<Request, FlagError> {
         arguments.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let environment = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    etcd_flags::parse(&words, environment, |path| etcd_flags::read_text(std::fs::File::open(path)?))
+    etcd_flags::parse(&words, environment, |path| text::encoding::read_file(path))
 }
 
 /// Prints to standard output; a closed pipe (`--help | head`) is not an error.

@@ -7,7 +7,6 @@
 //! # Invariant
 //! With all aliases expanded, a document is at most [`DEPTH_MAX`] deep and [`SIZE_MAX`] large.
 
-mod encoding;
 mod scalar;
 mod white_space;
 
@@ -16,7 +15,6 @@ use std::rc::Rc;
 
 use yaml_rust2::parser::{Event, Parser};
 
-pub use encoding::read_text;
 pub use scalar::Scalar;
 
 const DEPTH_MAX: usize = 1000;

@@ -8,6 +8,7 @@ pub mod key;
 
 use action::Action;
 use key::Key;
+use toml::de::{DeTable, DeValue};
 
 /// Where a key is pressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -52,6 +53,8 @@ pub struct Keymap {
 pub enum KeymapError {
     #[error("line {0}: expected `\"key\" = \"action\"` or `[mode]`")]
     Syntax(usize),
+    #[error("line {0}: {1}")]
+    Toml(usize, String),
     #[error("line {0}: there is no mode `{1}`")]
     Mode(usize, String),
     #[error("line {0}: there is no key `{1}`")]
@@ -67,30 +70,28 @@ impl Keymap {
         Self::parse(include_str!("../../../assets/keymap.toml"), screens).unwrap_or_default()
     }
 
-    /// Reads the subset of TOML that a keymap needs, line by line: a TOML parser would lose the
-    /// order of the keys.
+    /// Reads a keymap in TOML. Bindings before the first section are global.
     pub fn parse(text: &str, screens: &[&'static str]) -> Result<Self, KeymapError> {
+        let line = |at: usize| text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1;
+        let mut rows = match DeTable::parse(text) {
+            Ok(table) => rows(table.get_ref()).map_err(|at| KeymapError::Syntax(line(at)))?,
+            Err(error) => rows_by_line(text).ok_or_else(|| {
+                let at = error.span().map_or(0, |span| span.start);
+                KeymapError::Toml(line(at), error.message().replace('\n', ", "))
+            })?,
+        };
+        rows.sort_by_key(|row| row.at);
         let mut bindings = Vec::new();
-        let mut mode = Mode::Global;
-        for (index, line) in text.lines().enumerate() {
-            let (line, number) = (line.trim(), index + 1);
-            if line.is_empty() || line.starts_with('#') {
-                continue;
-            }
-            if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-                let screen = screens.iter().find(|title| title.eq_ignore_ascii_case(name));
-                let other = || MODES.iter().find(|(known, _)| *known == name).map(|(_, it)| *it);
-                mode = screen
-                    .map(|title| Mode::Screen(title))
-                    .or_else(other)
-                    .ok_or_else(|| KeymapError::Mode(number, name.to_owned()))?;
-                continue;
-            }
-            let (key, action) = split_line(line).ok_or(KeymapError::Syntax(number))?;
-            let parsed = Key::parse(key).ok_or_else(|| KeymapError::Key(number, key.to_owned()))?;
-            let action = Action::by_name(action)
-                .ok_or_else(|| KeymapError::Action(number, action.to_owned()))?;
-            bindings.push(Binding { mode, key: parsed, action });
+        for Row { at, section: (section_at, name), binding } in rows {
+            let screen = screens.iter().find(|title| title.eq_ignore_ascii_case(&name));
+            let other = || MODES.iter().find(|(known, _)| *known == name).map(|(_, it)| *it);
+            let mode = screen.map(|title| Mode::Screen(title)).or_else(other);
+            let mode = mode.ok_or_else(|| KeymapError::Mode(line(section_at), name))?;
+            let Some((key, action)) = binding else { continue };
+            let key = Key::parse(&key).ok_or_else(|| KeymapError::Key(line(at), key))?;
+            let action =
+                Action::by_name(&action).ok_or_else(|| KeymapError::Action(line(at), action))?;
+            bindings.push(Binding { mode, key, action });
         }
         Ok(Self { bindings })
     }
@@ -138,6 +139,52 @@ impl Keymap {
         }
         rows
     }
+}
+
+/// The head of a section or a binding in it, with the places of both in the file.
+struct Row {
+    at: usize,
+    section: (usize, String),
+    binding: Option<(String, String)>,
+}
+
+/// The rows of a table, or the place of a value that is no action.
+fn rows(table: &DeTable<'_>) -> Result<Vec<Row>, usize> {
+    let mut rows = Vec::new();
+    for (name, value) in table {
+        let at = name.span().start;
+        let (section, bindings) = match value.get_ref() {
+            DeValue::Table(table) => ((at, name.get_ref().to_string()), table.iter().collect()),
+            _ => ((at, "global".to_owned()), vec![(name, value)]),
+        };
+        rows.push(Row { at, section: section.clone(), binding: None });
+        for (key, action) in bindings {
+            let at = key.span().start;
+            let action = action.get_ref().as_str().ok_or(at)?;
+            let binding = Some((key.get_ref().to_string(), action.to_owned()));
+            rows.push(Row { at, section: section.clone(), binding });
+        }
+    }
+    Ok(rows)
+}
+
+/// Reads what is not TOML but was accepted by earlier releases: a section or a key twice, and `"\"`
+/// and `"""` as keys.
+fn rows_by_line(text: &str) -> Option<Vec<Row>> {
+    let (mut rows, mut section, mut at) = (Vec::new(), (0, "global".to_owned()), 0);
+    for whole in text.split_inclusive('\n') {
+        let line = whole.trim();
+        if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+            section = (at, name.to_owned());
+            rows.push(Row { at, section: section.clone(), binding: None });
+        } else if !line.is_empty() && !line.starts_with('#') {
+            let (key, action) = split_line(line)?;
+            let binding = Some((key.to_owned(), action.to_owned()));
+            rows.push(Row { at, section: section.clone(), binding });
+        }
+        at += whole.len();
+    }
+    Some(rows)
 }
 
 /// `"key" = "action"` → (key, action).
@@ -205,7 +252,8 @@ mod tests {
             Keymap::parse("[moon]", &SCREENS).unwrap_err(),
             KeymapError::Mode(1, "moon".into())
         );
-        assert_eq!(Keymap::parse("X = kill", &SCREENS).unwrap_err(), KeymapError::Syntax(1));
+        assert!(matches!(Keymap::parse("\nX = kill", &SCREENS), Err(KeymapError::Toml(2, _))));
+        assert_eq!(Keymap::parse("X = 1", &SCREENS).unwrap_err(), KeymapError::Syntax(1));
     }
 
     #[test]
@@ -222,5 +270,18 @@ mod tests {
     fn the_first_key_of_an_action_is_the_one_shown() {
         let keymap = Keymap::builtin(&SCREENS);
         assert_eq!(keymap.key_for(CLUSTER, Action::Up), Key::parse("up"), "arrows before letters");
+    }
+
+    #[test]
+    fn any_toml_is_read_in_its_order_and_so_are_files_of_earlier_releases() {
+        for text in [
+            "[ cluster ] # mine\r\nK='kill'\r\n\"\\u004a\"   = \"kill\" # too\r\n",
+            "cluster = { K = 'kill', J = 'kill' }",
+            "cluster.K = 'kill'\ncluster.J = '''kill'''",
+            "[cluster]\n\"K\" = \"kill\"\n[cluster]\n\"J\" = \"kill\"\n[keys]\n\"\\\" = \"up\"",
+        ] {
+            let listing = Keymap::parse(text, &SCREENS).expect(text).listing(CLUSTER);
+            assert_eq!(listing, [(vec![Key::char('K'), Key::char('J')], Action::Kill)]);
+        }
     }
 }

@@ -31,9 +31,16 @@ fn failed(path: &Path, why: impl std::fmt::Display) -> TlsError {
     TlsError::File { path: path.to_owned(), why: why.to_string() }
 }
 
+/// The text of a PEM file in UTF-8. What is around its blocks need not be text.
+fn pem_text(path: &Path) -> Result<Vec<u8>, TlsError> {
+    let bytes = std::fs::read(path).map_err(|error| failed(path, error))?;
+    Ok(text::encoding::read_within(&bytes[..], bytes.len() as u64)
+        .map_or(bytes, String::into_bytes))
+}
+
 /// The certificates of a PEM file; an error if there is none.
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let text = std::fs::read(path).map_err(|error| failed(path, error))?;
+    let text = pem_text(path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
     let found = found.map_err(|_| failed(path, "its PEM text is damaged or cut off"))?;
     if found.is_empty() {
@@ -44,7 +51,7 @@ pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsErro
 
 /// The private key of a PEM file.
 pub fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let text = std::fs::read(path).map_err(|error| failed(path, error))?;
+    let text = pem_text(path)?;
     // The label of PKCS #8, or the header of OpenSSL's older format.
     let is_marked = |mark: &[u8]| text.windows(mark.len()).any(|part| part == mark);
     let why = match is_marked(b"BEGIN ENCRYPTED") || is_marked(b"Proc-Type: 4,ENCRYPTED") {
@@ -71,4 +78,21 @@ pub fn revoked(path: &Path) -> Result<HashSet<Vec<u8>>, TlsError> {
 /// A serial number without leading zeros.
 pub fn serial(raw: &[u8]) -> Vec<u8> {
     raw.iter().copied().skip_while(|byte| *byte == 0).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_is_read_however_it_was_saved() {
+        let pem = "\u{feff}-----BEGIN CERTIFICATE-----\r\nAQID\r\n-----END CERTIFICATE-----\r\n";
+        let utf16 = pem.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let latin1 = [b"Z\xfcrich\n", &pem.as_bytes()[3..]].concat();
+        for saved in [pem.into(), utf16, latin1] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, saved).unwrap();
+            assert_eq!(certificates(file.path()).unwrap()[0][..], [1, 2, 3]);
+        }
+    }
 }

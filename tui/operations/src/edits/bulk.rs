@@ -12,10 +12,9 @@ use client::pages::Pages;
 use client::pool::OPERATIONS_MOST;
 use client::{Failure, Pool};
 use proto::mvccpb::KeyValue;
-use std::collections::HashSet;
-use std::fs::{File, OpenOptions};
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::{self, BufReader, BufWriter};
+use std::fs::OpenOptions;
+use std::hash::Hasher;
+use std::io::{self, BufWriter};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use tokio::sync::mpsc;
@@ -69,28 +68,18 @@ impl Planner<'_> {
         let file = path.to_owned();
         let reading = spawn_blocking(move || {
             let format = Format::of(&file)?;
-            let open = File::open(&file).map_err(|error| error.to_string())?;
+            let open = exchange::open(&file)?;
             // Fails only when the edit was given up.
             let take = |record| sender.blocking_send(record).map_err(|_| String::new());
-            exchange::import(BufReader::new(open), format, take)
+            exchange::import(open, format, take)
         });
-        let mut seen = HashSet::new();
+        let mut seen = 0;
         loop {
             let mut chunk: Vec<Record> = Vec::new();
             if records.recv_many(&mut chunk, OPERATIONS_MOST).await == 0 {
                 break;
             }
-            for record in &chunk {
-                if record.key.is_empty() {
-                    return Err(refuse("a key in the file is empty".to_owned()));
-                }
-                let mut hasher = DefaultHasher::new();
-                record.key.hash(&mut hasher);
-                if !seen.insert(hasher.finish()) {
-                    let key = text::escape(&record.key);
-                    return Err(refuse(format!("the file has {key} more than once")));
-                }
-            }
+            seen += chunk.len() as u64;
             let keys = chunk.iter().map(|record| record.key.as_slice());
             let now = versions(self.pool, keys.collect()).await?;
             for (record, now) in chunk.into_iter().zip(now) {
@@ -98,7 +87,7 @@ impl Planner<'_> {
                 let new = Content { value: record.value, lease };
                 self.add(KeyChange::new(&record.key, now, Some(new))).await?;
             }
-            progress.report(seen.len() as u64, 0).await;
+            progress.report(seen, 0).await;
         }
         let read = reading.await.unwrap_or_else(|error| Err(error.to_string()));
         read.map_err(|problem| refuse(format!("cannot read {}: {problem}", path.display())))

@@ -1,193 +1,149 @@
-//! Keys and values as `etcdctl put` commands, one on each line.
+//! Keys and values as a script of `etcdctl put` commands.
 //!
-//! No argument of a program can have a zero byte or more than 128 KiB. Such a value is piped.
+//! No argument of a program can have a zero byte or more than 128 KiB. Such a value is piped, like
+//! every value that is not one line of visible text.
+//!
+//! # Invariants
+//! - Any POSIX shell runs an exported script, and stores exactly the exported bytes.
+//! - An import stores what a shell and etcdctl would store, or refuses the script.
 
-use super::Record;
-use std::io::BufRead;
-use text::shell::quote;
+use super::source::Source;
+use super::words::{self, Words};
+use super::{Record, Take, at};
+use std::cell::RefCell;
+use text::shell::{printf, quote};
 
+/// The script ends at the first command that fails.
+pub const HEAD: &str = "#!/bin/sh\nset -e\n";
 /// Larger values are piped.
-const ARGUMENT_MOST: usize = 100_000;
+const ARGUMENT_BYTES_MAX: usize = 100_000;
+/// For one `printf`, which is a program of its own in some shells.
+const PRINTED_BYTES_MAX: usize = ARGUMENT_BYTES_MAX / 4;
+
+/// Flags that change neither key nor value: those with a value of their own, and those without.
+const FLAGS: &str = "endpoints cacert cert key user password auth-jwt-token dial-timeout \
+    command-timeout keepalive-time keepalive-timeout discovery-srv discovery-srv-name \
+    max-request-bytes max-recv-bytes write-out w d";
+const SWITCHES: &str = "debug hex insecure-discovery insecure-skip-tls-verify insecure-transport \
+    prev-kv ignore-lease";
+const ONLY_PUT: &str = "only `etcdctl put KEY VALUE` can be read";
 
 pub fn put(key: &[u8], value: &[u8]) -> Result<String, String> {
-    if key.contains(&0) {
-        return Err("a key has a zero byte, which no command can name: use .json".to_owned());
+    if key.contains(&0) || key.len() > ARGUMENT_BYTES_MAX {
+        return Err("a key has a zero byte or is too long for a command: use .json".to_owned());
     }
-    let is_argument = !value.contains(&0) && value.len() <= ARGUMENT_MOST;
-    if is_argument && std::str::from_utf8(value).is_ok() {
-        return Ok(format!("etcdctl put -- {} {}", quote(key), quote(value)));
+    let put = format!("etcdctl put -- {}", quote(key));
+    if value.len() <= ARGUMENT_BYTES_MAX && text::readable(value).as_bytes() == value {
+        return Ok(format!("{put} {}", quote(value)));
     }
-    let mut format = String::with_capacity(value.len() * 2);
-    for byte in value {
-        match byte {
-            b'%' => format += "%%",
-            // It would begin an option.
-            b'-' if format.is_empty() => format += "\\055",
-            b'\'' | b'\\' => format += &format!("\\{byte:03o}"),
-            b' '..=b'~' => format.push(char::from(*byte)),
-            _ => format += &format!("\\{byte:03o}"),
+    let parts: Vec<String> = value.chunks(PRINTED_BYTES_MAX).map(printf).collect();
+    Ok(match &parts[..] {
+        [only] => format!("{only} | {put}"),
+        parts => format!("{{\n{}\n}} | {put}", parts.join("\n")),
+    })
+}
+
+pub fn read(source: &RefCell<Source<'_>>, take: &mut Take<'_>) -> Result<(), String> {
+    // What the commands after a `{` have printed, and its line.
+    let mut group: Option<(usize, Vec<u8>)> = None;
+    while words::begin(&mut source.borrow_mut()) {
+        let line = source.borrow().line;
+        let words = words::command(&mut source.borrow_mut()).map_err(|cause| at(line, cause))?;
+        if let Some(record) = run(words, line, &mut group).map_err(|cause| at(line, cause))? {
+            take(line, record)?;
         }
     }
-    Ok(format!("printf '{format}' | etcdctl put -- {}", quote(key)))
+    group.map_or(Ok(()), |(line, _)| Err(at(line, "a { has no end")))
 }
 
-pub fn read(
-    file: impl BufRead,
-    mut take: impl FnMut(Record) -> Result<(), String>,
-) -> Result<(), String> {
-    let mut command = Vec::new();
-    let mut first = 1;
-    for (index, line) in file.split(b'\n').enumerate() {
-        command.extend(line.map_err(|error| error.to_string())?);
-        let at_line = |problem: &str| format!("line {first}: {problem}");
-        match words(&command) {
-            Ok(words) if words.is_empty() => {}
-            Ok(words) => take(record(words).map_err(|problem| at_line(&problem))?)?,
-            // A quoted text goes on in the next line.
-            Err(Problem::Open) => {
-                command.push(b'\n');
-                continue;
-            }
-            Err(Problem::Other(problem)) => return Err(at_line(problem)),
+/// The record that a command stores, if any.
+fn run(
+    words: Words,
+    line: usize,
+    group: &mut Option<(usize, Vec<u8>)>,
+) -> Result<Option<Record>, String> {
+    let commands: Vec<Vec<&[u8]>> = words
+        .split(Option::is_none)
+        .map(|it| it.iter().flatten().map(Vec::as_slice).collect())
+        .collect();
+    let commands: Vec<&[&[u8]]> = commands.iter().map(Vec::as_slice).collect();
+    match (&commands[..], group.take()) {
+        ([[b"{"]], None) => *group = Some((line, Vec::new())),
+        ([[b"}"], put], Some((_, value))) => return record(put, Some(value)).map(Some),
+        ([print], Some((line, mut value))) => {
+            value.extend(printed(print)?);
+            *group = Some((line, value));
         }
-        command.clear();
-        first = index + 2;
+        ([[] | [b"set", [b'-', ..], ..]], None) => {}
+        ([all], None) if all.iter().all(|it| *it == b"export" || is_setting(it)) => {}
+        ([put], None) => return record(put, None).map(Some),
+        ([print, put], None) => return record(put, Some(printed(print)?)).map(Some),
+        _ => return Err(ONLY_PUT.to_owned()),
     }
-    match command.is_empty() {
-        true => Ok(()),
-        false => Err(format!("line {first}: a quote has no end")),
+    Ok(None)
+}
+
+fn printed(command: &[&[u8]]) -> Result<Vec<u8>, &'static str> {
+    // Shells disagree about backslashes and options.
+    let is_plain = |text: &[u8]| !text.contains(&b'\\') && !text.starts_with(b"-");
+    match command {
+        [b"printf", format] => words::printf(format),
+        [b"printf", b"%s", text] => Ok(text.to_vec()),
+        [b"echo", b"-n", text] if is_plain(text) => Ok(text.to_vec()),
+        [b"echo", text] if is_plain(text) => Ok([text, &b"\n"[..]].concat()),
+        _ => Err("only one text of printf or echo can be piped"),
     }
 }
 
-/// The record of `etcdctl put KEY VALUE`, or of `printf VALUE | etcdctl put KEY`.
-fn record(mut words: Vec<Vec<u8>>) -> Result<Record, String> {
-    let problem = || "only `etcdctl put KEY VALUE` can be read".to_owned();
-    let mut piped = None;
-    if words.len() > 3 && words[0] == b"printf" && words[2] == b"|" {
-        piped = Some(unprintf(&words[1])?);
-        words.drain(..3);
-    }
-    let put = words.iter().position(|word| word == b"put").ok_or_else(problem)?;
-    let flags = words[1..put.max(1)].iter().all(|word| word.starts_with(b"--"));
-    if words[0] != b"etcdctl" || !flags {
-        return Err(problem());
-    }
-    let mut arguments = words.split_off(put + 1);
-    if arguments.first().is_some_and(|word| word == b"--") {
-        arguments.remove(0);
-    }
-    match (<[Vec<u8>; 2]>::try_from(arguments), piped) {
-        (Ok([key, value]), None) => Ok(Record { key, value }),
-        (Err(arguments), Some(value)) if arguments.len() == 1 => {
-            Ok(Record { key: arguments.into_iter().next().unwrap_or_default(), value })
-        }
-        _ => Err(problem()),
-    }
+fn is_among(name: &str, names: &str) -> bool {
+    names.split(' ').any(|known| known == name)
 }
 
-/// What `printf` writes for a format without arguments.
-fn unprintf(format: &[u8]) -> Result<Vec<u8>, String> {
-    let mut out = Vec::with_capacity(format.len());
-    let mut rest = format;
-    while let Some((byte, after)) = rest.split_first() {
-        rest = after;
-        match (byte, after.first()) {
-            (b'%', Some(b'%')) => {
-                out.push(b'%');
-                rest = &after[1..];
-            }
-            (b'%', _) => return Err("the format of printf has arguments".to_owned()),
-            (b'\\', _) => rest = escape(after, &mut out).map_err(str::to_owned)?,
-            _ => out.push(*byte),
-        }
+/// Whether a word sets a variable of etcdctl that changes neither key nor value.
+fn is_setting(word: &[u8]) -> bool {
+    let word = String::from_utf8_lossy(word);
+    let variable = word.strip_prefix("ETCDCTL_").and_then(|rest| rest.split_once('='));
+    variable.is_some_and(|(name, value)| {
+        let name = name.to_lowercase().replace('_', "-");
+        name == "api" && value == "3" || is_among(&name, FLAGS) || is_among(&name, SWITCHES)
+    })
+}
+
+/// The record of `etcdctl put KEY VALUE`, or of `etcdctl put KEY` with a piped value.
+fn record(command: &[&[u8]], piped: Option<Vec<u8>>) -> Result<Record, String> {
+    let mut words = command.iter().copied().skip_while(|word| is_setting(word));
+    if !words.next().is_some_and(|word| word == b"etcdctl" || word.ends_with(b"/etcdctl")) {
+        return Err(ONLY_PUT.to_owned());
     }
-    Ok(out)
-}
-
-/// Reads an escape after its backslash, and returns the rest.
-fn escape<'a>(text: &'a [u8], out: &mut Vec<u8>) -> Result<&'a [u8], &'static str> {
-    let octal = text.iter().take(3).take_while(|byte| (b'0'..=b'7').contains(byte)).count();
-    if octal > 0 {
-        let digits =
-            text[..octal].iter().fold(0u32, |sum, digit| sum * 8 + u32::from(digit - b'0'));
-        out.push(digits as u8);
-        return Ok(&text[octal..]);
-    }
-    let known = [(b'n', b'\n'), (b't', b'\t'), (b'r', b'\r'), (b'\\', b'\\'), (b'\'', b'\'')];
-    let found = text.first().and_then(|byte| known.iter().find(|(name, _)| name == byte));
-    let (_, byte) = found.ok_or("an escape is unknown")?;
-    out.push(*byte);
-    Ok(&text[1..])
-}
-
-enum Problem {
-    /// A quote has no end yet.
-    Open,
-    Other(&'static str),
-}
-
-/// Divides a command into words, as a shell does. Whatever a shell would replace is refused.
-fn words(command: &[u8]) -> Result<Vec<Vec<u8>>, Problem> {
-    let mut words = Vec::new();
-    let mut word: Option<Vec<u8>> = None;
-    let mut rest = command;
-    while let Some((byte, after)) = rest.split_first() {
-        rest = after;
-        match byte {
-            b' ' | b'\t' | b'\r' | b'\n' => words.extend(word.take()),
-            b'#' if word.is_none() => return Ok(words),
-            b'|' => {
-                words.extend(word.take());
-                words.push(b"|".to_vec());
-            }
-            b'\'' => {
-                let end = after.iter().position(|byte| *byte == b'\'').ok_or(Problem::Open)?;
-                word.get_or_insert_default().extend(&after[..end]);
-                rest = &after[end + 1..];
-            }
-            b'$' if after.starts_with(b"'") => {
-                rest = escaped(&after[1..], b'\'', word.get_or_insert_default())?;
-            }
-            b'"' => rest = escaped(after, b'"', word.get_or_insert_default())?,
-            b'\\' => {
-                let (byte, after) = after.split_first().ok_or(Problem::Open)?;
-                // A line that goes on in the next one.
-                if *byte != b'\n' {
-                    word.get_or_insert_default().push(*byte);
+    let mut arguments = Vec::new();
+    while let Some(word) = words.next() {
+        match word {
+            b"--" => arguments.extend(words.by_ref()),
+            [b'-', _, ..] => {
+                let word = text::escape(word);
+                let (flag, value) =
+                    word.split_once('=').map_or((&*word, None), |(a, b)| (a, Some(b)));
+                let name = flag.strip_prefix("--").or(Some(&flag[1..]).filter(|it| it.len() == 1));
+                match name.unwrap_or_default() {
+                    name if is_among(name, FLAGS) && value.is_none() => drop(words.next()),
+                    name if is_among(name, FLAGS) || is_among(name, SWITCHES) => {}
+                    _ => {
+                        return Err(format!(
+                            "an import cannot follow the flag {flag}: remove it, or write -- before \
+                             the key if it is data"
+                        ));
+                    }
                 }
-                rest = after;
             }
-            b'$' | b'`' | b';' | b'&' | b'<' | b'>' | b'(' | b')' | b'*' | b'?' => {
-                return Err(Problem::Other("only plain and quoted text can be read"));
-            }
-            _ => word.get_or_insert_default().push(*byte),
+            _ => arguments.push(word),
         }
     }
-    words.extend(word);
-    Ok(words)
-}
-
-/// Reads quoted text with escapes, and returns what follows the quote.
-fn escaped<'a>(text: &'a [u8], quote: u8, out: &mut Vec<u8>) -> Result<&'a [u8], Problem> {
-    let mut rest = text;
-    while let Some((byte, after)) = rest.split_first() {
-        rest = after;
-        match byte {
-            _ if *byte == quote => return Ok(rest),
-            b'$' | b'`' if quote == b'"' => {
-                return Err(Problem::Other("only plain and quoted text can be read"));
-            }
-            b'\\' if quote == b'\'' => rest = escape(after, out).map_err(Problem::Other)?,
-            // In double quotes, a backslash protects only these.
-            b'\\' => match after.split_first() {
-                Some((b'"' | b'\\' | b'$' | b'`', after)) => {
-                    out.push(rest[0]);
-                    rest = after;
-                }
-                _ => out.push(b'\\'),
-            },
-            _ => out.push(*byte),
+    match (&arguments[..], piped) {
+        ([b"put", key, value], None) => Ok(Record { key: key.to_vec(), value: value.to_vec() }),
+        ([b"put", key], Some(value)) => Ok(Record { key: key.to_vec(), value }),
+        ([b"put", _, _, _, ..], _) => {
+            Err("put has more than a key and a value: quote the value".to_owned())
         }
+        _ => Err(ONLY_PUT.to_owned()),
     }
-    Err(Problem::Open)
 }

@@ -1,34 +1,60 @@
-//! Files of keys and values: JSON, YAML, or `etcdctl put` commands. Each keeps any bytes.
+//! Files of keys and values: JSON, YAML, `etcdctl put` commands, or `.env`.
 //!
 //! Text is written as text, everything else in base64 or as escapes. Leases are not written: another
 //! cluster does not have them.
+//!
+//! # Invariants
+//! - What was exported is imported as the same bytes.
+//! - An import gives all records of a file, or fails with a line and a cause.
 
 mod commands;
+mod env;
+mod json;
+mod layout;
+mod source;
+#[cfg(test)]
+mod tests;
+mod words;
 mod yaml;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use serde::de::{self, Deserializer, SeqAccess, Visitor};
-use serde::{Deserialize, Serialize};
-use std::fmt;
-use std::io::{self, BufRead, Write};
+use serde::Serialize;
+use source::Source;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::fmt::Display;
+use std::fs::File;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, BufRead, BufReader, Write};
 use std::path::Path;
+
+/// Twice the largest database that etcd recommends.
+const FILE_BYTES_MAX: u64 = 16 << 30;
+/// The text of one key and its value.
+const ENTRY_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     Json,
     Yaml,
     Commands,
+    Env,
 }
 
 impl Format {
     /// By the end of the file's name.
     pub fn of(path: &Path) -> Result<Self, String> {
-        match path.extension().and_then(|it| it.to_str()) {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+        match name.rsplit_once('.').map(|(_, ending)| ending) {
             Some("json") => Ok(Self::Json),
             Some("yaml" | "yml") => Ok(Self::Yaml),
             Some("sh") => Ok(Self::Commands),
-            _ => Err("the name must end in .json, .yaml, or .sh for etcdctl commands".to_owned()),
+            Some(ending) if ending == "env" || name.starts_with(".env.") => Ok(Self::Env),
+            _ => {
+                Err("the name must end in .json, .yaml, .env, or .sh for etcdctl commands"
+                    .to_owned())
+            }
         }
     }
 }
@@ -40,8 +66,7 @@ pub struct Record {
 }
 
 /// A record in JSON and YAML: each part as text, or in base64.
-#[derive(Default, Deserialize, Serialize)]
-#[serde(deny_unknown_fields, default)]
+#[derive(Serialize)]
 struct Row {
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<String>,
@@ -61,21 +86,6 @@ impl Row {
         };
         let ((key, key_base64), (value, value_base64)) = (part(key), part(value));
         Self { key, key_base64, value, value_base64 }
-    }
-
-    fn record(self) -> Result<Record, String> {
-        let part = |name: &str, text: Option<String>, encoded: Option<String>| match (text, encoded)
-        {
-            (Some(text), None) => Ok(text.into_bytes()),
-            (None, Some(encoded)) => {
-                let decoded = BASE64.decode(encoded.trim());
-                decoded.map_err(|error| format!("{name}_base64 is not base64: {error}"))
-            }
-            (None, None) => Err(format!("an entry has no {name}")),
-            (Some(_), Some(_)) => Err(format!("an entry has {name} and {name}_base64")),
-        };
-        let key = part("key", self.key, self.key_base64)?;
-        Ok(Record { key, value: part("value", self.value, self.value_base64)? })
     }
 }
 
@@ -101,7 +111,10 @@ impl<W: Write> Exporter<W> {
             Format::Yaml => self.out.write_all(yaml::item(&Row::new(key, value)).as_bytes()),
             Format::Commands => {
                 let line = commands::put(key, value).map_err(io::Error::other)?;
-                writeln!(self.out, "{line}")
+                writeln!(self.out, "{}{line}", if self.written == 1 { commands::HEAD } else { "" })
+            }
+            Format::Env => {
+                writeln!(self.out, "{}", env::line(key, value).map_err(io::Error::other)?)
             }
         }
     }
@@ -117,148 +130,53 @@ impl<W: Write> Exporter<W> {
     }
 }
 
-/// Reads a file, and passes on its records. An error of `take` ends it.
+/// Opens a file for [`import`].
+pub fn open(path: &Path) -> Result<BufReader<File>, String> {
+    let file = File::open(path).map_err(|error| error.to_string())?;
+    if file.metadata().is_ok_and(|it| it.len() > FILE_BYTES_MAX) {
+        return Err(format!("it is larger than {} GiB: divide it", FILE_BYTES_MAX >> 30));
+    }
+    Ok(BufReader::new(file))
+}
+
+/// Takes a record, and the line on which it begins.
+type Take<'a> = dyn FnMut(usize, Record) -> Result<(), String> + 'a;
+
+fn at(line: usize, cause: impl Display) -> String {
+    format!("line {line}: {cause}")
+}
+
+/// Reads a file, and passes on its records, no key twice. An error of `take` ends it.
+///
+/// A mistake may be found after records were passed on. So nothing is written before this returns.
 pub fn import(
-    file: impl BufRead,
+    mut file: impl BufRead,
     format: Format,
     mut take: impl FnMut(Record) -> Result<(), String>,
 ) -> Result<(), String> {
-    match format {
-        Format::Json => {
-            let mut json = serde_json::Deserializer::from_reader(file);
-            json.deserialize_seq(Rows(|row: Row| take(row.record()?)))
-                .and_then(|()| json.end())
-                .map_err(|error| error.to_string())
+    let source = RefCell::new(Source::new(&mut file));
+    // The line of each key, by its hash.
+    let (mut lines, hasher) = (HashMap::new(), RandomState::new());
+    let mut checked = |line: usize, record: Record| {
+        source.borrow().check()?;
+        source.borrow_mut().end_entry();
+        if record.key.is_empty() {
+            return Err(at(line, "a key is empty"));
         }
-        Format::Yaml => yaml::read(characters(file), |row| take(row.record()?)),
-        Format::Commands => commands::read(file, take),
-    }
-}
-
-/// Reads the elements of an array one after the other.
-struct Rows<F>(F);
-
-impl<'de, F: FnMut(Row) -> Result<(), String>> Visitor<'de> for Rows<F> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an array of keys and values")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(mut self, mut rows: A) -> Result<(), A::Error> {
-        while let Some(row) = rows.next_element()? {
-            (self.0)(row).map_err(de::Error::custom)?;
+        if let Some(first) = lines.insert(hasher.hash_one(&record.key), line) {
+            let key = text::escape(&record.key);
+            return Err(at(
+                line,
+                format!("the file has {key} more than once, also in line {first}"),
+            ));
         }
-        Ok(())
-    }
-}
-
-/// The characters of a file. Reading ends where it is not text.
-fn characters(file: impl BufRead) -> impl Iterator<Item = char> {
-    let mut bytes = file.bytes().map_while(Result::ok);
-    std::iter::from_fn(move || {
-        let first = bytes.next()?;
-        let length = match first {
-            0..0x80 => 1,
-            0x80..0xe0 => 2,
-            0xe0..0xf0 => 3,
-            _ => 4,
-        };
-        let mut character = vec![first];
-        character.extend(bytes.by_ref().take(length - 1));
-        std::str::from_utf8(&character).ok()?.chars().next()
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    const FORMATS: [Format; 3] = [Format::Json, Format::Yaml, Format::Commands];
-
-    fn export(records: &[Record], format: Format) -> Vec<u8> {
-        let mut exporter = Exporter::new(Vec::new(), format);
-        for record in records {
-            exporter.write(&record.key, &record.value).expect("written");
-        }
-        exporter.finish().expect("finished")
-    }
-
-    fn read(text: &[u8], format: Format) -> Result<Vec<Record>, String> {
-        let mut records = Vec::new();
-        import(text, format, |record| {
-            records.push(record);
-            Ok(())
-        })?;
-        Ok(records)
-    }
-
-    /// Text that provokes mistakes, or any bytes.
-    fn value() -> impl Strategy<Value = Vec<u8>> {
-        let piece = prop::sample::select(vec![
-            "a", " ", "\n", "\n\n", "'", "\"", "\\", "%", "$", "#", ": ", "- ", "|", "\t", "\r",
-            "é", "😀", "\u{85}", "\u{feff}", "\0", "...", "---", "{", "~", "null",
-        ]);
-        prop_oneof![
-            prop::collection::vec(piece, 0..8).prop_map(|pieces| pieces.concat().into_bytes()),
-            prop::collection::vec(any::<u8>(), 0..20),
-        ]
-    }
-
-    proptest! {
-        #[test]
-        fn what_was_exported_is_imported_exactly(
-            values in prop::collection::vec((value(), value()), 0..4)
-        ) {
-            for format in FORMATS {
-                let records: Vec<Record> = values
-                    .iter()
-                    .map(|(key, value)| Record { key: key.clone(), value: value.clone() })
-                    // No command can name such a key.
-                    .filter(|it| format != Format::Commands || !it.key.contains(&0))
-                    .collect();
-                let text = export(&records, format);
-                let shown = String::from_utf8_lossy(&text).into_owned();
-                prop_assert_eq!(read(&text, format), Ok(records), "{}", shown);
-            }
-        }
-    }
-
-    #[test]
-    fn files_are_made_for_people() {
-        let records = [
-            Record { key: b"/a".to_vec(), value: b"x: 1\ny: 2\n".to_vec() },
-            Record { key: b"/b".to_vec(), value: b"\xff\0".to_vec() },
-        ];
-        let yaml = "- key: \"/a\"\n  value: |\n    x: 1\n    y: 2\n- key: \"/b\"\n  \
-                    value_base64: \"/wA=\"\n";
-        assert_eq!(String::from_utf8(export(&records, Format::Yaml)).expect("text"), yaml);
-        let commands =
-            "etcdctl put -- /a $'x: 1\\ny: 2\\n'\nprintf '\\377\\000' | etcdctl put -- /b\n";
-        assert_eq!(String::from_utf8(export(&records, Format::Commands)).expect("text"), commands);
-    }
-
-    #[test]
-    fn files_written_by_hand_are_read_and_mistakes_are_named() {
-        let record = |key: &str, value: &str| Record { key: key.into(), value: value.into() };
-        let yaml = b"# mine\n- {key: /a, value: 007}\n-\n  value: x\n  key: /b\n";
-        assert_eq!(read(yaml, Format::Yaml), Ok(vec![record("/a", "007"), record("/b", "x")]));
-        let commands = b"# mine\n\netcdctl --endpoints=x put /a \"b c\"\netcdctl put /b 'x\ny'\n";
-        let records = vec![record("/a", "b c"), record("/b", "x\ny")];
-        assert_eq!(read(commands, Format::Commands), Ok(records));
-        for (text, format, hint) in [
-            ("{}", Format::Json, "an array"),
-            ("[{\"key\":\"a\"}]", Format::Json, "no value"),
-            ("[{\"key\":\"a\",\"valeu\":\"\"}]", Format::Json, "valeu"),
-            ("a: 1", Format::Yaml, "a list"),
-            ("- key: a\n  value: [1]", Format::Yaml, "text"),
-            ("rm -rf /", Format::Commands, "line 1"),
-            ("\netcdctl put a $HOME", Format::Commands, "line 2"),
-            ("etcdctl put a 'b", Format::Commands, "quote"),
-        ] {
-            let error = read(text.as_bytes(), format).expect_err(text);
-            assert!(error.contains(hint), "{text}: {error}");
-        }
-    }
+        take(record)
+    };
+    let read = match format {
+        Format::Json => json::read(&source, &mut checked),
+        Format::Yaml => yaml::read(&source, &mut checked),
+        Format::Commands => commands::read(&source, &mut checked),
+        Format::Env => env::read(&source, &mut checked),
+    };
+    source.borrow().check().and(read)
 }

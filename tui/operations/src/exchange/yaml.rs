@@ -1,7 +1,14 @@
-//! Keys and values as a YAML list.
+//! Keys and values in YAML: written as a list, and read in any [layout](super::layout).
 
-use super::Row;
-use yaml_rust2::parser::{Event, Parser};
+use super::layout::{Event, Layout, base64};
+use super::source::Source;
+use super::{Row, Take, at};
+use std::cell::RefCell;
+use std::collections::HashMap;
+use yaml_rust2::parser::{Event as YamlEvent, Parser, Tag};
+
+/// Of all anchors and their aliases together.
+const ALIAS_BYTES_MAX: usize = 64 << 20;
 
 /// An element of the list. Text over several lines is written as such.
 pub fn item(row: &Row) -> String {
@@ -55,46 +62,60 @@ fn quoted(value: &str) -> String {
     out + "\""
 }
 
-/// Reads a list of mappings, and passes them on one after the other.
-pub fn read(
-    characters: impl Iterator<Item = char>,
-    mut take: impl FnMut(Row) -> Result<(), String>,
-) -> Result<(), String> {
-    let mut parser = Parser::new(characters);
-    let mut next = || parser.next_token().map(|(event, _)| event).map_err(|it| it.to_string());
+/// Reads all documents of a file. A scalar is taken as it is written: `007` and `no` stay.
+pub fn read(source: &RefCell<Source<'_>>, take: &mut Take<'_>) -> Result<(), String> {
+    let mut parser = Parser::new(std::iter::from_fn(|| source.borrow_mut().character()));
+    let mut layout = Layout::default();
+    let mut anchors: HashMap<usize, Vec<u8>> = HashMap::new();
+    let (mut copied, mut begins_document) = (0, false);
     loop {
-        match next()? {
-            Event::StreamStart | Event::DocumentStart => {}
-            Event::SequenceStart(..) => break,
-            Event::StreamEnd => return Ok(()),
-            _ => return Err("this is not a list of keys and values".to_owned()),
+        let (event, mark) = parser.next_token().map_err(|error| {
+            at(error.marker().line(), format!("this is not YAML: {}", error.info()))
+        })?;
+        let line = mark.line();
+        let is_root = std::mem::replace(&mut begins_document, event == YamlEvent::DocumentStart);
+        let event = match event {
+            YamlEvent::StreamEnd => return Ok(()),
+            YamlEvent::SequenceStart(..) => Event::List,
+            YamlEvent::MappingStart(..) => Event::Map,
+            YamlEvent::SequenceEnd | YamlEvent::MappingEnd => Event::End,
+            // An empty document.
+            YamlEvent::Scalar(text, ..) if is_root && text.is_empty() => continue,
+            YamlEvent::Scalar(text, _, anchor, tag) => {
+                let bytes = scalar(text, tag).map_err(|cause| at(line, cause))?;
+                if anchor != 0 {
+                    copied += bytes.len();
+                    anchors.insert(anchor, bytes.clone());
+                }
+                Event::Scalar(bytes)
+            }
+            YamlEvent::Alias(anchor) => {
+                let cause = "an alias stands for a list or a map: write the key and the value out";
+                let bytes = anchors.get(&anchor).ok_or_else(|| at(line, cause))?;
+                copied += bytes.len();
+                Event::Scalar(bytes.clone())
+            }
+            _ => continue,
+        };
+        if copied > ALIAS_BYTES_MAX {
+            let most = ALIAS_BYTES_MAX >> 20;
+            return Err(at(
+                line,
+                format!("aliases expand to more than {most} MiB: write the values out"),
+            ));
         }
+        layout.step(event, line, take)?;
     }
-    loop {
-        match next()? {
-            Event::MappingStart(..) => {}
-            Event::SequenceEnd => return Ok(()),
-            _ => return Err("an entry has no key and value".to_owned()),
+}
+
+fn scalar(text: String, tag: Option<Tag>) -> Result<Vec<u8>, String> {
+    let Some(Tag { handle, suffix }) = tag else { return Ok(text.into_bytes()) };
+    let name = format!("{handle}{suffix}").replace("tag:yaml.org,2002:", "!!");
+    match name.as_str() {
+        "!!binary" => base64(text.as_bytes()).ok_or("the !!binary value is not base64".to_owned()),
+        "!" | "!!str" | "!!int" | "!!float" | "!!bool" | "!!null" | "!!timestamp" => {
+            Ok(text.into_bytes())
         }
-        let mut row = Row::default();
-        loop {
-            let name = match next()? {
-                Event::MappingEnd => break,
-                Event::Scalar(name, ..) => name,
-                _ => return Err("the name of a field is no text".to_owned()),
-            };
-            let Event::Scalar(text, ..) = next()? else {
-                return Err(format!("{name} is no text: quote it"));
-            };
-            let field = match name.as_str() {
-                "key" => &mut row.key,
-                "key_base64" => &mut row.key_base64,
-                "value" => &mut row.value,
-                "value_base64" => &mut row.value_base64,
-                _ => return Err(format!("an entry has no field {name}: key and value are known")),
-            };
-            *field = Some(text);
-        }
-        take(row)?;
+        _ => Err(format!("the tag {name} is unknown: quote the value if it begins with !")),
     }
 }

@@ -80,7 +80,7 @@ impl KeysScreen {
         }
         self.prompt = asked;
         if asked == PromptFor::Import {
-            return out.prompt("import file (.json .yaml .sh): ", "");
+            return out.prompt("import file (.json .yaml .env .sh): ", "");
         }
         if asked == PromptFor::Compare {
             let directory = text::escape(&self.current_directory());
@@ -96,7 +96,7 @@ impl KeysScreen {
             _ => {
                 let last = prefix.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
                 let file = if last.is_empty() { "keys" } else { last };
-                out.prompt("export to (.json .yaml .sh): ", &format!("{file}.json"));
+                out.prompt("export to (.json .yaml .env .sh): ", &format!("{file}.json"));
             }
         }
     }
