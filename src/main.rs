@@ -25,6 +25,7 @@ mod interface_tests;
 mod logging;
 mod output;
 mod settings;
+mod snapshot_file;
 mod state_dir;
 #[cfg(test)]
 mod tidy;
@@ -72,6 +73,7 @@ fn main() -> ExitCode {
             block_on(dispatch(cli.command))
         }
     };
+    open::delete_copies();
     match outcome {
         Ok(status) => status,
         Err(error) => {
@@ -106,6 +108,7 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         command => command,
     };
     let home = &state_dir::open()?;
+    open::delete_abandoned(home);
     match command {
         Command::Up(arguments) => up::run(home, arguments).await,
         Command::Attach(arguments) => attach::run(home, arguments).await,

@@ -124,3 +124,92 @@ fn the_data_of_an_etcd_is_shown_and_not_touched() {
     assert_eq!(std::fs::read(&database).unwrap(), before);
     cluster.restart(0);
 }
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    std::io::Write::write_all(&mut packer, bytes).unwrap();
+    packer.finish().unwrap()
+}
+
+/// Saves a snapshot of a new member, and returns two packed files: with its SHA-256, and without.
+fn packed_snapshots(machine: &Machine) -> [String; 2] {
+    let cluster = Cluster::start(Engine::Ours, 1, &[]);
+    let path = |name: &str| machine.home.path().join(name).to_str().unwrap().to_owned();
+    machine.ok(&[
+        "snapshot",
+        "save",
+        &path("plain"),
+        "--endpoints",
+        &cluster.nodes[0].client_url(),
+    ]);
+    let bytes = std::fs::read(path("plain")).unwrap();
+    std::fs::write(path("hashed"), gzip(&bytes)).unwrap();
+    std::fs::write(path("copied"), gzip(&bytes[..bytes.len() - 32])).unwrap();
+    [path("hashed"), path("copied")]
+}
+
+#[test]
+fn every_command_reads_a_packed_snapshot_with_and_without_its_hash() {
+    let machine = Machine::new();
+    let [hashed, copied] = packed_snapshots(&machine);
+    let status = |file: &str| machine.ok(&["snapshot", "status", file]);
+    assert_eq!(status(&hashed), status(&hashed.replace("hashed", "plain")));
+    let why = machine
+        .fails(1, &["snapshot", "restore", &copied, "--data-dir", &format!("{copied}.etcd")]);
+    assert!(why.contains("add --skip-hash-check"), "{why}");
+    for (name, file) in [("a", &hashed), ("b", &copied)] {
+        assert!(keys(&machine, Path::new(file)).contains("SNAPSHOT FILE"));
+        let data_dir = format!("--data-dir={file}.etcd");
+        let said = machine.ok(&["snapshot", "restore", file, &data_dir, "--allow-missing-hash"]);
+        assert!(said.contains("etcd cannot start on it"), "{said}");
+        machine.ok(&["up", name, "-d", "-n", "1", "--from-snapshot", file]);
+        machine.ok(&["stop", "all", "--cluster", name]);
+        machine.ok(&["restore", file, "--cluster", name]);
+    }
+}
+
+#[test]
+fn a_directory_for_etcd_is_made_by_its_own_tool_only() {
+    if !tools::are_there([tools::etcdutl()]) {
+        return;
+    }
+    let machine = Machine::new();
+    let etcdutl = format!("--etcdutl={}", tools::etcdutl().unwrap().display());
+    let files = packed_snapshots(&machine);
+    for file in &files {
+        let data_dir = format!("--data-dir={file}.etcd");
+        let said =
+            machine.ok(&["snapshot", "restore", file, &data_dir, &etcdutl, "--allow-missing-hash"]);
+        assert!(said.contains("the directory is for etcd;"), "{said}");
+        assert!(Path::new(&format!("{file}.etcd/member/snap/db")).is_file());
+    }
+    std::os::unix::fs::symlink(&machine.program, machine.home.path().join("etcdutl")).unwrap();
+    let mut restore = machine.command(&["snapshot", "restore", &files[0], "--engine=etcd"]);
+    let output =
+        restore.env("PATH", machine.home.path()).current_dir(machine.home.path()).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("not on the path"), "{output:?}");
+}
+
+#[test]
+fn a_file_that_is_still_loading_leaves_no_copy() {
+    use nix::sys::signal::{Signal, kill};
+    let machine = Machine::new();
+    // Nobody writes to it, so the loading never ends.
+    let pipe = machine.home.path().join("pipe");
+    nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
+    for signal in [Signal::SIGINT, Signal::SIGHUP, Signal::SIGKILL] {
+        let mut open =
+            machine.command(&["open", pipe.to_str().unwrap(), "--frame", "80x24", "keys"]);
+        let mut child = open.stderr(std::process::Stdio::null()).spawn().unwrap();
+        let directory = machine.home.path().join(format!("opened/{}", child.id()));
+        support::eventually("the directory", || {
+            std::fs::metadata(directory.join("lock")).map_err(|it| it.to_string())
+        });
+        kill(nix::unistd::Pid::from_raw(child.id() as i32), signal).unwrap();
+        child.wait().unwrap();
+        if signal == Signal::SIGKILL {
+            machine.ok(&["ls"]);
+        }
+        assert!(!directory.exists(), "{signal}");
+    }
+}

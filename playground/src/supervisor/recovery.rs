@@ -139,12 +139,13 @@ impl Supervisor {
             dirs::delete_if_there(&data_dir).map_err(Refusal::from)?;
             let restore =
                 Restore { file: &file, data_dir: &data_dir, token: &token, bump_revision };
-            jobs.push(RestoreJob {
-                node: node.name.clone(),
-                program: restore::program(&self.spec, node, &self.programs.guard)
-                    .map_err(refuse)?,
-                arguments: restore::arguments(&self.spec, node, restore),
-            });
+            // This program unpacks the file, and calls the tool of an etcd.
+            let program = self.programs.guard.clone();
+            let tool = restore::program(&self.spec, node, &program).map_err(refuse)?;
+            let mut arguments = restore::arguments(&self.spec, node, restore);
+            arguments.push("--allow-missing-hash".to_owned());
+            arguments.extend((tool != program).then(|| format!("--etcdutl={}", tool.display())));
+            jobs.push(RestoreJob { node: node.name.clone(), program, arguments });
         }
         Ok((file, token, jobs))
     }
@@ -296,7 +297,6 @@ async fn run_all(jobs: Vec<RestoreJob>) -> Result<(), String> {
         let ran = Command::new(&program)
             .args(arguments)
             .env_clear()
-            .env("ETCDCTL_API", "3")
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())

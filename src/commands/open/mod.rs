@@ -4,6 +4,7 @@
 //! it read-only. See [`viewer`]. A session of the terminal UI on a cluster can open files as well, and is
 //! shown again afterwards.
 
+mod directory;
 mod viewer;
 
 use super::target::Found;
@@ -17,6 +18,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use client::User;
 use playground::{Client, Home};
+use tokio::signal::unix::{SignalKind, signal};
 use tui::{OpenSnapshot, OpenStep};
 
 use super::arguments::Frame;
@@ -25,11 +27,12 @@ use super::supervisor;
 use crate::output::{self, Meter};
 use crate::state_dir::CourseProgress;
 use crate::tui_bridge::{self, UiExit};
+pub use directory::{delete_abandoned, delete_copies};
 use viewer::Viewer;
 
 #[derive(Debug, Args)]
 pub struct Open {
-    /// Snapshot file, the database member/snap/db of an etcd, or the data directory that has it
+    /// Snapshot file, also packed, the database member/snap/db of an etcd, or the data directory that has it
     pub file: PathBuf,
     #[command(flatten)]
     pub frame: Frame,
@@ -75,9 +78,13 @@ async fn open(home: &Home, named: &Path) -> anyhow::Result<Viewer> {
         let opened = Viewer::open(home, &file, &report).await;
         opened.with_context(|| format!("cannot open {}", named.display()))
     };
+    let mut hangup = signal(SignalKind::hangup())?;
     tokio::select! {
-        opened = opened => opened,
+        // The signals are caught before anything is written.
+        biased;
+        _ = hangup.recv() => Err(Interrupted("the terminal was closed".to_owned()).into()),
         () = stop_signal() => Err(Interrupted("the file is not opened".to_owned()).into()),
+        opened = opened => opened,
     }
 }
 
@@ -126,6 +133,7 @@ pub async fn with_files(
     beside: Option<Connection>,
     mut session: impl AsyncFnMut(OpenSnapshot) -> anyhow::Result<UiExit>,
 ) -> anyhow::Result<UiExit> {
+    delete_abandoned(home);
     let opened = Opened::default();
     loop {
         let left = session(opened.opener(home)).await;

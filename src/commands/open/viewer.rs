@@ -2,36 +2,33 @@
 //! process and listens on a socket that only this user can reach.
 //!
 //! It has the revisions, leases, users and roles of the file. Its clock stands still, so that no lease
-//! expires. The file itself is only read. The directory is deleted at the end; what a killed process
-//! has left is deleted by the next start.
+//! expires. The file itself is only read. It may be [packed](crate::snapshot_file).
 //!
 //! All work is done on a thread of its own, so that a session of the terminal UI can go on meanwhile.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use node::Server;
 use node::backup::{self, Progress, file::Hash};
 use node::config::{Config, Listen};
-use playground::dirs::{ClusterDirs, create_dir};
-use playground::{Home, PlaygroundError, owner_session};
+use playground::dirs::ClusterDirs;
+use playground::{Home, owner_session};
 use tokio::runtime::Runtime;
 use tokio::sync::{oneshot, watch};
 use tui::{OpenStep, ReportOpening};
 
+use super::directory::Directory;
 use crate::commands::node::start;
 use crate::etcd_flags::{self, Request};
+use crate::snapshot_file::SnapshotFile;
 
 const NAME: &str = "snapshot";
 /// How often the progress is reported.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 const STOP_LIMIT: Duration = Duration::from_secs(5);
-/// How long the previous file of this process may take to be closed.
-const CLOSE_LIMIT: Duration = Duration::from_secs(30);
-const CLOSE_INTERVAL: Duration = Duration::from_millis(50);
 /// How often a database is copied at most. A copy during which a member wrote to it is of no use.
 const COPIES_MAX: u32 = 5;
 
@@ -97,19 +94,17 @@ impl Viewer {
         progress: &Progress,
         stages: &watch::Sender<Stage>,
     ) -> anyhow::Result<Self> {
-        let hash = Hash::of(file)?;
-        let size = std::fs::metadata(file)?.len();
         let directory = Directory::create(home)?;
+        let snapshot = SnapshotFile::open(file, directory.dirs.path(), &|| stages.is_closed())?;
+        let hash = snapshot.hash()?;
+        let size = std::fs::metadata(&snapshot.path)?.len();
         directory.check_room(size)?;
-        let file = match hash {
-            Hash::Check => file.to_owned(),
-            // Another process may have the database open.
-            Hash::Ignore => {
-                let copied = directory.dirs.path().join("db");
-                copy(file, &copied)?;
-                copied
-            }
-        };
+        let mut file = snapshot.path.clone();
+        // Another process may have the database open.
+        if hash == Hash::Ignore && !snapshot.is_unpacked() {
+            file = directory.dirs.path().join("db");
+            copy(&snapshot.path, &file)?;
+        }
         stages.send_replace(Stage::Reading(size * if hash == Hash::Check { 3 } else { 2 }));
         backup::restore(&backup::RestoreOptions {
             file,
@@ -122,6 +117,7 @@ impl Viewer {
             bump_revision: 0,
             progress: progress.clone(),
         })?;
+        drop(snapshot);
         // Only there if it was copied.
         let _ = std::fs::remove_file(directory.dirs.path().join("db"));
         stages.send_replace(Stage::Loading);
@@ -162,75 +158,6 @@ impl Viewer {
         // The directory is deleted in any case.
         let _ = tokio::time::timeout(STOP_LIMIT, self.server.stop()).await;
     }
-}
-
-/// A locked directory, deleted when dropped.
-struct Directory {
-    dirs: ClusterDirs,
-    _lock: File,
-}
-
-impl Directory {
-    /// Creates the directory of this process, and deletes those of processes that were killed.
-    fn create(home: &Home) -> Result<Self, PlaygroundError> {
-        // Held until the new directory is locked: without a lock it looks abandoned.
-        let _creating = home.lock_ports()?;
-        for dirs in home.opened_pids().into_iter().map(|pid| home.opened(pid)) {
-            if let Ok(Some(_abandoned)) = dirs.try_lock() {
-                delete(&dirs);
-            }
-        }
-        let dirs = home.opened(std::process::id());
-        let started = Instant::now();
-        let lock = loop {
-            create_dir(dirs.path())?;
-            match dirs.try_lock()? {
-                Some(lock) => break lock,
-                // The previous file is being closed.
-                None if started.elapsed() < CLOSE_LIMIT => thread::sleep(CLOSE_INTERVAL),
-                None => {
-                    let text = "this process shows a file already".to_owned();
-                    return Err(PlaygroundError::Refused(text));
-                }
-            }
-        };
-        let directory = Self { dirs, _lock: lock };
-        owner_session::create_token(&directory.dirs)?;
-        Ok(directory)
-    }
-
-    /// Refuses a file that the disk has no room for: it is stored as a snapshot and as a database.
-    fn check_room(&self, size: u64) -> anyhow::Result<()> {
-        let path = self.dirs.path();
-        let disk = nix::sys::statvfs::statvfs(path)?;
-        let free = disk.blocks_available() as u64 * disk.fragment_size() as u64;
-        let needed = size.saturating_mul(3);
-        if free < needed {
-            let show = |bytes: u64| text::size(i64::try_from(bytes).unwrap_or(i64::MAX));
-            bail!(
-                "{} has {} free, and this needs up to {}; set ETCD_TUI_HOME to a directory on a \
-                 larger disk",
-                path.display(),
-                show(free),
-                show(needed)
-            );
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        delete(&self.dirs);
-    }
-}
-
-/// Deletes the directory with its socket. What cannot be deleted now is left to the next start.
-fn delete(dirs: &ClusterDirs) {
-    if let Ok(socket) = dirs.socket() {
-        let _ = std::fs::remove_file(socket);
-    }
-    let _ = std::fs::remove_dir_all(dirs.path());
 }
 
 /// Copies a database that another process may have open, at one of its transactions.

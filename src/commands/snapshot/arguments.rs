@@ -3,6 +3,7 @@
 //! Names, defaults and syntax are etcdutl's; boolean flags take an optional value
 //! (`--skip-hash-check=false`).
 
+use crate::commands::engine_arguments::EngineName;
 use crate::commands::target::Target;
 use std::path::PathBuf;
 
@@ -46,7 +47,7 @@ pub enum Format {
 
 #[derive(Debug, Args)]
 pub struct Status {
-    /// Snapshot file
+    /// Snapshot file; it may be packed with zip, gzip, zstd or tar
     pub file: PathBuf,
     /// Output format
     #[arg(short, long, value_enum, default_value = "simple")]
@@ -55,7 +56,7 @@ pub struct Status {
 
 #[derive(Debug, Args)]
 pub struct Restore {
-    /// Snapshot file
+    /// Snapshot file; it may be packed with zip, gzip, zstd or tar
     pub file: PathBuf,
     /// Data directory to create; it must be empty or missing [default: NAME.etcd]
     #[arg(long, value_name = "DIR")]
@@ -86,6 +87,15 @@ pub struct Restore {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_value_t = false, default_missing_value = "true")]
     pub mark_compacted: bool,
+    /// Program that is to run on the directory; etcd's is made by etcdutl [default: builtin]
+    #[arg(long, value_name = "ENGINE")]
+    pub engine: Option<EngineName>,
+    /// Path of etcd's etcdutl; implies --engine etcd [default: the first on the path]
+    #[arg(long, value_name = "PATH")]
+    pub etcdutl: Option<PathBuf>,
+    /// Accept a file without a SHA-256, but verify one that is there
+    #[arg(long)]
+    pub allow_missing_hash: bool,
     /// Accepted for compatibility, without effect
     #[arg(long, hide = true)]
     pub initial_memory_map_size: Option<u64>,

@@ -58,7 +58,11 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     let words = std::iter::once(OsString::from("etcdutl")).chain(arguments);
     let outcome = match Etcdutl::parse_from(words).command {
         Command::Snapshot(FileCommand::Restore(arguments)) => {
-            super::restore(&arguments).map(|_logged| ())
+            super::restore(&arguments).map(|made| {
+                if let super::Made::Ours(..) = made {
+                    tracing::warn!("{}", super::OURS);
+                }
+            })
         }
         Command::Snapshot(command) => super::file(&command),
         Command::Defrag(arguments) => defragment(&arguments.data_dir),

@@ -5,6 +5,7 @@
 
 pub mod arguments;
 pub mod etcdutl;
+mod for_etcd;
 mod print;
 mod save;
 
@@ -21,6 +22,7 @@ use playground::{Engine, PlaygroundError};
 
 use crate::etcd_flags::{self, NodeOptions, Request};
 use crate::output;
+use crate::snapshot_file::SnapshotFile;
 
 /// Runs a command of `etcd-tui snapshot`.
 pub async fn run(command: Command) -> anyhow::Result<ExitCode> {
@@ -36,40 +38,104 @@ pub async fn run(command: Command) -> anyhow::Result<ExitCode> {
 fn file(command: &FileCommand) -> anyhow::Result<()> {
     match command {
         FileCommand::Status(arguments) => status(arguments),
-        FileCommand::Restore(arguments) => {
-            let (data_dir, restored) = restore(arguments)?;
-            output::print(&format!(
-                "restored {} records, revision {}, to {} as member {:x} of cluster {:x}\n",
+        FileCommand::Restore(arguments) => Ok(output::print(&restore(arguments)?.sentences())?),
+    }
+}
+
+/// Opens a snapshot; a packed one is unpacked on the disk of `room`.
+fn open(named: &Path, room: &Path) -> anyhow::Result<SnapshotFile> {
+    let opened = SnapshotFile::open(named, room, &|| false);
+    opened.with_context(|| format!("cannot read {}", named.display()))
+}
+
+fn status(arguments: &Status) -> anyhow::Result<()> {
+    let file = open(&arguments.file, &std::env::temp_dir())?;
+    let status = backup::status(&file.path, &Progress::default())?;
+    output::print(&print::status(&status, arguments.write_out))?;
+    Ok(())
+}
+
+/// A new data directory.
+enum Made {
+    Ours(PathBuf, Restored),
+    Etcds(PathBuf),
+}
+
+impl Made {
+    fn sentences(&self) -> String {
+        match self {
+            Self::Ours(data_dir, restored) => format!(
+                "restored {} records, revision {}, to {} as member {:x} of cluster {:x}\n{OURS}\n",
                 restored.records,
                 restored.revision,
                 data_dir.display(),
                 restored.member_id,
                 restored.cluster_id,
-            ))?;
-            Ok(())
+            ),
+            Self::Etcds(data_dir) => format!(
+                "restored to {} with etcdutl\nthe directory is for etcd; an etcd-tui member \
+                 cannot start on it\n",
+                data_dir.display()
+            ),
         }
     }
 }
 
-fn status(arguments: &Status) -> anyhow::Result<()> {
-    let status = backup::status(&arguments.file, &Progress::default())?;
-    output::print(&print::status(&status, arguments.write_out))?;
-    Ok(())
+const OURS: &str = "the directory is for an etcd-tui member; etcd cannot start on it, and needs one \
+                    made with --engine etcd";
+
+/// The etcdutl that is to make the directory; `None` for one of ours.
+fn chosen_etcdutl(arguments: &Restore) -> anyhow::Result<Option<PathBuf>> {
+    match (arguments.engine.map(Engine::from), &arguments.etcdutl) {
+        (Some(Engine::Builtin), Some(_)) => {
+            let text = "--etcdutl makes a directory for etcd: leave out --engine builtin";
+            Err(PlaygroundError::Usage(text.to_owned()).into())
+        }
+        (Some(Engine::Etcd), None) => for_etcd::find().map(Some),
+        (_, named) => Ok(named.clone()),
+    }
 }
 
-/// Creates a data directory; returns its path and what it contains.
-fn restore(arguments: &Restore) -> anyhow::Result<(PathBuf, Restored)> {
+/// Whether the SHA-256 is verified. As in etcdutl, a file without one needs a flag.
+fn hash(file: &SnapshotFile, arguments: &Restore) -> anyhow::Result<Hash> {
+    if arguments.skip_hash_check {
+        return Ok(Hash::Ignore);
+    }
+    let hash = file.hash()?;
+    if hash == Hash::Ignore && !arguments.allow_missing_hash {
+        // Fails if the file is cut off, or no database.
+        backup::file::Backup::open(&file.path, hash, &Progress::default())?;
+        bail!(
+            "{}: a copy of member/snap/db has none; add --skip-hash-check",
+            backup::Error::NoHash
+        );
+    }
+    Ok(hash)
+}
+
+/// Creates a data directory.
+fn restore(arguments: &Restore) -> anyhow::Result<Made> {
     if (arguments.bump_revision > 0) != arguments.mark_compacted {
         bail!("--mark-compacted required if --revision-bump > 0");
     }
+    let etcdutl = chosen_etcdutl(arguments)?;
     let member = member(arguments)?;
     let data_dir = match &arguments.data_dir {
         Some(data_dir) => data_dir.clone(),
         None => format!("{}.etcd", arguments.name).into(),
     };
+    let room = data_dir.ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
+    let file = open(&arguments.file, room)?;
+    let hash = hash(&file, arguments)?;
+    if let Some(etcdutl) = etcdutl {
+        // etcdutl leaves a part of the directory behind if the file is damaged.
+        backup::file::Backup::open(&file.path, hash, &Progress::default())?;
+        for_etcd::restore(&etcdutl, &file.path, hash, &data_dir, arguments)?;
+        return Ok(Made::Etcds(data_dir));
+    }
     let restored = backup::restore(&backup::RestoreOptions {
-        file: arguments.file.clone(),
-        hash: if arguments.skip_hash_check { Hash::Ignore } else { Hash::Check },
+        file: file.path.clone(),
+        hash,
         data_dir: data_dir.clone(),
         wal_dir: arguments.wal_dir.clone(),
         name: arguments.name.clone(),
@@ -83,7 +149,7 @@ fn restore(arguments: &Restore) -> anyhow::Result<(PathBuf, Restored)> {
         bump_revision: arguments.bump_revision,
         progress: Progress::default(),
     })?;
-    Ok((data_dir, restored))
+    Ok(Made::Ours(data_dir, restored))
 }
 
 /// Restores the data of every node of a new local cluster from a file, for `up --from-snapshot`.
@@ -96,12 +162,18 @@ pub fn seed(file: &Path) -> impl Fn(&ClusterSpec, &ClusterDirs) -> Result<(), Pl
                     .to_owned(),
             ));
         }
+        let refused = |error: &dyn std::fmt::Display| {
+            PlaygroundError::Refused(format!("{}: {error}", file.display()))
+        };
+        let room = dirs.path().ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
+        let snapshot = SnapshotFile::open(file, room, &|| false).map_err(|it| refused(&it))?;
+        let hash = snapshot.hash().map_err(|it| refused(&it))?;
         let members = spec.nodes.iter().map(|node| (node.name.clone(), vec![node.peer_url()]));
         let members: Vec<_> = members.collect();
         for node in &spec.nodes {
             let restored = backup::restore(&backup::RestoreOptions {
-                file: file.to_owned(),
-                hash: Hash::Check,
+                file: snapshot.path.clone(),
+                hash,
                 data_dir: dirs.data(&node.name),
                 wal_dir: None,
                 name: node.name.clone(),
@@ -110,9 +182,7 @@ pub fn seed(file: &Path) -> impl Fn(&ClusterSpec, &ClusterDirs) -> Result<(), Pl
                 bump_revision: 0,
                 progress: Progress::default(),
             });
-            restored.map_err(|error| {
-                PlaygroundError::Refused(format!("{}: {error}", file.display()))
-            })?;
+            restored.map_err(|it| refused(&it))?;
         }
         Ok(())
     }
