@@ -128,7 +128,7 @@ impl Document {
             Form::Decoded => {
                 let reader = match content.format {
                     Format::Json => Reader::Json(json::Reader::default()),
-                    Format::Yaml | Format::Kubernetes(_) | Format::Protobuf => {
+                    Format::Yaml | Format::Kubernetes(_) | Format::Protobuf | Format::Cbor => {
                         Reader::Yaml(0, highlight::Yaml::default())
                     }
                     Format::Toml => Reader::Toml(0),
@@ -307,7 +307,9 @@ fn hex(source: &[u8], at: &mut usize, rows: &mut Rows) -> bool {
 fn forms(content: &Content<'_>, stored: &[u8]) -> Vec<Form> {
     let mut forms = vec![Form::Decoded];
     let is_plain = content.wrappings.is_empty();
-    if matches!(content.format, Format::Kubernetes(_)) && is_plain {
+    if matches!(content.format, Format::Kubernetes(_))
+        && stored.starts_with(super::kubernetes::MAGIC)
+    {
         forms.push(Form::Numbered);
     }
     if !(content.format == Format::Text && is_plain) && readable(stored).is_some() {

@@ -104,16 +104,17 @@ fn warning(content: &Content<'_>, stored: &[u8]) -> Option<String> {
     Some(match &content.format {
         Format::Kubernetes(kind) => match kubernetes::object(stored) {
             Some(object) => format!(
-                "This is a Kubernetes {kind} in protobuf. `{}` changes it safely. After a wrong byte \
+                "This is a Kubernetes {kind} in {}. `{}` changes it safely. After a wrong byte \
                  here, the API server cannot read the object any more.",
-                object.kubectl_edit(),
+                if stored.starts_with(super::cbor::MAGIC) { "CBOR" } else { "protobuf" },
+object.kubectl_edit(),
             ),
             None => binary.to_owned(),
         },
         Format::Encrypted(_) => {
             "An API server has encrypted this value, and cannot read what is changed here.".to_owned()
         }
-        Format::Protobuf | Format::Binary => binary.to_owned(),
+        Format::Protobuf | Format::Cbor | Format::Binary => binary.to_owned(),
         _ if content.is_cut => {
             let most = text::size(wrapping::UNPACKED_MOST as i64);
             format!("Unpacked, this value has more than {most}. Only its packed bytes can be edited.")

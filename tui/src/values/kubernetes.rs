@@ -2,7 +2,7 @@
 //!
 //! A stored object begins with `k8s\0`. A message follows that has its API version, its kind, and the
 //! object in protobuf. The fields of the types are in `assets/kubernetes/types.txt`, which a program
-//! beside it writes.
+//! beside it writes. A custom resource is JSON, or [CBOR](super::cbor).
 
 use super::protobuf::{self, Field, next_field};
 use super::yaml::Node;
@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use std::collections::HashMap;
 use std::sync::OnceLock;
 
-const MAGIC: &[u8] = b"k8s\0";
+pub const MAGIC: &[u8] = b"k8s\0";
 /// Values that an API server has encrypted begin with this.
 const ENCRYPTED: &[u8] = b"k8s:enc:";
 
@@ -172,6 +172,10 @@ impl Types {
     /// The message of a kind. The package is named after the first part of the group.
     fn of_kind(&self, api_version: &str, kind: &str) -> Option<usize> {
         let (group, version) = api_version.split_once('/').unwrap_or(("core", api_version));
+        // Other projects use the same first parts.
+        if group.contains('.') && !group.ends_with(".k8s.io") {
+            return None;
+        }
         let package = match group.split('.').next()? {
             "internal" => "apiserverinternal",
             package => package,
@@ -194,6 +198,11 @@ pub fn encryption(bytes: &[u8]) -> Option<String> {
 
 /// The object in the value, or `None` if it is damaged or none.
 pub fn object(bytes: &[u8]) -> Option<Object> {
+    if let Some(Node::Map(fields)) = super::cbor::tree(bytes) {
+        let kind = text_of(&fields, "kind").filter(|_| text_of(&fields, "apiVersion").is_some())?;
+        let [namespace, name] = ["namespace", "name"].map(|name| metadata(&fields, name));
+        return Some(Object { kind, namespace, name, fields, unknown_fields: 0 });
+    }
     let (mut envelope, mut kind, mut raw) = (bytes.strip_prefix(MAGIC)?, &[][..], &[][..]);
     while !envelope.is_empty() {
         match next_field(&mut envelope)? {
@@ -211,13 +220,7 @@ pub fn object(bytes: &[u8]) -> Option<Object> {
     let [api_version, kind] = names;
     let mut reader = Reader { types: types(), unknown_fields: 0 };
     let known = reader.types.of_kind(&api_version, &kind).and_then(|it| reader.message(it, raw));
-    let mut fields = match known {
-        Some(fields) => fields,
-        None => match protobuf::fields(raw) {
-            Some(Node::Map(fields)) => fields,
-            _ => return None,
-        },
-    };
+    let mut fields = known.or_else(|| reader.unknown_kind(raw))?;
     let [namespace, name] = ["namespace", "name"].map(|name| metadata(&fields, name));
     fields.push(("apiVersion".to_owned(), Node::Text(api_version)));
     fields.push(("kind".to_owned(), Node::Text(kind.clone())));
@@ -227,15 +230,16 @@ pub fn object(bytes: &[u8]) -> Option<Object> {
 
 /// A text in the metadata of an object.
 fn metadata(fields: &Fields, name: &str) -> String {
-    let field = |fields: &Fields, name: &str| {
-        fields.iter().find(|(known, _)| known == name).map(|(_, node)| node.clone())
-    };
-    match field(fields, "metadata") {
-        Some(Node::Map(fields)) => match field(&fields, name) {
-            Some(Node::Text(text)) => text,
-            _ => String::new(),
-        },
+    match fields.iter().find(|(known, _)| known == "metadata") {
+        Some((_, Node::Map(fields))) => text_of(fields, name).unwrap_or_default(),
         _ => String::new(),
+    }
+}
+
+fn text_of(fields: &Fields, name: &str) -> Option<String> {
+    match fields.iter().find(|(known, _)| known == name)? {
+        (_, Node::Text(text)) => Some(text.clone()),
+        _ => None,
     }
 }
 
@@ -298,6 +302,25 @@ impl Reader {
                 _ if omitted => {}
                 Node::Map(inner) if field.name.is_empty() => fields.extend(inner),
                 node => fields.push((field.name.to_owned(), node)),
+            }
+        }
+        Some(fields)
+    }
+
+    /// The fields of a kind that is not in the table. Every kind begins with the same metadata; the
+    /// other fields have only their numbers. The envelope may also hold JSON.
+    fn unknown_kind(&mut self, raw: &[u8]) -> Option<Fields> {
+        self.unknown_fields = 0;
+        if let Ok(Node::Map(mut fields)) = serde_json::from_slice(raw).map(Node::json) {
+            fields.retain(|(name, _)| name != "apiVersion" && name != "kind");
+            return Some(fields);
+        }
+        let Node::Map(mut fields) = protobuf::fields(raw)? else { return None };
+        if let Some((1, Field::Bytes(first))) = next_field(&mut &*raw) {
+            let index = *self.types.names.get("meta/v1.ObjectMeta")?;
+            match self.message(index, first).filter(|it| text_of(it, "name").is_some()) {
+                Some(metadata) => fields[0] = ("metadata".to_owned(), Node::Map(metadata)),
+                None => self.unknown_fields = 0,
             }
         }
         Some(fields)
@@ -444,11 +467,18 @@ mod tests {
     }
 
     #[test]
-    fn objects_of_unknown_kinds_have_numbers_for_names() {
-        let stored = b"k8s\0\x0a\x0b\x0a\x04x/v1\x12\x03New\x12\x07\x0a\x05\x0a\x03web";
-        let object = object(stored).expect("an object");
-        let yaml = "apiVersion: x/v1\nfield 1:\n  field 1: web\nkind: New\n";
-        assert_eq!(object.to_yaml(), yaml);
+    fn objects_of_unknown_kinds_have_their_metadata_and_numbers_for_other_names() {
+        let yaml = |raw: &[u8]| {
+            let envelope = b"k8s\0\x0a\x0b\x0a\x04x/v1\x12\x03New\x12";
+            object(&[envelope, &[raw.len() as u8][..], raw].concat()).expect("an object").to_yaml()
+        };
+        let named = "apiVersion: x/v1\nfield 2: 7\nkind: New\nmetadata:\n  name: web\n";
+        assert_eq!(yaml(b"\x0a\x05\x0a\x03web\x10\x07"), named);
+        assert_eq!(
+            yaml(b"\x0a\x02\x08\x07"),
+            "apiVersion: x/v1\nfield 1:\n  field 1: 7\nkind: New\n"
+        );
+        assert_eq!(yaml(br#"{"kind":"New","spec":1}"#), "apiVersion: x/v1\nkind: New\nspec: 1\n");
     }
 
     #[test]

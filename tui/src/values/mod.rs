@@ -4,6 +4,7 @@
 //! Nothing here trusts a value: what is unpacked is limited, and any bytes can be shown. The stored
 //! form stays available as text or as a hex dump.
 
+mod cbor;
 mod document;
 mod draft;
 mod highlight;
@@ -45,6 +46,7 @@ pub enum Format {
     /// With its kind.
     Kubernetes(String),
     Protobuf,
+    Cbor,
     /// Encrypted by a Kubernetes API server, in this way.
     Encrypted(String),
     Binary,
@@ -73,6 +75,10 @@ impl<'a> Content<'a> {
         if let Some(object) = kubernetes::object(&bytes) {
             let bytes = Cow::Owned(object.text().into_bytes());
             return Self { wrappings, format: Format::Kubernetes(object.kind), bytes, is_cut };
+        }
+        if let Some(tree) = cbor::tree(&bytes) {
+            let bytes = Cow::Owned(tree.to_yaml().into_bytes());
+            return Self { wrappings, format: Format::Cbor, bytes, is_cut };
         }
         let format = Format::of(&bytes);
         let bytes = match format {
@@ -126,6 +132,7 @@ impl Format {
             Self::Kubernetes(kind) => format!("Kubernetes {kind}").into(),
             Self::Protobuf => "protobuf, fields by number".into(),
             Self::Encrypted(provider) => format!("encrypted by Kubernetes ({provider})").into(),
+            Self::Cbor => "CBOR".into(),
             Self::Binary => "hex".into(),
         }
     }

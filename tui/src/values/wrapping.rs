@@ -109,7 +109,8 @@ fn unwrap_one(bytes: &[u8]) -> Option<(Wrapping, Vec<u8>)> {
         return Some((Wrapping::Zstd, unpack(StreamingDecoder::new(bytes).ok()?)?));
     }
     let (spelling, inner) = from_base64(bytes)?;
-    let is_likely = [GZIP, ZSTD, b"k8s\0"].iter().any(|magic| inner.starts_with(magic));
+    let is_likely =
+        [GZIP, ZSTD, b"k8s\0", super::cbor::MAGIC].iter().any(|magic| inner.starts_with(magic));
     (is_likely || readable(&inner).is_some()).then_some((Wrapping::Base64(spelling), inner))
 }
 
