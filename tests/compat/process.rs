@@ -171,11 +171,11 @@ fn free_space_is_released_at_the_start() {
     let mut cluster =
         Cluster::start(Engine::Ours, 1, &["--bootstrap-defrag-threshold-megabytes=2"]);
     let client = cluster.client(0);
-    // Compaction itself frees a file that is more than half unused, so most values have to stay.
-    let value = "v".repeat(64 << 10);
+    // Compaction itself frees a file of which a fifth is unused. Here it is an eighth.
+    let value = "v".repeat(16 << 10);
     let mut revision = 0;
-    for number in 0..96 {
-        client.put(&format!("stays/{number}"), &value.repeat(2)).unwrap();
+    for number in 0..192 {
+        client.put(&format!("stays/{number}"), &value.repeat(7)).unwrap();
         revision = client.put("k", &value).unwrap();
     }
     let compact = CompactionRequest { revision, physical: true };
