@@ -21,6 +21,7 @@ use crate::commands::completions::Completions;
 use crate::commands::connect::Connect;
 use crate::commands::context::Context;
 use crate::commands::down::Down;
+use crate::commands::du::Du;
 use crate::commands::fault::Fault;
 use crate::commands::learn::Learn;
 use crate::commands::links::NetworkFault;
@@ -111,6 +112,8 @@ pub enum Command {
     PutBack(edits::PutBack),
     /// Undo a change of keys that was made from this machine
     Undo(edits::Undo),
+    /// Show what takes the space of a database or a snapshot file
+    Du(Du),
     /// Look at the keys in a snapshot file, without a cluster
     Open(Open),
     /// Measure a cluster under load, and compare this program with etcd
@@ -165,7 +168,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Any etcd", &["connect", "context", "open", "snapshot", "bench"]),
     (
         "Scripts, for any etcd",
-        &["check", "report", "free-space", "export", "import", "diff", "put-back", "undo"],
+        &["check", "report", "du", "free-space", "export", "import", "diff", "put-back", "undo"],
     ),
     ("Server", &["node", "gateway", "grpc-proxy"]),
     ("Shell", &["config", "completions", "man"]),

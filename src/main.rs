@@ -98,6 +98,7 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Context(arguments) => return context::run(arguments).await,
         Command::Check(arguments) => return check::run(&arguments).await,
         Command::Report(arguments) => return report::run(&arguments).await,
+        Command::Du(arguments) => return commands::du::run(arguments).await,
         Command::Config => return config::run(),
         Command::Snapshot(command) => return snapshot::run(command).await,
         Command::Bench(command) => return bench::dispatch(command).await,
@@ -141,6 +142,7 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         | Command::Context(_)
         | Command::Check(_)
         | Command::Report(_)
+        | Command::Du(_)
         | Command::Config
         | Command::Snapshot(_)
         | Command::Bench(_)

@@ -15,6 +15,7 @@ pub mod context;
 pub mod diff;
 pub mod down;
 pub mod drill;
+pub mod du;
 pub mod edits;
 mod engine_arguments;
 pub mod env;

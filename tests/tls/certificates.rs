@@ -10,7 +10,7 @@ use operations::level::Level;
 
 use crate::member::Member;
 use crate::pki::{Authority, Leaf, Pair, Pki};
-use crate::support::tools::{Engine, are_there, openssl};
+use crate::support::tools::{Engine, are_there, has_etcd37, openssl};
 
 fn pool(authority: &Authority, own: &Pair, url: &str) -> Pool {
     let tls = TlsOptions {
@@ -86,13 +86,13 @@ fn other_names_in_a_certificate_are_listed_as_plain_names() {
 
 #[test]
 fn a_client_certificate_that_etcd_accepts_can_be_used() {
-    if !are_there([Engine::Etcd34.program(), openssl()]) {
+    if !has_etcd37() || !are_there([openssl()]) {
         return;
     }
     let pki = Pki::new();
     let authority = pki.authority("authority");
     std::fs::write(pki.path("authority.key"), authority.key_pem()).unwrap();
-    let (_member, url) = start(Engine::Etcd34, &pki, &authority, &Leaf::server("server"));
+    let (_member, url) = start(Engine::Etcd37, &pki, &authority, &Leaf::server("server"));
     let run = |words: &str| {
         let mut command = Command::new("openssl");
         let output = command.args(words.split(' ')).current_dir(&pki.directory).output().unwrap();

@@ -63,6 +63,9 @@ fn no_json_field_is_lost() {
     add("undo", "--cluster c --json");
     add("undo --list", "--cluster c --json");
     add("put-back", "a --revision 2 --cluster c --json");
+    std::fs::write(&keys, r#"[{"key":"/registry/pods/a/b","value":"1"}]"#).unwrap();
+    run(&machine, &format!("import {} --cluster c", keys.display()));
+    add("du", "c --json");
     add("free-space", "c --dry-run --json");
     add("check", "c --json");
     add("report", "c --json");

@@ -203,6 +203,7 @@ impl Session {
             open_snapshot: self.open_snapshot,
             save_snapshot: self.save_snapshot,
             refresh: self.refresh,
+            temporary_directory: self.state_directory.unwrap_or_else(std::env::temp_dir),
         };
         Ok(Runtime::new(model, self.supervisor, self.credentials, options))
     }

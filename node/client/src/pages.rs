@@ -29,6 +29,10 @@ pub struct Pages {
     /// Whether the next page begins a range.
     begins: bool,
     walk: KeyWalk,
+    /// Of a page.
+    keys_most: i64,
+    bytes: usize,
+    serializable: bool,
 }
 
 impl Pages {
@@ -43,6 +47,23 @@ impl Pages {
             partial: false,
             begins: true,
             walk,
+            keys_most: PAGE_KEYS_MOST,
+            bytes: PAGE_BYTES,
+            serializable: false,
+        }
+    }
+
+    /// For a cluster that may be in trouble: pages of at most this many keys and about this many bytes,
+    /// which need no quorum.
+    pub fn gently(self, keys_most: i64, bytes: usize) -> Self {
+        let limit = self.limit.min(keys_most / 100).max(1);
+        Self {
+            keys_most,
+            bytes,
+            limit,
+            serializable: true,
+            walk: KeyWalk::new(2 * keys_most),
+            ..self
         }
     }
 
@@ -67,6 +88,7 @@ impl Pages {
                 range_end: end.clone().into(),
                 limit: self.limit,
                 revision: self.revision,
+                serializable: self.serializable,
                 ..RangeRequest::default()
             };
             let request = &request;
@@ -98,8 +120,8 @@ impl Pages {
                 }
             }
             if let Some(average) = average_size(&answer.kvs) {
-                let fits = (PAGE_BYTES / average).max(1) as i64;
-                self.limit = fits.min(self.limit * 10).min(PAGE_KEYS_MOST);
+                let fits = (self.bytes / average).max(1) as i64;
+                self.limit = fits.min(self.limit * 10).min(self.keys_most);
                 return Ok(Some(answer.kvs));
             }
         }

@@ -210,7 +210,7 @@ async fn show(
 }
 
 /// The database file that was named, or that of a named data directory.
-fn database(named: &Path) -> anyhow::Result<PathBuf> {
+pub fn database(named: &Path) -> anyhow::Result<PathBuf> {
     let metadata = std::fs::metadata(named);
     if !metadata.with_context(|| format!("cannot open {}", named.display()))?.is_dir() {
         return Ok(named.to_owned());

@@ -18,4 +18,5 @@ pub mod plan_run;
 pub mod plans;
 pub mod poll;
 pub mod readings;
+pub mod space;
 pub mod time;

@@ -9,6 +9,7 @@ mod help;
 mod hints;
 mod lists;
 mod model;
+mod pages;
 pub mod palette;
 mod polling;
 pub mod runtime;

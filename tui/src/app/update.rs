@@ -272,6 +272,7 @@ impl Model {
                 self.show("Deleted");
             }
             Command::ShowPast { revision, key } => self.show_past(revision, &key),
+            Command::ShowSpace(prefix) => self.show_space(prefix),
             Command::Compare(comparison) => self.compare(comparison),
             Command::EditBytes { outside } => self.screens.keys.edit_bytes(out, outside),
             Command::ReplaceFile => self.screens.keys.replace_file(out),
@@ -322,28 +323,6 @@ impl Model {
 
     fn unfinished(&mut self) -> Vec<String> {
         self.screens.all_mut().iter().filter_map(|screen| screen.unfinished()).collect()
-    }
-
-    fn show_access(&mut self, question: &str) {
-        self.screens.access.ask_about(question);
-        self.show("Access");
-    }
-
-    fn explain_member(&mut self, name: String) {
-        self.screens.metrics.explain(name);
-        self.show("Metrics");
-    }
-
-    fn show_logs(&mut self, node: Option<String>) {
-        self.screens.logs.show_node(node);
-        self.show("Logs");
-    }
-
-    fn show_drill(&mut self, id: &str) {
-        match self.screens.drills.show_drill(&self.shared, id) {
-            Ok(()) => self.show("Drills"),
-            Err(problem) => self.out.notify(Tone::Text, problem),
-        }
     }
 
     /// Shows the screen with this title, if the session has it.

@@ -50,6 +50,8 @@ pub enum Command {
     ShowKeys(Vec<u8>),
     /// Show the changes of the keys with a prefix.
     ShowChanges(Vec<u8>),
+    /// Show what takes the space under a prefix.
+    ShowSpace(Vec<u8>),
     /// Search all keys.
     FindKeys(String),
     /// Open the editor for a new key.

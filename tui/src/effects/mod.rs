@@ -22,12 +22,14 @@ use crate::messages::effect::Effect;
 use crate::messages::journal::describe;
 use crate::messages::key_search::KeySearch;
 use crate::messages::msg::{Msg, Reply, RequestId};
+use client::key_range::separator;
 use client::{Credentials, Failure, Pool, User, metrics};
 use clusters::{Clusters, reply};
 use futures::TryFutureExt as _;
 use operations::cluster::PollResult;
 use operations::edits::{EditContext, PlannedEdit, ReachOther, ShortEdit};
 use operations::journal::Journal;
+use operations::space::{self, SpaceRequest};
 use operations::{certificates, connection_test, history, maintenance, poll};
 use reads::with_rights;
 use snapshot::{OpenSnapshot, SaveSnapshot};
@@ -61,6 +63,8 @@ pub struct Executor {
     edits: EditContext,
     planned: Option<(RequestId, PlannedEdit)>,
     comparison: Option<AbortHandle>,
+    measuring: Option<AbortHandle>,
+    temporary_directory: PathBuf,
     /// The log files being followed.
     tails: HashMap<(String, PathBuf), AbortHandle>,
     clusters: Option<Arc<dyn Clusters>>,
@@ -79,6 +83,8 @@ pub struct ExecutorOptions {
     pub save_snapshot: Option<SaveSnapshot>,
     /// Time between two polls.
     pub refresh: Option<Duration>,
+    /// For large temporary files.
+    pub temporary_directory: PathBuf,
 }
 
 impl Executor {
@@ -89,8 +95,15 @@ impl Executor {
         credentials: Credentials,
         options: ExecutorOptions,
     ) -> Self {
-        let ExecutorOptions { cluster, journal, clusters, open_snapshot, save_snapshot, refresh } =
-            options;
+        let ExecutorOptions {
+            cluster,
+            journal,
+            clusters,
+            open_snapshot,
+            save_snapshot,
+            refresh,
+            ..
+        } = options;
         let every = refresh.unwrap_or(poll::ROUND);
         let pool = Arc::new(Pool::new(credentials));
         let poll_now = Arc::new(Notify::new());
@@ -100,6 +113,8 @@ impl Executor {
         let mut executor = Self {
             edits: EditContext { pool: pool.clone(), journal, cluster, others },
             comparison: None,
+            measuring: None,
+            temporary_directory: options.temporary_directory,
             pool,
             messages,
             poll_now,
@@ -283,6 +298,19 @@ impl Executor {
                 let _ = messages.send(Msg::Poll(PollResult::Certificates(found))).await;
                 Ok(Reply::CertificatesRead)
             }),
+            Effect::MeasureSpace(id, prefix) => {
+                stop(&mut self.measuring);
+                let (separator, directory) = (separator(), self.temporary_directory.clone());
+                let request = SpaceRequest { prefix, separator, estimate: false, directory };
+                self.measuring = Some(self.tasks.spawn(async move {
+                    // A report that is lost is followed by the next one.
+                    let report = |progress| drop(messages.try_send(Msg::Measuring(id, progress)));
+                    let space = space::measure(&pool, &request, report).await;
+                    let reply = space.map(|space| Reply::Space(Box::new(space)));
+                    let _ = messages.send(Msg::Reply(id, reply)).await;
+                }));
+            }
+            Effect::StopMeasuring => stop(&mut self.measuring),
             other => return Some(other),
         }
         None

@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     const CLUSTER: Mode = Mode::Screen("Cluster");
-    const SCREENS: [&str; 20] = [
+    const SCREENS: [&str; 21] = [
         "Cluster",
         "Keys",
         "Changes",
@@ -222,6 +222,7 @@ mod tests {
         "File",
         "Home",
         "Connection",
+        "Space",
     ];
 
     #[test]

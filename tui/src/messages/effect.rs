@@ -89,6 +89,9 @@ pub enum Effect {
     /// Compare two prefixes. Replaces the previous comparison.
     Compare(RequestId, Comparison),
     StopComparing,
+    /// Measure what takes the space under a prefix. Replaces the previous measurement.
+    MeasureSpace(RequestId, Vec<u8>),
+    StopMeasuring,
     /// Report changes under `prefix` from `revision` on. Replaces the previous watch.
     Watch {
         generation: u64,
@@ -241,6 +244,8 @@ impl Effect {
             | Self::ReadJournal(_)
             | Self::Compare(..)
             | Self::StopComparing
+            | Self::MeasureSpace(..)
+            | Self::StopMeasuring
             | Self::Get { .. }
             | Self::Count { .. }
             | Self::History { .. }

@@ -21,6 +21,7 @@ use operations::edits::{Compared, EditUpdate, KeyNow};
 use operations::history::{Deletions, KeyHistory, RecentChanges};
 use operations::journal::JournalEntry;
 use operations::maintenance::Answer;
+use operations::space::{Progress, Space};
 use protocol::timeline::Cell;
 
 pub type RequestId = u64;
@@ -42,6 +43,8 @@ pub enum Msg {
     /// News of an edit that was planned.
     Edit(RequestId, EditUpdate),
     Compared(RequestId, Compared),
+    /// How far a measurement of space is.
+    Measuring(RequestId, Progress),
     /// The text from the user's editor, or why there is none.
     TextEdited {
         id: RequestId,
@@ -169,6 +172,7 @@ pub enum Reply {
     AccessUnchanged,
     Metrics(Box<MetricsPage>),
     CertificatesRead,
+    Space(Box<Space>),
     Written {
         revision: i64,
     },

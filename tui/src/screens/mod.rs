@@ -26,6 +26,7 @@ pub mod links;
 pub mod logs;
 pub mod metrics;
 pub mod plan;
+pub mod space;
 
 use crate::cluster::shared::Shared;
 use crate::commands::{Entry, Outbox};
@@ -79,6 +80,7 @@ screens! {
     certificates: certificates::CertificatesScreen,
     file: file::FileScreen,
     plan: plan::PlanScreen,
+    space: space::SpaceScreen,
     home: home::HomeScreen,
     connection: connection::ConnectionScreen,
 }

@@ -29,6 +29,7 @@ use crate::screens::keys::past_tests::past;
 use crate::screens::links::tests::{linked, links};
 use crate::screens::metrics::tests::measured;
 use crate::screens::plan::member_tests::with_a_dead_member;
+use crate::screens::space::tests::hot_lease;
 use crate::testing::*;
 use crate::widgets::theme::{TONES, Theme};
 use base64::Engine;
@@ -140,6 +141,11 @@ fn cluster_healthy() {
 fn certificates() {
     check("cluster-certificate-expires", &mut expiring(5));
     check("certificates", expiring(5).press(&["C"]));
+}
+
+#[test]
+fn space() {
+    check("space", &mut hot_lease());
 }
 
 #[test]

@@ -83,7 +83,11 @@ async fn latest_versions(
     })
 }
 
-async fn present_revision(pool: &Pool, key: &[u8], serializable: bool) -> Result<i64, Failure> {
+pub(crate) async fn present_revision(
+    pool: &Pool,
+    key: &[u8],
+    serializable: bool,
+) -> Result<i64, Failure> {
     let request = RangeRequest {
         key: range_start(key).into(),
         count_only: true,
@@ -196,7 +200,7 @@ fn earlier(prefix: &[u8], later: i64, now: i64, first: i64) -> OlderDeletions {
 }
 
 /// The first revision that is still stored.
-async fn first_revision(
+pub(crate) async fn first_revision(
     pool: &Pool,
     key: &[u8],
     now: i64,

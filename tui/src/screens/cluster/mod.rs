@@ -157,6 +157,7 @@ impl Screen for ClusterScreen {
             ],
             (false, true) => vec![Action::Explain, Action::Backup, Action::FreeSpace],
         };
+        hints.push(Action::DiskUsage);
         if !shared.cluster.certificates.is_empty() {
             hints.push(Action::Certificates);
         }
@@ -171,6 +172,7 @@ impl Screen for ClusterScreen {
             | Action::Replace
             | Action::Backup
             | Action::Certificates
+            | Action::DiskUsage
             | Action::FreeSpace => true,
             _ if is_for_remote_members(action) => !shared.session.local,
             _ => shared.session.local,
@@ -185,6 +187,7 @@ impl Screen for ClusterScreen {
             Action::Refresh => out.send(Effect::PollNow),
             Action::Backup => out.run(Command::Show("Backup")),
             Action::Certificates => return out.run(Command::Show("Certificates")),
+            Action::DiskUsage => return out.run(Command::ShowSpace(Vec::new())),
             Action::Load => return toggle_load(shared, out),
             Action::FreeSpace => return out.run(Command::OpenPlan(PlanKind::FreeSpace)),
             Action::Explain | Action::Open => {

@@ -180,6 +180,7 @@ impl Screen for KeysScreen {
         }
         hints.extend([Action::Changes, Action::Past, Action::Format, Action::Jump, Action::Flat]);
         hints.extend([Action::EditOutside, Action::CopyValue, Action::SaveValue, Action::Parent]);
+        hints.push(Action::DiskUsage);
         hints
     }
 
@@ -217,6 +218,7 @@ impl Screen for KeysScreen {
                 out.send(Effect::PollNow);
             }
             Action::Changes => out.run(Command::ShowChanges(self.under_cursor())),
+            Action::DiskUsage => out.run(Command::ShowSpace(self.current_directory())),
             Action::WhoMay => out.run(Command::ShowAccess(self.range_under_cursor().to_string())),
             Action::Jump => self.ask_for_prefix(out),
             Action::Filter => self.ask_for_text(out),

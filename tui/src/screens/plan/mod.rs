@@ -301,6 +301,7 @@ impl Screen for PlanScreen {
 
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
         match &mut self.open {
+            _ if action == Action::DiskUsage => out.run(Command::ShowSpace(Vec::new())),
             Some(open) => open.act(shared, out, action),
             None => out.run(Command::Return),
         }

@@ -108,6 +108,12 @@ impl<R: Row> Table<R> {
         self.arrange(current, now);
     }
 
+    /// Takes the rows of another list. Only the order stays, and the cursor is on the first row.
+    pub fn replace(&mut self, rows: Vec<R>, now: Now) {
+        *self = Self { order: self.order, ..Self::default() };
+        self.set(rows, now);
+    }
+
     /// All rows, in the order in which they were given.
     pub fn rows(&self) -> &[R] {
         &self.rows

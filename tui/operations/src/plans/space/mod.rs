@@ -137,6 +137,10 @@ impl Plan for Space {
         let history = self.history().filter(|_| self.compacts());
         facts.extend(history);
         facts.extend(seen.cluster.rows().iter().map(|row| self.size(row)));
+        if self.kind == PlanKind::FreeSpace {
+            let text = "`z` in the terminal UI, or the command `du`, shows what takes the space.";
+            facts.push((Level::Dim, text.to_owned()));
+        }
 
         facts
     }

@@ -1,0 +1,33 @@
+//! Shows a screen with something chosen on it, for a command of another screen.
+
+use super::model::Model;
+use crate::widgets::theme::Tone;
+
+impl Model {
+    pub(super) fn show_access(&mut self, question: &str) {
+        self.screens.access.ask_about(question);
+        self.show("Access");
+    }
+
+    pub(super) fn explain_member(&mut self, name: String) {
+        self.screens.metrics.explain(name);
+        self.show("Metrics");
+    }
+
+    pub(super) fn show_logs(&mut self, node: Option<String>) {
+        self.screens.logs.show_node(node);
+        self.show("Logs");
+    }
+
+    pub(super) fn show_drill(&mut self, id: &str) {
+        match self.screens.drills.show_drill(&self.shared, id) {
+            Ok(()) => self.show("Drills"),
+            Err(problem) => self.out.notify(Tone::Text, problem),
+        }
+    }
+
+    pub(super) fn show_space(&mut self, prefix: Vec<u8>) {
+        self.screens.space.choose(prefix);
+        self.show("Space");
+    }
+}
