@@ -4,14 +4,13 @@
 //! reconnects can request the events it has missed. The latest events are kept in memory. Errors
 //! of the file are logged and never stop the supervisor.
 
-use std::{
-    collections::VecDeque,
-    fs::{File, OpenOptions},
-    io::Write,
-    os::unix::fs::OpenOptionsExt,
-    path::{Path, PathBuf},
-    time::SystemTime,
-};
+use protocol::EventKind;
+use std::collections::VecDeque;
+use std::fs::{File, OpenOptions};
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use protocol::ClusterEvent;
 use tokio::sync::broadcast;
@@ -53,12 +52,17 @@ impl EventLog {
         self.seq
     }
 
-    /// Records an event and sends it to subscribers.
+    /// Records a plain event.
     pub fn note(&mut self, node: Option<String>, text: String) {
+        self.record(EventKind::Plain, node, text);
+    }
+
+    /// Records an event and sends it to subscribers.
+    pub fn record(&mut self, kind: EventKind, node: Option<String>, text: String) {
         self.seq += 1;
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let unix_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-        let event = ClusterEvent { seq: self.seq, unix_ms, node, text };
+        let event = ClusterEvent { seq: self.seq, unix_ms, node, text, kind };
         tracing::info!(node = event.node.as_deref(), "{}", event.text);
         if let Some(file) = &mut self.file
             && let Ok(mut line) = serde_json::to_vec(&event)

@@ -1,7 +1,8 @@
 //! Finds out why a node process ended, from its exit status and the end of its log.
 //!
 //! Known log messages (our own node's and etcd's) become a sentence with the remedy. For any other
-//! exit the last error line of the log is shown.
+//! exit the last error line of the log is shown. Texts are compared here, because its log is all that an
+//! ended process leaves.
 
 /// How a process ended.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

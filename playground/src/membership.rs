@@ -16,7 +16,9 @@
 //! Some refusals are temporary and are retried: `unhealthy cluster`, until all peers have been
 //! connected for 5 s, and `can only promote a learner member which is in sync with leader`.
 
-use std::{collections::VecDeque, time::Duration};
+use client::{Failure, FailureKind};
+use std::collections::VecDeque;
+use std::time::Duration;
 
 use health::quorum;
 use protocol::{ClusterView, LinkFault, NodeState, Operation, Role};
@@ -67,7 +69,9 @@ pub enum StepResult {
     /// Done, or nothing had to be done.
     Done,
     /// etcd refused, with this error.
-    Refused(String),
+    Refused(Failure),
+    /// The hashes of members differ, perhaps only for now.
+    Unequal(String),
     /// No answer, or no leader.
     Unreachable(String),
     /// It failed, and a retry would not help.
@@ -257,10 +261,11 @@ impl MembershipChange {
                 self.resume(now)
             }
             StepResult::Failed(why) => self.fail(&why),
-            StepResult::Refused(why) => match retry_limit(&why) {
-                Some(retry_limit) => self.wait(&why, retry_limit, now),
-                None => self.fail(&why),
+            StepResult::Refused(failure) => match retry_limit(failure.kind) {
+                Some(retry_limit) => self.wait(&failure.text, retry_limit, now),
+                None => self.fail(&failure.text),
             },
+            StepResult::Unequal(why) => self.wait(&why, HEALTH_TIMEOUT, now),
             StepResult::Unreachable(why) => {
                 let retry_limit = match self.steps.front() {
                     Some(Step::Serve { .. }) => SERVE_TIMEOUT,
@@ -303,22 +308,15 @@ impl MembershipChange {
 }
 
 /// How long to retry after this error of etcd; `None` if a retry would not help.
-fn retry_limit(why: &str) -> Option<Duration> {
-    if why.contains("in sync with leader") {
-        return Some(CATCH_UP_TIMEOUT);
+fn retry_limit(kind: FailureKind) -> Option<Duration> {
+    use FailureKind::*;
+    match kind {
+        LearnerBehind => Some(CATCH_UP_TIMEOUT),
+        Unhealthy | NotStarted | TooManyLearners | NotLeader | FutureRevision => {
+            Some(HEALTH_TIMEOUT)
+        }
+        _ => kind.is_temporary().then_some(HEALTH_TIMEOUT),
     }
-    let transient = [
-        "unhealthy cluster",
-        "not enough started members",
-        "too many learner",
-        "no leader",
-        "leader changed",
-        "not leader",
-        "timed out",
-        "future revision",
-        "hashes differ",
-    ];
-    transient.iter().any(|text| why.contains(text)).then_some(HEALTH_TIMEOUT)
 }
 
 fn serves(view: &ClusterView, name: &str) -> bool {
@@ -398,6 +396,10 @@ mod tests {
             capabilities: Vec::new(),
             links: Vec::new(),
         }
+    }
+
+    fn refused_with(message: &str) -> StepResult {
+        StepResult::Refused(tonic::Status::failed_precondition(message).into())
     }
 
     fn seconds(seconds: u64) -> Duration {
@@ -495,7 +497,7 @@ mod tests {
     fn the_five_second_rule_is_waited_out_with_a_countdown() {
         let mut procedure = MembershipChange::grow(&view(3, 3), &["n4".into()]).unwrap();
         assert!(matches!(procedure.resume(seconds(0)), Next::Do(Step::Add { .. })));
-        let refused = || StepResult::Refused("etcdserver: unhealthy cluster".into());
+        let refused = || refused_with("etcdserver: unhealthy cluster");
         let Next::Wait { until, note } = procedure.answer(refused(), seconds(0)) else { panic!() };
         assert_eq!(until, PAUSE);
         assert!(note.unwrap().contains("retrying for up to 31 s"));
@@ -515,7 +517,7 @@ mod tests {
     fn patience_ends() {
         let mut procedure = MembershipChange::grow(&view(3, 3), &["n4".into()]).unwrap();
         procedure.resume(seconds(0));
-        let refused = || StepResult::Refused("etcdserver: unhealthy cluster".into());
+        let refused = || refused_with("etcdserver: unhealthy cluster");
         assert!(matches!(procedure.answer(refused(), seconds(29)), Next::Wait { .. }));
         let Next::Finished(Err(why)) = procedure.answer(refused(), seconds(30)) else { panic!() };
         assert!(why.contains("add n4 as a learner") && why.contains("waited 30 s"), "{why}");
@@ -529,9 +531,9 @@ mod tests {
             procedure.answer(StepResult::Done, seconds(now));
         }
         let behind = "etcdserver: can only promote a learner member which is in sync with leader";
-        let next = procedure.answer(StepResult::Refused(behind.into()), seconds(200));
+        let next = procedure.answer(refused_with(behind), seconds(200));
         assert!(matches!(next, Next::Wait { .. }), "{next:?}");
-        let next = procedure.answer(StepResult::Refused(behind.into()), seconds(329));
+        let next = procedure.answer(refused_with(behind), seconds(329));
         assert!(matches!(next, Next::Finished(Err(_))), "{next:?}");
     }
 
@@ -539,8 +541,8 @@ mod tests {
     fn a_refusal_that_will_not_change_ends_it_at_once() {
         let mut procedure = MembershipChange::replace(&view(3, 3), "n2").unwrap();
         procedure.resume(seconds(0));
-        let next = procedure
-            .answer(StepResult::Refused("etcdserver: Peer URLs already exists".into()), seconds(0));
+        let next =
+            procedure.answer(refused_with("etcdserver: Peer URLs already exists"), seconds(0));
         assert!(matches!(next, Next::Finished(Err(_))), "{next:?}");
     }
 
@@ -550,7 +552,7 @@ mod tests {
         assert!(matches!(procedure.resume(seconds(0)), Next::Do(Step::MoveAway { .. })));
         let next = procedure.answer(StepResult::Done, seconds(0));
         assert!(matches!(next, Next::Do(Step::Remove { .. })), "{next:?}");
-        let refused = StepResult::Refused("etcdserver: permission denied".into());
+        let refused = refused_with("etcdserver: permission denied");
         assert!(matches!(procedure.answer(refused, seconds(0)), Next::Finished(Err(_))));
     }
 

@@ -101,11 +101,22 @@ impl Connector {
         self.grpc.presented(&url, within).await.map_err(|error| explain(&url, error).failure)
     }
 
-    /// Reads a page of a member over HTTP, such as `/metrics` or `/health`.
+    /// A connector without TLS files, for the members of a local cluster.
+    pub fn local(dial_timeout: Duration) -> Self {
+        let options = ConnectOptions { dial_timeout: Some(dial_timeout), ..Default::default() };
+        Self { options, ..Self::default() }
+    }
+
+    /// Reads a page of a member over HTTP, such as `/metrics`. `/health` is also returned with the
+    /// status 503, since it says why the member is not healthy.
     pub async fn page(&self, url: &str, path: &str, within: Duration) -> Result<Vec<u8>, Failure> {
         let url =
             Url::parse(url).map_err(|it| Failure::new(FailureKind::Address, it.to_string()))?;
         let page = self.pages.read_page(&url, path, PAGE_BYTES_MAX, within).await;
+        let page = page.or_else(|error| match error {
+            PageError::Status(status, body) if status == 503 && path == "/health" => Ok(body),
+            error => Err(error),
+        });
         page.map(Vec::from).map_err(|error| match error {
             PageError::Dial(error) => explain(&url, error).failure,
             PageError::Late => Failure::new(FailureKind::Timeout, error.to_string()),

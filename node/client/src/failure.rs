@@ -175,9 +175,22 @@ impl Failure {
         Self { kind, text: text.into() }
     }
 
+    /// Like `from`, but an error of the member keeps its own words. Drills quote them.
+    pub fn verbatim(status: Status) -> Self {
+        let failure = Self::from(&status);
+        let is_replaced = failure.kind.sentence() == Some(&failure.text);
+        if is_replaced { Self::new(failure.kind, status.message()) } else { failure }
+    }
+
     /// A refusal of this program, or a mistake in a file.
     pub fn local(text: impl Into<String>) -> Self {
         Self::new(FailureKind::Local, text)
+    }
+}
+
+impl From<Failure> for String {
+    fn from(failure: Failure) -> Self {
+        failure.text
     }
 }
 
@@ -301,6 +314,15 @@ pub async fn within<T>(
 
 pub(crate) fn late(limit: Duration) -> Failure {
     Failure::new(FailureKind::Timeout, format!("no answer within {:.1} s", limit.as_secs_f32()))
+}
+
+/// Runs several calls, or a read of a stream, with one deadline.
+pub async fn in_time<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let late = |_| Err(Failure::new(FailureKind::Timeout, format!("no answer within {limit:?}")));
+    tokio::time::timeout(limit, work).await.unwrap_or_else(late)
 }
 
 #[cfg(test)]

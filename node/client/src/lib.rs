@@ -5,7 +5,7 @@
 //! Connector    dials, with TLS
 //!   Wire       one connection, whose calls carry the token of a Session
 //!     Pool     the connections to one cluster: which to use, and how long to wait
-//!       keys, pages, members, rights, metrics
+//!       keys, pages, watch, members, rights, metrics
 //! ```
 //!
 //! Invariant: every error is a [`Failure`], whose kind says whether the call may have been applied.
@@ -26,9 +26,10 @@ pub mod metrics;
 pub mod pages;
 pub mod pool;
 pub mod rights;
+pub mod watch;
 
 pub use connector::{ConnectOptions, Connector};
 pub use credentials::{Credentials, user_of_token};
-pub use failure::{Failure, FailureKind, within};
+pub use failure::{Failure, FailureKind, in_time, within};
 pub use login::{Session, User, Wire};
 pub use pool::Pool;

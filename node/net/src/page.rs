@@ -25,7 +25,7 @@ pub enum PageError {
     #[error("no answer over HTTP/1.1: {0}")]
     Http(String),
     #[error("HTTP status {0}")]
-    Status(StatusCode),
+    Status(StatusCode, Bytes),
     #[error("the page has more than {0} bytes")]
     TooLong(usize),
 }
@@ -52,10 +52,14 @@ impl Dialer {
             let request = Request::get(path).header(header::HOST, host);
             let request = request.body(Full::<Bytes>::default()).map_err(http)?;
             let response = sender.send_request(request).await.map_err(http)?;
-            if response.status() != StatusCode::OK {
-                return Err(PageError::Status(response.status()));
-            }
+            let status = response.status();
             let body = Limited::new(response.into_body(), most).collect().await;
+            if status != StatusCode::OK {
+                return Err(PageError::Status(
+                    status,
+                    body.map(|it| it.to_bytes()).unwrap_or_default(),
+                ));
+            }
             let body = body.map_err(|error| match error.is::<LengthLimitError>() {
                 true => PageError::TooLong(most),
                 false => http(error),
@@ -100,7 +104,7 @@ mod tests {
         let broken = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhel";
         assert!(matches!(read(broken).await, Err(PageError::Http(_))));
         let missing = "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n";
-        assert!(matches!(read(missing).await, Err(PageError::Status(StatusCode::NOT_FOUND))));
+        assert!(matches!(read(missing).await, Err(PageError::Status(StatusCode::NOT_FOUND, _))));
         assert!(matches!(read("PRI * HTTP/2.0\r\n\r\n").await, Err(PageError::Http(_))));
     }
 }

@@ -24,11 +24,14 @@ where
         }
         answer.push(stream.read_u8().await?);
     }
-    let line = answer.split(|byte| *byte == b'\r').next().unwrap_or_default();
-    let line = String::from_utf8_lossy(line);
-    match line.split(' ').nth(1) {
-        Some(status) if status.starts_with('2') => Ok(()),
-        _ => Err(io::Error::other(format!("the proxy responded with {line:?}"))),
+    let mut headers = [httparse::EMPTY_HEADER; 64];
+    let mut response = httparse::Response::new(&mut headers);
+    match response.parse(&answer).ok().and(response.code.zip(response.reason)) {
+        Some((200..300, _)) => Ok(()),
+        Some((code, why)) => {
+            Err(io::Error::other(format!("the proxy responded with {code} {why}")))
+        }
+        None => Err(io::Error::other("the proxy's response is not HTTP/1")),
     }
 }
 

@@ -129,7 +129,7 @@ impl tower::Service<Request<Body>> for Loopback {
     }
 }
 
-/// Part of tonic's error text for a message over the limit.
+/// Part of tonic's error text for a message over the limit. Only that text has the two sizes.
 const TOO_LARGE: &str = "decoded message length too large: found ";
 
 /// Replaces tonic's error for a request message over the limit by etcd's.

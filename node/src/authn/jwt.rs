@@ -4,6 +4,9 @@
 //! other programs, and a single token cannot be revoked. The auth revision in the token invalidates
 //! it: after a change of users or roles, requests for keys with older tokens are refused.
 //!
+//! The crate `jsonwebtoken` (version 12) is not used: it has no ES512, and reads no SEC1 keys (`EC PRIVATE
+//! KEY`, as `openssl ecparam` writes them). etcd takes both.
+//!
 //! # Invariant
 //! A token is accepted only if it is signed with the configured method. The method in its header is
 //! compared with that one, never used to choose the verification.

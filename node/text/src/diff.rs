@@ -1,5 +1,9 @@
-//! Line diff: the fewest lines that have to be removed and added to get from one text to another
-//! (Myers, 1986).
+//! Line diff: the lines that have to be removed and added to get from one text to another.
+//!
+//! The search of `similar` is bounded without a clock, so the same texts always give the same diff.
+
+use similar::{Algorithm, DiffTag, capture_diff_slices};
+use std::hash::Hash;
 
 /// A line of a diff, by its index in the texts that have it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -9,29 +13,16 @@ pub enum Line {
     Added(usize),
 }
 
-/// Texts with more differences are not compared line by line, which would take too long.
-const DIFFERENCES_MOST: usize = 600;
-
 /// Compares two texts. Lines that replace each other are shown as removed ones, then added ones.
-pub fn compare<T: PartialEq>(old: &[T], new: &[T]) -> Vec<Line> {
-    let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let rest = old.len().min(new.len()) - head;
-    let ends = old.iter().rev().zip(new.iter().rev());
-    let tail = ends.take(rest).take_while(|(a, b)| a == b).count();
-    let (old_end, new_end) = (old.len() - tail, new.len() - tail);
-    let mut lines: Vec<Line> = (0..head).map(|at| Line::Same { old: at, new: at }).collect();
-    match middle(&old[head..old_end], &new[head..new_end]) {
-        Some(middle) => lines.extend(middle.into_iter().map(|line| match line {
-            Line::Same { old, new } => Line::Same { old: old + head, new: new + head },
-            Line::Removed(at) => Line::Removed(at + head),
-            Line::Added(at) => Line::Added(at + head),
-        })),
-        None => {
-            lines.extend((head..old_end).map(Line::Removed));
-            lines.extend((head..new_end).map(Line::Added));
+pub fn compare<T: Eq + Hash>(old: &[T], new: &[T]) -> Vec<Line> {
+    let mut lines = Vec::new();
+    for step in capture_diff_slices(Algorithm::Myers, old, new) {
+        let (tag, old, new) = step.as_tag_tuple();
+        match tag {
+            DiffTag::Equal => lines.extend(old.zip(new).map(|(old, new)| Line::Same { old, new })),
+            _ => lines.extend(old.map(Line::Removed).chain(new.map(Line::Added))),
         }
     }
-    lines.extend((0..tail).map(|at| Line::Same { old: old_end + at, new: new_end + at }));
     for block in lines.chunk_by_mut(|a, b| is_same(a) == is_same(b)) {
         block.sort_by_key(|line| matches!(line, Line::Added(_)));
     }
@@ -40,65 +31,6 @@ pub fn compare<T: PartialEq>(old: &[T], new: &[T]) -> Vec<Line> {
 
 fn is_same(line: &Line) -> bool {
     matches!(line, Line::Same { .. })
-}
-
-/// The shortest way from `old` to `new`; `None` if it is too long.
-///
-/// `reached[d][i]` is how far in `old` one gets with `d` differences on the diagonal `2 * i - d`. A
-/// diagonal is the number of lines used of `old` less those of `new`.
-fn middle<T: PartialEq>(old: &[T], new: &[T]) -> Option<Vec<Line>> {
-    let (old_len, new_len) = (old.len() as isize, new.len() as isize);
-    let mut reached: Vec<Vec<isize>> = Vec::new();
-    for differences in 0..=DIFFERENCES_MOST {
-        let mut row = Vec::with_capacity(differences + 1);
-        for index in 0..=differences {
-            let mut x = reached.last().map_or(0, |before| step(before, index).0);
-            let diagonal = 2 * index as isize - differences as isize;
-            let mut y = x - diagonal;
-            while x < old_len && y < new_len && old[x as usize] == new[y as usize] {
-                (x, y) = (x + 1, y + 1);
-            }
-            row.push(x);
-            if x == old_len && y == new_len {
-                return Some(way_back(&reached, (x, y), index));
-            }
-        }
-        reached.push(row);
-    }
-    None
-}
-
-/// The place before the lines that are the same, and whether a line was removed to get there. The
-/// other way is to add one.
-fn step(before: &[isize], index: usize) -> (isize, bool) {
-    let by_removing = index.checked_sub(1).and_then(|left| before.get(left)).map(|x| x + 1);
-    match (by_removing, before.get(index)) {
-        (Some(removed), Some(added)) if removed <= *added => (*added, false),
-        (Some(removed), _) => (removed, true),
-        (None, added) => (added.copied().unwrap_or_default(), false),
-    }
-}
-
-fn way_back(reached: &[Vec<isize>], end: (isize, isize), mut index: usize) -> Vec<Line> {
-    let (mut x, mut y) = end;
-    let mut lines = Vec::new();
-    // Before the first difference, all lines are the same.
-    for before in reached.iter().rev().map(Some).chain([None]) {
-        let (from, removed) = before.map_or((0, false), |before| step(before, index));
-        while x > from {
-            (x, y) = (x - 1, y - 1);
-            lines.push(Line::Same { old: x as usize, new: y as usize });
-        }
-        if removed {
-            (x, index) = (x - 1, index - 1);
-            lines.push(Line::Removed(x as usize));
-        } else if before.is_some() {
-            y -= 1;
-            lines.push(Line::Added(y as usize));
-        }
-    }
-    lines.reverse();
-    lines
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The clients of all workloads except `watch`: each sends one call after another.
 
+use client::{Failure, FailureKind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use proto::etcdserverpb::{
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::Streaming;
 
 use crate::measurement::Measurement;
 use crate::workload::Workload;
@@ -50,7 +51,7 @@ struct Lease {
 }
 
 /// Prepares all clients; those of the lease workload get a lease each.
-pub async fn open(run: &Arc<Measurement>, wires: &[Wire]) -> Result<Vec<Client>, Status> {
+pub async fn open(run: &Arc<Measurement>, wires: &[Wire]) -> Result<Vec<Client>, Failure> {
     let wires = wires.iter().cycle().take(run.options.clients as usize);
     let clients = wires.map(|wire| async {
         let mut client = Client::new(run, wire);
@@ -90,21 +91,18 @@ impl Client {
         while let Some(start) = run.pacer.next().await {
             match run.within(self.call()).await {
                 Ok(operation) => run.answered(operation, start),
-                Err(status) => run.failed(&status).await,
+                Err(failure) => run.failed(&failure).await,
             }
         }
         self
     }
 
     /// One call; returns its operation.
-    async fn call(&mut self) -> Result<usize, Status> {
+    async fn call(&mut self) -> Result<usize, Failure> {
         match self.run.options.workload {
             // The clients of `watch` do not come here.
             Workload::Put | Workload::Watch => self.put().await?,
-            Workload::Failover => match tokio::time::timeout(FAILOVER_TIMEOUT, self.put()).await {
-                Ok(answer) => answer?,
-                Err(_) => return Err(Status::deadline_exceeded("given up after 250 ms")),
-            },
+            Workload::Failover => client::in_time(FAILOVER_TIMEOUT, self.put()).await?,
             Workload::Get => self.get().await?,
             Workload::Range => self.range().await?,
             Workload::Txn => self.txn().await?,
@@ -126,17 +124,18 @@ impl Client {
         PutRequest { key, value, ..PutRequest::default() }
     }
 
-    async fn put(&mut self) -> Result<(), Status> {
+    async fn put(&mut self) -> Result<(), Failure> {
         let request = self.random_put();
-        self.kv.put(request).await.map(drop)
+        self.kv.put(request).await?;
+        Ok(())
     }
 
-    async fn get(&mut self) -> Result<(), Status> {
+    async fn get(&mut self) -> Result<(), Failure> {
         let (key, serializable) = (self.run.keys.random(), self.run.options.serializable);
         self.read(RangeRequest { key, serializable, ..RangeRequest::default() }, 1).await
     }
 
-    async fn range(&mut self) -> Result<(), Status> {
+    async fn range(&mut self) -> Result<(), Failure> {
         let keys = &self.run.keys;
         let count = self.run.options.range_keys.min(keys.count);
         let first = rand::random_range(0..=keys.count - count);
@@ -150,14 +149,17 @@ impl Client {
     }
 
     /// Reads keys that exist. An answer without them is an error.
-    async fn read(&mut self, request: RangeRequest, count: u64) -> Result<(), Status> {
+    async fn read(&mut self, request: RangeRequest, count: u64) -> Result<(), Failure> {
         match self.kv.range(request).await?.get_ref().kvs.len() as u64 {
             found if found == count => Ok(()),
-            _ => Err(Status::data_loss("a key that was written is missing in the answer")),
+            _ => Err(Failure::new(
+                FailureKind::Unclear,
+                "a key that was written is missing in the answer",
+            )),
         }
     }
 
-    async fn txn(&mut self) -> Result<(), Status> {
+    async fn txn(&mut self) -> Result<(), Failure> {
         let put = self.random_put();
         let exists = Compare {
             result: CompareResult::Greater.into(),
@@ -171,11 +173,13 @@ impl Client {
             TxnRequest { compare: vec![exists], success: vec![put], ..TxnRequest::default() };
         match self.kv.txn(request).await?.get_ref().succeeded {
             true => Ok(()),
-            false => Err(Status::data_loss("a key that was written does not exist")),
+            false => {
+                Err(Failure::new(FailureKind::Unclear, "a key that was written does not exist"))
+            }
         }
     }
 
-    async fn renew(&mut self) -> Result<(), Status> {
+    async fn renew(&mut self) -> Result<(), Failure> {
         // Taken out, so that a stream whose answer did not come in time is not used again: the late
         // answer would count for the next call.
         let mut lease = match self.lease.take() {
@@ -189,31 +193,31 @@ impl Client {
 }
 
 impl Lease {
-    async fn open(wire: &Wire) -> Result<Self, Status> {
+    async fn open(wire: &Wire) -> Result<Self, Failure> {
         let mut client = LeaseClient::new(wire.clone());
         let granted = client.lease_grant(LeaseGrantRequest { ttl: TTL, id: 0 }).await?;
         let id = granted.into_inner().id;
         let (requests, queue) = mpsc::channel(1);
         // etcd opens its side of the stream with the first answer, so a request must be under way.
         let first = requests.send(LeaseKeepAliveRequest { id });
-        first.await.map_err(|_| Status::unavailable("the stream has ended"))?;
+        first.await.map_err(|_| Failure::new(FailureKind::Broken, "the stream has ended"))?;
         let answers = client.lease_keep_alive(ReceiverStream::new(queue)).await?.into_inner();
         let mut lease = Self { id, requests, answers };
         lease.renewed().await?;
         Ok(lease)
     }
 
-    async fn renew(&mut self) -> Result<(), Status> {
+    async fn renew(&mut self) -> Result<(), Failure> {
         let sent = self.requests.send(LeaseKeepAliveRequest { id: self.id }).await;
-        sent.map_err(|_| Status::unavailable("the stream has ended"))?;
+        sent.map_err(|_| Failure::new(FailureKind::Broken, "the stream has ended"))?;
         self.renewed().await
     }
 
-    async fn renewed(&mut self) -> Result<(), Status> {
+    async fn renewed(&mut self) -> Result<(), Failure> {
         match self.answers.message().await? {
             Some(answer) if answer.ttl > 0 => Ok(()),
-            Some(_) => Err(Status::not_found("the lease has expired")),
-            None => Err(Status::unavailable("the stream has ended")),
+            Some(_) => Err(Failure::new(FailureKind::NoSuchLease, "the lease has expired")),
+            None => Err(Failure::new(FailureKind::Broken, "the stream has ended")),
         }
     }
 }

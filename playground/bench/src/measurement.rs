@@ -1,5 +1,6 @@
 //! The state that all clients of a run share.
 
+use client::Failure;
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -77,23 +78,19 @@ impl Measurement {
     }
 
     /// Waits for an answer, at most as long as the options allow.
-    pub async fn within<T>(
+    pub fn within<T>(
         &self,
-        call: impl Future<Output = Result<T, Status>>,
-    ) -> Result<T, Status> {
-        let limit = self.options.timeout;
-        tokio::time::timeout(limit, call).await.unwrap_or_else(|_| {
-            let text = format!("no answer within {}", time(limit.as_secs_f64() * 1e6));
-            Err(Status::deadline_exceeded(text))
-        })
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> impl Future<Output = Result<T, Failure>> {
+        client::in_time(self.options.timeout, work)
     }
 
     /// [`Self::within`] for a unary call.
     pub async fn answer<T>(
         &self,
         call: impl Future<Output = Result<Response<T>, Status>>,
-    ) -> Result<T, Status> {
-        self.within(call).await.map(Response::into_inner)
+    ) -> Result<T, Failure> {
+        client::within(self.options.timeout, call).await
     }
 
     /// Records a call that was answered now.
@@ -102,8 +99,8 @@ impl Measurement {
     }
 
     /// Records a failed call, and pauses its client if necessary.
-    pub async fn failed(&self, status: &Status) {
-        self.recorder.lock().failed(&kind(status), 1, self.pacer.elapsed());
+    pub async fn failed(&self, failure: &Failure) {
+        self.recorder.lock().failed(&kind(failure), 1, self.pacer.elapsed());
         if !self.pacer.has_rate() {
             tokio::time::sleep(ERROR_PAUSE).await;
         }
@@ -138,10 +135,10 @@ impl Measurement {
 }
 
 /// What errors are counted by.
-pub fn kind(status: &Status) -> String {
+pub fn kind(failure: &Failure) -> String {
     const LENGTH_MAX: usize = 100;
-    match status.message() {
-        "" => status.code().description().to_owned(),
+    match failure.text.as_str() {
+        "" => format!("{:?}", failure.kind),
         text => text[..text.floor_char_boundary(LENGTH_MAX)].to_owned(),
     }
 }

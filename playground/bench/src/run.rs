@@ -1,8 +1,10 @@
 //! One run: checks the connections, creates the keys, measures, and deletes the keys.
 
+use client::{Failure, FailureKind};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use client::Wire;
@@ -14,7 +16,6 @@ use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestO
 use protocol::NodeState;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tonic::{Code, Status};
 
 use crate::measurement::{Measurement, kind};
 use crate::report::Report;
@@ -89,11 +90,11 @@ impl<'a> Target<'a> {
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
     /// A member does not answer, or refuses this user.
-    #[error("{endpoint}: {}", status.message())]
-    Member { endpoint: String, status: Status },
+    #[error("{endpoint}: {failure}")]
+    Member { endpoint: String, failure: Failure },
     /// The clients cannot do what the workload needs.
-    #[error("the clients cannot start: {}", .0.message())]
-    Clients(Status),
+    #[error("the clients cannot start: {0}")]
+    Clients(Failure),
     #[error("cannot start a thread: {0}")]
     Thread(#[from] io::Error),
     /// A local cluster did not start or stop.
@@ -154,7 +155,7 @@ fn whole_run<'a>(
         let measured = measure(run, connections, killer).await;
         let deleted = delete_keys(run, connections).await;
         let mut report = measured?;
-        report.keys_left = deleted.err().map(|status| (run.keys.prefix.clone(), kind(&status)));
+        report.keys_left = deleted.err().map(|failure| (run.keys.prefix.clone(), kind(&failure)));
         Ok(report)
     })
 }
@@ -165,13 +166,13 @@ async fn reach(run: &Measurement, connections: &[Connection]) -> Result<(), Benc
     let reads = connections.iter().map(|connection| async {
         let request = RangeRequest { key: run.keys.key(0), ..RangeRequest::default() };
         let answer = run.answer(KvClient::new(connection.wire.clone()).range(request)).await;
-        answer.map(drop).map_err(|status| refused(connection, status))
+        answer.map(drop).map_err(|failure| refused(connection, failure))
     });
     join_all(reads).await.into_iter().collect()
 }
 
-fn refused(connection: &Connection, status: Status) -> BenchError {
-    BenchError::Member { endpoint: connection.endpoint.clone(), status }
+fn refused(connection: &Connection, failure: Failure) -> BenchError {
+    BenchError::Member { endpoint: connection.endpoint.clone(), failure }
 }
 
 async fn measure(
@@ -225,9 +226,9 @@ async fn create_keys(run: &Measurement, connections: &[Connection]) -> Result<()
             }
             let success = (from..count.min(from + batch)).map(|number| put(run, number)).collect();
             let request = TxnRequest { success, ..TxnRequest::default() };
-            if let Err(status) = run.answer(kv.txn(request)).await {
+            if let Err(failure) = run.answer(kv.txn(request)).await {
                 next.store(count, Relaxed);
-                return Err(refused(connection, status));
+                return Err(refused(connection, failure));
             }
         }
     });
@@ -241,7 +242,7 @@ fn put(run: &Measurement, number: u64) -> RequestOp {
 }
 
 /// Deletes the keys in parts, and at last whatever is left below the prefix.
-async fn delete_keys(run: &Measurement, connections: &[Connection]) -> Result<(), Status> {
+async fn delete_keys(run: &Measurement, connections: &[Connection]) -> Result<(), Failure> {
     let writes_all = !matches!(run.options.workload, Workload::Watch | Workload::Lease);
     let count = if writes_all { run.keys.count } else { 0 };
     for from in (0..count).step_by(DELETED_KEYS as usize) {
@@ -257,16 +258,17 @@ async fn delete(
     run: &Measurement,
     connections: &[Connection],
     request: DeleteRangeRequest,
-) -> Result<(), Status> {
+) -> Result<(), Failure> {
     let deadline = Instant::now() + DELETE_TIMEOUT;
-    let mut last = Status::unavailable("there is no connection");
+    let mut last = Failure::new(FailureKind::Broken, "there is no connection");
     for connection in connections.iter().cycle() {
         let mut kv = KvClient::new(connection.wire.clone());
         match run.answer(kv.delete_range(request.clone())).await {
             Ok(_) => return Ok(()),
-            Err(status) => last = status,
+            Err(failure) => last = failure,
         }
-        let is_final = matches!(last.code(), Code::PermissionDenied | Code::Unauthenticated);
+        let is_final =
+            matches!(last.kind, FailureKind::Denied | FailureKind::Login | FailureKind::Anonymous);
         if is_final || Instant::now() >= deadline {
             break;
         }

@@ -3,21 +3,20 @@
 //! A value begins with the time of its put, so that each client knows the latency of an event from
 //! the event alone. Without a rate, the next put follows when all clients have the event.
 
+use client::Failure;
+use client::watch::Watch;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use client::Wire;
 use futures::future::join_all;
 use proto::etcdserverpb::kv_client::KvClient;
-use proto::etcdserverpb::watch_client::WatchClient;
-use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use proto::etcdserverpb::{PutRequest, WatchCreateRequest};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio_stream::StreamExt as _;
-use tonic::{Status, Streaming};
 
 use crate::measurement::Measurement;
 
@@ -50,29 +49,19 @@ impl Arrivals {
 }
 
 /// Opens a watch for each client.
-pub async fn open(
-    run: &Arc<Measurement>,
-    wires: &[Wire],
-) -> Result<Vec<Streaming<WatchResponse>>, Status> {
+pub async fn open(run: &Arc<Measurement>, wires: &[Wire]) -> Result<Vec<Watch>, Failure> {
     let wires = wires.iter().cycle().take(run.options.clients as usize);
-    join_all(wires.map(|wire| run.within(watch(run.keys.key(0), wire)))).await.into_iter().collect()
+    join_all(wires.map(|wire| run.within(watch(run, wire)))).await.into_iter().collect()
 }
 
-async fn watch(key: Bytes, wire: &Wire) -> Result<Streaming<WatchResponse>, Status> {
-    let create = WatchCreateRequest { key, ..WatchCreateRequest::default() };
-    let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    // The watch ends with the stream of requests, so this one does not end.
-    let requests = tokio_stream::once(create).chain(tokio_stream::pending());
-    let mut events = WatchClient::new(wire.clone()).watch(requests).await?.into_inner();
-    match events.message().await? {
-        Some(answer) if answer.created && !answer.canceled => Ok(events),
-        Some(answer) => Err(Status::failed_precondition(answer.cancel_reason)),
-        None => Err(Status::unavailable("the watch has ended")),
-    }
+async fn watch(run: &Measurement, wire: &Wire) -> Result<Watch, Failure> {
+    let create = WatchCreateRequest { key: run.keys.key(0), ..WatchCreateRequest::default() };
+    let mut watch = Watch::open(wire.clone(), vec![create], run.options.timeout).await?;
+    client::watch::cancelled(&watch.next().await?).map_or(Ok(watch), Err)
 }
 
 /// Puts the key until the end of the run, and waits for the last events.
-pub async fn send(run: &Arc<Measurement>, watches: Vec<Streaming<WatchResponse>>, wire: &Wire) {
+pub async fn send(run: &Arc<Measurement>, watches: Vec<Watch>, wire: &Wire) {
     let arrivals = Arc::<Arrivals>::default();
     let clients = watches.len() as u64;
     let following = watches.into_iter().map(|it| follow(run.clone(), arrivals.clone(), it));
@@ -83,9 +72,9 @@ pub async fn send(run: &Arc<Measurement>, watches: Vec<Streaming<WatchResponse>>
         let put = PutRequest { key: run.keys.key(0), value, ..PutRequest::default() };
         // Before the put, because events can arrive before its answer.
         arrivals.expected.fetch_add(clients, Relaxed);
-        if let Err(status) = run.answer(kv.put(put)).await {
+        if let Err(failure) = run.answer(kv.put(put)).await {
             arrivals.expected.fetch_sub(clients, Relaxed);
-            run.failed(&status).await;
+            run.failed(&failure).await;
         } else if !run.pacer.has_rate() {
             // Events that never come are counted at the end.
             let _ = tokio::time::timeout(run.options.timeout, arrivals.complete()).await;
@@ -101,13 +90,9 @@ pub async fn send(run: &Arc<Measurement>, watches: Vec<Streaming<WatchResponse>>
     drop(following);
 }
 
-async fn follow(
-    run: Arc<Measurement>,
-    arrivals: Arc<Arrivals>,
-    mut events: Streaming<WatchResponse>,
-) {
+async fn follow(run: Arc<Measurement>, arrivals: Arc<Arrivals>, mut events: Watch) {
     // The events after the end of a stream are missing in the count, which reports them.
-    while let Ok(Some(response)) = events.message().await {
+    while let Ok(response) = events.next().await {
         let values = response.events.iter().filter_map(|event| event.kv.as_ref());
         for start in values.filter_map(|kv| start_of(&kv.value)) {
             run.answered(0, start);

@@ -106,11 +106,6 @@ impl Committed {
             .map(|(revision, events)| (*revision, events.as_slice()))
     }
 
-    /// Whether anything was written at this revision.
-    pub fn is_written(&self, revision: i64) -> bool {
-        self.events.contains_key(&revision)
-    }
-
     /// The key at a revision.
     pub fn pair_at(&self, key: &str, revision: i64) -> Option<&Pair> {
         let versions = self.keys.get(key)?;

@@ -6,6 +6,8 @@
 
 /// Longest head.
 pub const HEAD_MAX: usize = 64 << 10;
+/// Members send about ten.
+const HEADERS_MAX: usize = 100;
 
 /// A request to the proxy.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -46,17 +48,11 @@ pub fn length(bytes: &[u8]) -> Option<usize> {
 /// Parses the head of a request.
 pub fn parse(head: &[u8]) -> Result<ProxyRequest, Refused> {
     let bad = |why: &str| Refused("400 Bad Request", why.to_owned());
-    let text = std::str::from_utf8(head).map_err(|_| bad("the request is not text"))?;
-    let (line, headers) = text.split_once("\r\n").unwrap_or((text, ""));
-    let mut words = line.split(' ');
-    let (Some(method), Some(target), Some(version), None) =
-        (words.next(), words.next(), words.next(), words.next())
-    else {
-        return Err(bad("the request line is not METHOD URL VERSION"));
-    };
-    if !version.starts_with("HTTP/1.") {
-        return Err(bad("the request is not HTTP/1"));
-    }
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut request = httparse::Request::new(&mut headers);
+    request.parse(head).map_err(|error| bad(&format!("the request is not HTTP/1: {error}")))?;
+    let ((method, target), version) = (request.method.zip(request.path).zip(request.version))
+        .ok_or_else(|| bad("the request is incomplete"))?;
     if method == "CONNECT" {
         return Ok(ProxyRequest { port: port(target)?, forward: None });
     }
@@ -67,34 +63,34 @@ pub fn parse(head: &[u8]) -> Result<ProxyRequest, Refused> {
         Some(at) => rest.split_at(at),
         None => (rest, "/"),
     };
-    let head = last_of_connection(&format!("{method} {path} {version}"), headers);
+    let head = last_of_connection(&format!("{method} {path} HTTP/1.{version}"), request.headers);
     let is_fetch = method == "GET" || method == "HEAD";
     Ok(ProxyRequest { port: port(authority)?, forward: Some(Forward { head, is_fetch }) })
 }
 
 /// The rewritten head of a response, and whether another head follows (after `100 Continue`).
 pub fn answer(head: &[u8]) -> Option<(Vec<u8>, bool)> {
-    let text = std::str::from_utf8(head).ok()?;
-    let (line, headers) = text.split_once("\r\n")?;
-    let status = line.strip_prefix("HTTP/1.")?.split(' ').nth(1)?;
-    if status.starts_with('1') {
-        return Some((head.to_vec(), status != "101"));
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut response = httparse::Response::new(&mut headers);
+    response.parse(head).ok()?;
+    let (version, status, reason) = (response.version?, response.code?, response.reason?);
+    if status < 200 {
+        return Some((head.to_vec(), status != 101));
     }
-    Some((last_of_connection(line, headers), false))
+    let line = format!("HTTP/1.{version} {status} {reason}");
+    Some((last_of_connection(&line, response.headers), false))
 }
 
-fn last_of_connection(line: &str, headers: &str) -> Vec<u8> {
-    let mut out = format!("{line}\r\n");
-    for header in headers.split("\r\n").filter(|header| !header.is_empty()) {
-        let name = header.split(':').next().unwrap_or_default().trim().to_ascii_lowercase();
-        let about_connection = ["connection", "keep-alive"].contains(&name.as_str());
-        if !about_connection && !name.starts_with("proxy-") {
-            out.push_str(header);
-            out.push_str("\r\n");
+fn last_of_connection(line: &str, headers: &[httparse::Header<'_>]) -> Vec<u8> {
+    let mut out = format!("{line}\r\n").into_bytes();
+    for header in headers {
+        let name = header.name.to_ascii_lowercase();
+        if !matches!(&*name, "connection" | "keep-alive") && !name.starts_with("proxy-") {
+            out.extend([header.name.as_bytes(), b": ", header.value, b"\r\n"].concat());
         }
     }
-    out.push_str("Connection: close\r\n\r\n");
-    out.into_bytes()
+    out.extend(b"Connection: close\r\n\r\n");
+    out
 }
 
 /// The port of an address on this machine. Members advertise 0.0.0.0, because Go uses no proxy for

@@ -8,7 +8,7 @@
 //! The invariant: as long as a connection lives, what comes out of it is what went in, in
 //! order. Faults delay, hold or end a connection; none ever takes a byte out of the middle.
 //!
-//! Left to others: which node a word like `leader` means (`playground::selector`), and what the
+//! Left to others: which node a word like `leader` means (`protocol::selector`), and what the
 //! nodes do about all this.
 
 mod connection;

@@ -27,7 +27,7 @@ pub mod view;
 pub use application::{ApplicationKind, ApplicationReport};
 pub use drill::{DrillOutcome, DrillProgress, DrillSummary, Verdict};
 pub use error::{LaterFormat, UsageError};
-pub use event::ClusterEvent;
+pub use event::{ClusterEvent, EventKind};
 pub use link::{LinkFault, LinkView};
 pub use node_fault::NodeFault;
 pub use request::{InitialClusterState, NodeAction, Refusal, Reply, Request};

@@ -100,11 +100,6 @@ impl Timeline {
         self.series.iter().map(|series| series.cells.len()).max().unwrap_or(0)
     }
 
-    /// When a cell begins.
-    pub fn time_of(&self, cell: usize) -> u64 {
-        self.from_ms + cell as u64 * self.cell_ms
-    }
-
     /// The leader at a moment; `None` before the first one was seen.
     pub fn leader_at(&self, ms: u64) -> Option<&LeaderSpan> {
         self.leaders.iter().rev().find(|leader| leader.from_ms <= ms)

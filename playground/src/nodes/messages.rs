@@ -89,6 +89,8 @@ pub enum NodeEffect {
         node: Option<String>,
         /// One clause.
         text: String,
+        /// What it means.
+        kind: protocol::EventKind,
     },
 }
 

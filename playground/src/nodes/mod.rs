@@ -12,15 +12,12 @@
 //! - Several nodes are stopped or restarted one at a time, the leader last. A leader that is stopped
 //!   tries to transfer leadership, which takes seconds if its peers are ending, too.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    time::Duration,
-};
+use protocol::EventKind;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
-use crate::{
-    exit_reason::ExitReason,
-    probe::{QuorumRead, Report},
-};
+use crate::exit_reason::ExitReason;
+use crate::probe::{QuorumRead, Report};
 
 mod messages;
 mod observe;
@@ -231,7 +228,7 @@ impl Nodes {
                 effects.push(note(name, format!("started, pid {pid}")));
             }
             NodeEvent::SpawnFailed { why } => {
-                effects.push(note(name, format!("could not be started: {why}")));
+                effects.push(failure(name, format!("could not be started: {why}")));
                 node.state = NodeState::Exited;
                 node.why = Some(why);
             }
@@ -293,7 +290,7 @@ impl Nodes {
     fn kill(&mut self, name: &str, effects: &mut Vec<NodeEffect>) {
         if let Some(node) = self.nodes.get_mut(name) {
             node.killed = true;
-            effects.push(note(name, "killed on request (SIGKILL)"));
+            effects.push(failure(name, "killed on request (SIGKILL)"));
             effects.push(signal(name, Signal::Kill));
         }
     }
@@ -340,7 +337,7 @@ impl Nodes {
             node.state = if diagnosis.removed { NodeState::Removed } else { NodeState::Exited };
             // A kill was noted when it was ordered.
             if !node.killed && !asked {
-                effects.push(note(name, format!("ended: {}", diagnosis.why)));
+                effects.push(failure(name, format!("ended: {}", diagnosis.why)));
             }
             node.why = Some(diagnosis.why);
         }
@@ -401,7 +398,7 @@ impl Nodes {
         let Some(node) = self.nodes.get(name) else { return };
         if node.state == NodeState::Stopping {
             let text = format!("did not stop within {} s, killed", STOP_GRACE.as_secs());
-            effects.push(note(name, text));
+            effects.push(failure(name, text));
             effects.push(signal(name, Signal::Kill));
         } else {
             self.give_up_turn(name, now);
@@ -414,5 +411,9 @@ fn signal(name: &str, signal: Signal) -> NodeEffect {
 }
 
 fn note(name: &str, text: impl Into<String>) -> NodeEffect {
-    NodeEffect::Note { node: Some(name.to_owned()), text: text.into() }
+    NodeEffect::Note { node: Some(name.to_owned()), text: text.into(), kind: EventKind::Plain }
+}
+
+fn failure(name: &str, text: impl Into<String>) -> NodeEffect {
+    NodeEffect::Note { node: Some(name.to_owned()), text: text.into(), kind: EventKind::Failure }
 }

@@ -366,7 +366,7 @@ fn a_change_of_leader_is_noted_once() {
         effects
             .into_iter()
             .filter_map(|effect| match effect {
-                NodeEffect::Note { node, text } => Some(format!("{} {text}", node.unwrap())),
+                NodeEffect::Note { node, text, .. } => Some(format!("{} {text}", node.unwrap())),
                 _ => None,
             })
             .collect::<Vec<_>>()

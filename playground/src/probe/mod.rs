@@ -8,6 +8,7 @@
 //! An etcd with authentication refuses these requests without a user. Then the status comes from
 //! its monitoring pages ([`monitoring_pages`]) and is marked as restricted.
 
+use client::{Connector, Failure, FailureKind};
 use std::time::Duration;
 
 use client::Wire;
@@ -15,8 +16,7 @@ use proto::etcdserverpb::cluster_client::ClusterClient;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{MemberListRequest, RangeRequest, StatusRequest};
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Status};
+use tonic::transport::Channel;
 
 mod monitoring_pages;
 
@@ -60,26 +60,16 @@ pub struct Report {
 pub const LEADER_UNNAMED: u64 = u64::MAX;
 
 /// A connection that is opened on first use, and reopened when it breaks.
-pub fn channel(url: &str) -> Result<Channel, tonic::transport::Error> {
-    let endpoint = Endpoint::from_shared(url.to_owned())?;
-    Ok(endpoint.connect_timeout(DEADLINE).connect_lazy())
+pub fn channel(url: &str) -> Result<Channel, Failure> {
+    Connector::local(DEADLINE).channel(url)
 }
 
 /// Requests the status of the node at `url`. `None` if it does not answer in time, or with an error.
 pub async fn probe(channel: &Wire, url: &str) -> Option<Report> {
-    match tokio::time::timeout(DEADLINE, ask(channel)).await.ok()? {
-        Ok(report) => Some(report),
-        Err(status) if is_about_rights(&status) => {
-            tokio::time::timeout(DEADLINE, monitoring_pages::report(url)).await.ok()?
-        }
-        Err(_) => None,
+    match client::in_time(DEADLINE, ask(channel)).await {
+        Err(failure) if failure.kind.is_about_rights() => monitoring_pages::report(url).await,
+        answer => answer.ok(),
     }
-}
-
-/// Whether a request was refused for lack of permission.
-fn is_about_rights(status: &Status) -> bool {
-    matches!(status.code(), Code::PermissionDenied | Code::Unauthenticated)
-        || status.message().contains("user name is empty")
 }
 
 /// The key that is read. It never exists.
@@ -104,30 +94,27 @@ pub enum QuorumRead {
 /// Makes a linearizable read.
 pub async fn quorum_read(channel: Wire) -> QuorumRead {
     let request = RangeRequest { key: KEY.into(), count_only: true, ..RangeRequest::default() };
-    let mut kv = KvClient::new(channel);
-    match tokio::time::timeout(TOUCH_DEADLINE, kv.range(request)).await {
-        Ok(Ok(_)) => QuorumRead::Answered,
-        Ok(Err(status)) if is_about_rights(&status) => QuorumRead::Refused,
-        Ok(Err(status)) => match status.code() {
-            Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown => {
-                QuorumRead::Silent
-            }
-            _ => QuorumRead::Answered,
-        },
+    let answer = client::within(TOUCH_DEADLINE, KvClient::new(channel).range(request)).await;
+    match answer.map_err(|failure| failure.kind) {
+        Err(kind) if kind.is_about_rights() => QuorumRead::Refused,
+        // The member refuses for a reason of its own, which is no sign of a partition.
+        Ok(_) | Err(FailureKind::Corrupt | FailureKind::Learner | FailureKind::Server) => {
+            QuorumRead::Answered
+        }
         Err(_) => QuorumRead::Silent,
     }
 }
 
-async fn ask(channel: &Wire) -> Result<Report, Status> {
+async fn ask(channel: &Wire) -> Result<Report, Failure> {
     let mut maintenance = MaintenanceClient::new(channel.clone());
     let mut cluster = ClusterClient::new(channel.clone());
     let status = maintenance.status(StatusRequest {}).await?.into_inner();
     let list = cluster.member_list(MemberListRequest { linearizable: false }).await;
-    let (members, restricted) = match list {
+    let (members, restricted) = match list.map_err(Failure::from) {
         Ok(list) => (list.into_inner().members, false),
         // Some versions require a user for the member list, but not for the status.
-        Err(status) if is_about_rights(&status) => (Vec::new(), true),
-        Err(status) => return Err(status),
+        Err(failure) if failure.kind.is_about_rights() => (Vec::new(), true),
+        Err(failure) => return Err(failure),
     };
     let header = status.header.unwrap_or_default();
     Ok(Report {
@@ -154,7 +141,7 @@ async fn ask(channel: &Wire) -> Result<Report, Status> {
 }
 
 /// The alarm in an error of Status, which is a printed protobuf message:
-/// `memberID:42 alarm:NOSPACE `.
+/// `memberID:42 alarm:NOSPACE `. Without a quorum, etcd tells its alarms in no other way.
 fn alarm(error: &str) -> Option<(u64, String)> {
     let field = |name: &str| error.split_whitespace().find_map(|word| word.strip_prefix(name));
     let member = field("memberID:").and_then(|id| id.parse().ok()).unwrap_or(0);

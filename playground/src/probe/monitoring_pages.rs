@@ -3,56 +3,36 @@
 //! This is for an etcd with authentication before `etcd-tui login`. The pages contain neither the
 //! term nor the member list, so such a cluster can be watched but its members not changed.
 
-use std::collections::HashMap;
+use client::Connector;
+use client::metrics::exposition::samples;
 
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
-};
-
-use super::{LEADER_UNNAMED, Report};
-
-/// Longest page that is read; metrics take about a tenth of it.
-const PAGE_MAX: u64 = 4 << 20;
+use super::{DEADLINE, LEADER_UNNAMED, Report};
 
 /// The status of the member at `url`; `None` if its pages cannot be read.
 pub async fn report(url: &str) -> Option<Report> {
-    let address = url.strip_prefix("http://")?.trim_end_matches('/');
-    let mut report = parse(&get(address, "/metrics").await?)?;
-    let health = get(address, "/health").await.unwrap_or_default();
-    report.alarms = alarms(&health);
+    let connector = Connector::default();
+    let page = |path| connector.page(url, path, DEADLINE);
+    let (metrics, health) = tokio::join!(page("/metrics"), page("/health"));
+    let mut report = parse(&String::from_utf8_lossy(&metrics.ok()?))?;
+    report.alarms = alarms(&String::from_utf8_lossy(&health.unwrap_or_default()));
     Some(report)
 }
 
-/// Uses HTTP/1.0, so that the body is not chunked and ends with the connection.
-async fn get(address: &str, path: &str) -> Option<String> {
-    let mut stream = TcpStream::connect(address).await.ok()?;
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.ok()?;
-    let mut answer = Vec::new();
-    stream.take(PAGE_MAX).read_to_end(&mut answer).await.ok()?;
-    let answer = String::from_utf8(answer).ok()?;
-    answer.split_once("\r\n\r\n").map(|(_, body)| body.to_owned())
-}
-
-/// The alarms in the reason that `/health` gives. It does not name the member.
+/// The alarms in the reason that `/health` gives. That text is all that etcd tells without a user. It
+/// does not name the member.
 fn alarms(health: &str) -> Vec<(u64, String)> {
     let raised = |kind: &&str| health.contains(&format!("ALARM {kind}"));
     ["NOSPACE", "CORRUPT"].iter().filter(|kind| raised(kind)).map(|it| (0, (*it).into())).collect()
 }
 
 fn parse(metrics: &str) -> Option<Report> {
-    let lines = metrics.lines().filter(|line| line.starts_with("etcd_"));
-    let values: HashMap<&str, &str> = lines.filter_map(|line| line.rsplit_once(' ')).collect();
+    let all: Vec<_> = samples(metrics).collect();
+    let sample = |name: &str| all.iter().find(|sample| sample.name == name);
     // Prometheus prints large numbers as floats; those here are exact up to 2^53.
-    let number = |name: &str| values.get(name)?.parse::<f64>().ok();
+    let number = |name: &str| Some(sample(name)?.value);
     let count = |name: &str| number(name).unwrap_or(0.0) as u64;
-    let label = |name: &str| {
-        let name = format!("{name}{{");
-        let key = values.keys().find(|key| key.starts_with(&name))?;
-        key.split('"').nth(1)
-    };
-    let member_id = u64::from_str_radix(label("etcd_server_id")?, 16).ok()?;
+    let label = |name: &str| sample(&format!("etcd_{name}"))?.label(name);
+    let member_id = u64::from_str_radix(&label("server_id")?, 16).ok()?;
     let leader = match (number("etcd_server_is_leader"), number("etcd_server_has_leader")?) {
         (Some(1.0), _) => member_id,
         (_, 1.0) => LEADER_UNNAMED,
@@ -67,7 +47,7 @@ fn parse(metrics: &str) -> Option<Report> {
         db_size: count("etcd_mvcc_db_total_size_in_bytes").cast_signed(),
         db_size_in_use: count("etcd_mvcc_db_total_size_in_use_in_bytes").cast_signed(),
         learner: number("etcd_server_is_learner") == Some(1.0),
-        version: label("etcd_server_version").unwrap_or_default().to_owned(),
+        version: label("server_version").unwrap_or_default().into_owned(),
         restricted: true,
         ..Report::default()
     })

@@ -178,11 +178,6 @@ impl ClusterSpec {
         })
     }
 
-    /// The oldest etcd among the nodes.
-    pub fn oldest_version(&self) -> Option<Version> {
-        self.nodes.iter().filter_map(|node| self.binary_of(node)).map(|it| it.version).min()
-    }
-
     /// A warning about versions of etcd that are later than the tested ones.
     pub fn remark_on_versions(&self) -> Option<String> {
         let versions = self.nodes.iter().filter_map(|node| self.binary_of(node));

@@ -38,7 +38,7 @@ impl Supervisor {
         let mut queue = VecDeque::from(effects);
         while let Some(effect) = queue.pop_front() {
             match effect {
-                NodeEffect::Note { node, text } => self.events.note(node, text),
+                NodeEffect::Note { node, text, kind } => self.events.record(kind, node, text),
                 NodeEffect::Timer { node, epoch, at } => {
                     self.due.push(Reverse((at, Deadline::Node(node, epoch))));
                 }

@@ -29,8 +29,7 @@ impl Supervisor {
         };
         let (session, dirs) = (self.session.clone(), self.dirs.clone());
         tokio::spawn(async move {
-            let tried = tokio::time::timeout(TIMEOUT, check(&wire, &user)).await;
-            let answer = match tried.unwrap_or_else(|_| Err("no answer to the login".to_owned())) {
+            let answer = match check(&wire, &user).await {
                 Ok(()) => owner_session::save(&dirs, &user).map_err(Into::into).map(|()| {
                     let said = format!("the supervisor is logged in as {}", user.name);
                     session.become_user(user);
@@ -47,11 +46,12 @@ impl Supervisor {
 /// Checks that the cluster accepts the user and that it has the role `root`.
 async fn check(wire: &Wire, user: &User) -> Result<(), String> {
     let wire = wire.within(Session::new(Some(user.clone())));
-    let answer = AuthClient::new(wire).user_list(AuthUserListRequest {}).await;
-    answer.map(drop).map_err(|status| match status.code() {
-        tonic::Code::PermissionDenied => {
+    let answer =
+        client::within(TIMEOUT, AuthClient::new(wire).user_list(AuthUserListRequest {})).await;
+    answer.map(drop).map_err(|failure| match failure.kind {
+        client::FailureKind::Denied => {
             format!("{} does not have the role root, which membership changes need", user.name)
         }
-        _ => status.message().to_owned(),
+        _ => failure.text,
     })
 }

@@ -181,10 +181,11 @@ impl Supervisor {
     /// Ends the current change, and begins the next one if more nodes are to be replaced.
     fn finish(&mut self, result: Result<String, String>) -> Option<Next> {
         let mut active = self.active.take()?;
-        let text = match &result {
-            Ok(text) | Err(text) => text.clone(),
+        let (kind, text) = match &result {
+            Ok(text) => (protocol::EventKind::Plain, text.clone()),
+            Err(text) => (protocol::EventKind::Failure, text.clone()),
         };
-        self.events.note(None, text.clone());
+        self.events.record(kind, None, text.clone());
         active.said.push(text);
         if result.is_ok()
             && let Some(node) = active.queue.pop()

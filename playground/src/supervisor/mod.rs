@@ -228,7 +228,7 @@ impl Supervisor {
         let now = self.now();
         match self.nodes.order(Order::Start, &everyone, now) {
             Ok(effects) => self.execute(effects).await,
-            Err(why) => self.events.note(None, why),
+            Err(why) => self.events.record(protocol::EventKind::Failure, None, why),
         }
         self.save_state();
         while !self.nodes.is_closed() {

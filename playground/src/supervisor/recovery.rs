@@ -8,13 +8,12 @@
 //! No data directory is changed while a node runs, and the plan changes only together with all of
 //! them.
 
-use std::{
-    io::Write as _,
-    os::unix::fs::OpenOptionsExt as _,
-    path::{Path, PathBuf},
-    process::Stdio,
-    time::Duration,
-};
+use client::{Failure, FailureKind};
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
 
 use client::Wire;
 use jiff::{SignedDuration, Timestamp};
@@ -42,7 +41,7 @@ const WORDS_MAX: usize = 300;
 /// The result of a backup.
 pub(crate) struct Saved {
     node: String,
-    result: Result<PathBuf, String>,
+    result: Result<PathBuf, Failure>,
     answered: Answered,
 }
 
@@ -83,16 +82,19 @@ impl Supervisor {
         let Saved { node, result, answered } = saved;
         let answer = result.map(|path| {
             let said = format!("saved a snapshot of {node} in {}", path.display());
-            self.events.note(Some(node), format!("saved a snapshot in {}", path.display()));
+            self.events.record(
+                protocol::EventKind::Backup,
+                Some(node),
+                format!("saved a snapshot in {}", path.display()),
+            );
             Reply::Done(vec![said])
         });
         // Authentication may have been enabled since the last probe.
-        let explain = |why: String| match why.contains("user name is empty") {
-            true => {
-                let view = ClusterView { needs_login: true, ..self.view() };
-                view.login_advice().unwrap_or(why)
-            }
-            false => why,
+        let explain = |failure: Failure| {
+            let view = ClusterView { needs_login: true, ..self.view() };
+            view.login_advice()
+                .filter(|_| failure.kind == FailureKind::Anonymous)
+                .unwrap_or(failure.text)
         };
         // The client may have gone.
         let _ = answered.send(answer.map_err(|why| refuse(explain(why))));
@@ -246,14 +248,15 @@ impl Supervisor {
 
 /// The file gets its final name when it is complete. It contains its checksum, which is verified by
 /// the restore.
-async fn save(channel: Wire, directory: &Path) -> Result<PathBuf, String> {
-    let said = |error: PlaygroundError| error.to_string();
+async fn save(channel: Wire, directory: &Path) -> Result<PathBuf, Failure> {
+    let said = |error: PlaygroundError| Failure::local(error.to_string());
     dirs::create_dir(directory).map_err(said)?;
     let path = unused_name(directory, Timestamp::now());
     let part = path.with_extension("part");
     let written = fetch(channel, &part).await;
     let named = written.and_then(|()| {
-        std::fs::rename(&part, &path).map_err(|error| format!("{}: {error}", path.display()))
+        std::fs::rename(&part, &path)
+            .map_err(|error| Failure::local(format!("{}: {error}", path.display())))
     });
     if named.is_err() {
         // An incomplete file is useless.
@@ -273,19 +276,15 @@ fn unused_name(directory: &Path, mut now: Timestamp) -> PathBuf {
     }
 }
 
-async fn fetch(channel: Wire, part: &Path) -> Result<(), String> {
-    let failed = |error: std::io::Error| format!("{}: {error}", part.display());
-    let silent = |_| "the member stopped sending the snapshot: try again".to_owned();
-    let refused = |status: tonic::Status| status.message().to_owned();
+async fn fetch(channel: Wire, part: &Path) -> Result<(), Failure> {
+    let failed = |error: std::io::Error| Failure::local(format!("{}: {error}", part.display()));
     let mut options = std::fs::File::options();
     let mut file =
         options.write(true).create(true).truncate(true).mode(0o600).open(part).map_err(failed)?;
     let mut client = MaintenanceClient::new(channel);
-    let asked = tokio::time::timeout(CHUNK_TIMEOUT, client.snapshot(SnapshotRequest {}));
-    let mut stream = asked.await.map_err(silent)?.map_err(refused)?.into_inner();
+    let mut stream = client::within(CHUNK_TIMEOUT, client.snapshot(SnapshotRequest {})).await?;
     loop {
-        let chunk = tokio::time::timeout(CHUNK_TIMEOUT, stream.message());
-        match chunk.await.map_err(silent)?.map_err(refused)? {
+        match client::in_time(CHUNK_TIMEOUT, async { Ok(stream.message().await?) }).await? {
             Some(chunk) => file.write_all(&chunk.blob).map_err(failed)?,
             None => return file.sync_all().map_err(failed),
         }

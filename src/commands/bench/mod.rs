@@ -127,9 +127,8 @@ fn stop() -> watch::Receiver<bool> {
 /// The error with the step of the connection that failed, or with the exit status that belongs to it.
 fn explained(error: BenchError) -> anyhow::Error {
     match error {
-        BenchError::Member { endpoint, status } => {
-            anyhow::Error::from(client::Failure::from(status))
-                .context(format!("cannot measure {endpoint}"))
+        BenchError::Member { endpoint, failure } => {
+            anyhow::Error::from(failure).context(format!("cannot measure {endpoint}"))
         }
         BenchError::Playground(error) => error.into(),
         BenchError::Interrupted => {

@@ -88,6 +88,13 @@ impl Readings {
         self.pages.len() > 1
     }
 
+    /// The seconds that the times of writes are about: a minute at most, 0 if they are not known.
+    pub fn watched_s(&self) -> u64 {
+        let ends = self.window(MINUTE_MS).next().zip(self.pages.back());
+        let is_read = self.values.iter().any(Option::is_some);
+        ends.filter(|_| is_read).map_or(0, |((first, _), (last, _))| last.since(*first) / 1_000)
+    }
+
     /// The metrics that are above a limit, the worst first.
     pub fn findings(&self) -> Vec<(&'static Rule, f64)> {
         let high =

@@ -220,7 +220,7 @@ fn the_member_list_of_a_follower_does_not_replace_the_leaders() {
 fn events_from_before_the_session_are_in_the_feed_at_their_times() {
     let mut scene = Scene::local(3);
     for (text, age_ms) in [("long ago", 90_000_000), ("a minute ago", 60_000)] {
-        scene.event(text, age_ms);
+        scene.event(protocol::EventKind::Plain, text, age_ms);
     }
     assert_eq!(scene.feed()[..2], ["n1 long ago", "n1 a minute ago"]);
 }
@@ -298,4 +298,13 @@ fn a_proxy_is_no_member() {
     let text = scene.text();
     assert!(text.contains("through a gRPC proxy") && !text.contains("not started"), "{text}");
     assert_eq!(cluster(&scene).rows()[0].id, Some(id(1)));
+}
+
+#[test]
+fn the_kind_of_an_event_decides_its_level_and_not_its_words() {
+    let mut scene = Scene::local(3);
+    scene.event(protocol::EventKind::Failure, "ended: out of memory", 2_000);
+    scene.event(protocol::EventKind::Backup, "saved a snapshot in /crash.db", 1_000);
+    let levels = cluster(&scene).events.iter().take(2).map(|event| event.level);
+    assert!(levels.eq([operations::level::Level::Bad, operations::level::Level::Text]));
 }

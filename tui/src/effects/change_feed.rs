@@ -7,25 +7,22 @@
 //! the old value. This is more work than sending the change, so old values are not requested while
 //! there are many changes.
 
-use crate::effects::reads::list;
-use crate::effects::reads::with_rights;
+use crate::effects::reads::{list, with_rights};
 use crate::messages::change_feed::{Excerpt, FeedUpdate, ValueChange};
 use crate::messages::effect::ListQuery;
 use crate::messages::msg::{Msg, Reply};
-use client::key_range::{KeyRange, prefix_end, range_start};
+use client::key_range::KeyRange;
 use client::keys::meta;
-use client::pool::{MESSAGE_BYTES_MOST, Rank};
+use client::pool::Rank;
+use client::watch::{self, Watch};
 use client::{Failure, Pool, Wire};
-use proto::etcdserverpb::watch_client::WatchClient;
-use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
+use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
 use proto::mvccpb::{Event, KeyValue};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
 const GATHER_FOR: Duration = Duration::from_millis(100);
 const CREATED_WITHIN: Duration = Duration::from_secs(3);
@@ -156,18 +153,12 @@ impl Position {
         self.parts.iter().map(|part| part.next - 1).min().unwrap_or(0)
     }
 
-    fn requests(&self) -> Vec<WatchRequest> {
-        let request = |(index, part): (usize, &Part)| {
-            let create = WatchCreateRequest {
-                key: part.range.start.clone().into(),
-                range_end: part.range.end.clone().into(),
-                start_revision: part.next,
-                prev_kv: self.old_values.on,
-                fragment: true,
-                watch_id: index as i64 + 1,
-                ..WatchCreateRequest::default()
-            };
-            WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
+    fn requests(&self) -> Vec<WatchCreateRequest> {
+        let request = |(index, part): (usize, &Part)| WatchCreateRequest {
+            prev_kv: self.old_values.on,
+            fragment: true,
+            watch_id: index as i64 + 1,
+            ..watch::create(&part.range, part.next)
         };
         self.parts.iter().enumerate().map(request).collect()
     }
@@ -298,13 +289,6 @@ pub async fn run(
     }
 }
 
-/// An open stream.
-struct Watch {
-    url: String,
-    requests: mpsc::Sender<WatchRequest>,
-    answers: tonic::Streaming<WatchResponse>,
-}
-
 /// The member to watch: a follower if there is one, because the leader has more to do.
 fn choose(pool: &Pool) -> Option<(String, Wire)> {
     let mut best = pool.best();
@@ -329,15 +313,7 @@ async fn permitted(
     };
     let answer = with_rights(pool, &sender.messages, || list(pool, &query)).await?;
     let revision = if let Reply::Listing { revision, .. } = answer { revision } else { 0 };
-    let (mut from, end) = (range_start(prefix), prefix_end(prefix));
-    let mut ranges = Vec::new();
-    while let Some(part) = pool.readable_part(&from, &end) {
-        from.clone_from(&part.end);
-        ranges.push(part);
-        if from == end {
-            break;
-        }
-    }
+    let ranges = watch::readable_parts(pool, prefix);
     if ranges.is_empty() {
         return Err(End::Lost("this user may read none of these keys".to_owned()));
     }
@@ -350,34 +326,25 @@ async fn connect(
     position: &mut Position,
     prefix: &[u8],
     start: &mut i64,
-) -> Result<Watch, End> {
+) -> Result<(String, Watch), End> {
     let (ranges, revision) = permitted(pool, sender, prefix).await?;
     if *start == 0 {
         *start = (revision - EARLIER_REVISIONS).max(1);
     }
     position.set_ranges(ranges.clone(), *start);
-    let lost = |text: &str| End::Lost(text.to_owned());
-    let (url, channel) = choose(pool).ok_or_else(|| lost("no endpoint is available"))?;
-    let creates = position.requests();
-    // One more for the progress request.
-    let (requests, receiver) = mpsc::channel(creates.len() + 1);
-    for create in creates {
-        let _ = requests.try_send(create);
-    }
-    let mut client = WatchClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MOST);
-    let opened =
-        timeout(pool.limit(CREATED_WITHIN), client.watch(ReceiverStream::new(receiver))).await;
-    let answers = match opened {
-        Ok(Ok(response)) => response.into_inner(),
-        Ok(Err(status)) => return Err(Failure::from(&status).into()),
-        Err(_) => return Err(lost("no answer to the watch request")),
-    };
+    let (url, channel) = choose(pool).ok_or_else(client::pool::no_endpoint)?;
+    let watch = Watch::open(channel, position.requests(), CREATED_WITHIN).await?;
     sender.send(FeedUpdate::Began { ranges, old_values: position.old_values.on }).await?;
-    Ok(Watch { url, requests, answers })
+    Ok((url, watch))
 }
 
 /// Reports changes until the watch ends.
-async fn follow(pool: &Pool, sender: &Reporter, position: &mut Position, mut watch: Watch) -> End {
+async fn follow(
+    pool: &Pool,
+    sender: &Reporter,
+    position: &mut Position,
+    (url, mut watch): (String, Watch),
+) -> End {
     let (mut unanswered, mut behind) = (0, false);
     let mut due: Option<Instant> = None;
     let mut second = interval(Duration::from_secs(1));
@@ -391,8 +358,8 @@ async fn follow(pool: &Pool, sender: &Reporter, position: &mut Position, mut wat
         };
         let mut update = None;
         tokio::select! {
-            answer = watch.answers.message() => match answer {
-                Ok(Some(answer)) => match position.absorb(answer) {
+            answer = watch.next() => match answer {
+                Ok(answer) => match position.absorb(answer) {
                     Ok(true) => {
                         unanswered = 0;
                         update = std::mem::take(&mut behind).then_some(FeedUpdate::Behind(false));
@@ -400,13 +367,12 @@ async fn follow(pool: &Pool, sender: &Reporter, position: &mut Position, mut wat
                     Ok(false) => {}
                     Err(end) => return end,
                 },
-                Ok(None) => return End::Lost("the member closed the connection".to_owned()),
-                Err(status) => return Failure::from(&status).into(),
+                Err(failure) => return failure.into(),
             },
             () = flush => {}
             _ = second.tick() => {
-                if pool.is_cut_off(&watch.url) {
-                    return End::Lost(format!("{} does not answer", watch.url));
+                if pool.is_cut_off(&url) {
+                    return End::Lost(format!("{url} does not answer"));
                 }
                 if position.old_values.second() {
                     return End::Switched;
@@ -419,8 +385,7 @@ async fn follow(pool: &Pool, sender: &Reporter, position: &mut Position, mut wat
                     behind = true;
                     update = Some(FeedUpdate::Behind(true));
                 }
-                let ask = RequestUnion::ProgressRequest(WatchProgressRequest {});
-                let _ = watch.requests.try_send(WatchRequest { request_union: Some(ask) });
+                watch.ask_progress();
                 unanswered += 1;
             }
         }

@@ -7,20 +7,15 @@
 
 use crate::messages::msg::{Change, Msg};
 use client::Pool;
-use client::key_range::{prefix_end, range_start};
 use client::keys::meta;
-use client::pool::MESSAGE_BYTES_MOST;
-use proto::etcdserverpb::watch_client::WatchClient;
-use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use client::watch::{self, Watch};
+use proto::etcdserverpb::WatchResponse;
 use proto::mvccpb::event::EventType;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, interval, sleep_until, timeout};
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
+use tokio::time::{Instant, interval, sleep_until};
 
 const GATHER_FOR: Duration = Duration::from_millis(60);
 const CREATED_WITHIN: Duration = Duration::from_secs(3);
@@ -77,26 +72,6 @@ pub async fn run(
     }
 }
 
-/// One watch for each permitted part of the range.
-fn requests(pool: &Pool, prefix: &[u8], revision: i64) -> Vec<WatchRequest> {
-    let (mut from, end) = (range_start(prefix), prefix_end(prefix));
-    let mut requests = Vec::new();
-    while let Some(part) = pool.readable_part(&from, &end) {
-        let create = WatchCreateRequest {
-            key: part.start.into(),
-            range_end: part.end.clone().into(),
-            start_revision: revision,
-            ..WatchCreateRequest::default()
-        };
-        requests.push(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
-        if part.end == end {
-            break;
-        }
-        from = part.end;
-    }
-    requests
-}
-
 /// Reports changes until the session ends (`Ok`) or the watch is lost.
 async fn follow(
     pool: &Pool,
@@ -108,17 +83,10 @@ async fn follow(
     let Some((url, channel)) = pool.best().into_iter().next() else {
         return Err(Lost::default());
     };
-    let requests = requests(pool, prefix, revision);
-    let (sender, receiver) = mpsc::channel(requests.len().max(1));
-    for request in requests {
-        // The channel has room for all. The sender stays open, because closing it ends the watch.
-        let _ = sender.try_send(request);
-    }
-    let mut client = WatchClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MOST);
-    let opened =
-        timeout(pool.limit(CREATED_WITHIN), client.watch(ReceiverStream::new(receiver))).await;
-    let Ok(Ok(response)) = opened else { return Err(Lost::default()) };
-    let mut stream: Streaming<WatchResponse> = response.into_inner();
+    let parts = watch::readable_parts(pool, prefix);
+    let creates = parts.iter().map(|part| watch::create(part, revision)).collect();
+    let mut watch =
+        Watch::open(channel, creates, CREATED_WITHIN).await.map_err(|_| Lost::default())?;
     let mut gathered = Gathered::default();
     let mut check = interval(CHECK_EVERY);
     loop {
@@ -130,12 +98,12 @@ async fn follow(
             }
         };
         tokio::select! {
-            answer = stream.message() => match answer {
-                Ok(Some(answer)) if answer.canceled => {
+            answer = watch.next() => match answer {
+                Ok(answer) if answer.canceled => {
                     return Err(Lost { compacted: answer.compact_revision > 0 });
                 }
-                Ok(Some(answer)) => gathered.absorb(answer),
-                Ok(None) | Err(_) => return Err(Lost::default()),
+                Ok(answer) => gathered.absorb(answer),
+                Err(_) => return Err(Lost::default()),
             },
             () = flush => {}
             _ = check.tick() => {

@@ -215,9 +215,10 @@ impl Scene {
     }
 
     /// The supervisor reports an event of n1, this long ago.
-    pub fn event(&mut self, text: &str, age_ms: u64) -> &mut Self {
+    pub fn event(&mut self, kind: protocol::EventKind, text: &str, age_ms: u64) -> &mut Self {
         let unix_ms = self.now.unix_ms - age_ms;
-        let event = ClusterEvent { seq: 1, unix_ms, node: Some("n1".into()), text: text.into() };
+        let event =
+            ClusterEvent { seq: 1, unix_ms, node: Some("n1".into()), text: text.into(), kind };
         self.supervisor(SupervisorUpdate::Event(event))
     }
 

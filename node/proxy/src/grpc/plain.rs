@@ -74,8 +74,8 @@ impl Plain {
         match timeout(READ, request).await {
             Ok(Ok(_)) => None,
             Ok(Err(status)) if status.code() == Code::PermissionDenied => None,
-            // With authentication on, the read is refused, but a member has answered.
-            Ok(Err(status)) if status.message() == "etcdserver: user name is empty" => None,
+            // With authentication on, the missing user is an invalid argument, but a member has answered.
+            Ok(Err(status)) if status.code() == Code::InvalidArgument => None,
             Ok(Err(status)) => Some(format!("GET ERROR:{}", status.message())),
             Err(_) => Some("GET ERROR:context deadline exceeded".to_owned()),
         }

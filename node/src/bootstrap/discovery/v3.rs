@@ -27,9 +27,6 @@ use crate::config::DiscoveryV3;
 use crate::net::Dialer;
 use crate::net::tls::{Tls, TlsOptions};
 
-/// etcd's answer to Authenticate while authentication is off.
-const NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
-
 struct Registration<'a> {
     config: &'a DiscoveryV3,
     prefix: String,
@@ -199,7 +196,7 @@ impl Registration<'_> {
                 token.map(Some).map_err(|_| RequestError::Retryable("invalid auth token".into()))
             }
             // As in etcd's client: no token is needed while authentication is off.
-            Ok(Err(status)) if status.message() == NOT_ENABLED => Ok(None),
+            Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => Ok(None),
             Ok(Err(status)) => Err(request_error(&status)),
             Err(_) => Err(RequestError::Retryable("no answer in time".into())),
         }

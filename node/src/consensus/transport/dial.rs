@@ -276,7 +276,8 @@ async fn ping(
     }
 }
 
-/// Handles a peer's refusal and returns its reason.
+/// Handles a peer's refusal and returns its reason. Peers of all releases send only a text, so
+/// [`REMOVED_TEXT`] is part of the protocol.
 fn refused(transport: &Transport, why: String) -> String {
     if why.contains(REMOVED_TEXT) {
         let (stop, reason) = (transport.stop.clone(), StopReason(why.clone()));

@@ -328,11 +328,6 @@ impl Wal {
         full + self.segments.active.offset as u64
     }
 
-    /// Bytes that fit into the current segment.
-    pub fn bytes_left_in_segment(&self) -> u64 {
-        self.segments.active.bytes.saturating_sub(self.segments.active.offset as u64)
-    }
-
     /// Why the next segment cannot be prepared; usually the disk is full. The current segment still
     /// accepts records. When it is full, [`Wal::sync`] fails.
     #[cfg(test)]

@@ -92,6 +92,7 @@ impl Engine {
         let db = loop {
             match guarded(|| open(&config, dir).map_err(damaged)) {
                 Ok(db) => break db,
+                // sled tells this error from others only by its text.
                 Err(StoreError::Damaged(why)) if why.contains("could not acquire lock") => {
                     tries += 1;
                     if tries == LOCK_TRIES {

@@ -197,6 +197,8 @@ struct ClientStatus {
     text: String,
     /// Number of accepted writes when this client read the register.
     read_at: u64,
+    /// Whether its write in this turn was rejected.
+    is_rejected: bool,
 }
 
 impl Lock {
@@ -245,6 +247,7 @@ impl Lock {
             }
             None => self.notes.line(now, format!("{name} has the lock, token {token}")),
         }
+        self.clients[who].is_rejected = false;
         self.clients[who].text = format!("has the lock, token {token}");
     }
 
@@ -257,6 +260,7 @@ impl Lock {
                 "the write of {name} with token {token} was rejected: token {} is newer",
                 self.newest
             );
+            self.clients[who].is_rejected = true;
             self.clients[who].text = format!("was rejected: token {token} is outdated");
             self.notes.notable(now, text);
             return answer;
@@ -312,7 +316,7 @@ impl Checker for Lock {
             }
             LockReport::Released => {
                 self.tenures.end(who);
-                if !self.clients[who].text.starts_with("was rejected") {
+                if !self.clients[who].is_rejected {
                     self.clients[who].text = "pauses before its next turn".into();
                 }
             }

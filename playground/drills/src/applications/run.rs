@@ -22,7 +22,6 @@ use protocol::timeline::FeedLine;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use tonic::Status;
 
 use super::client::{ApplicationClient, ClientEffect, ClientEvent};
 use super::key_follower::below;
@@ -472,19 +471,16 @@ async fn observe(
     from: i64,
     tell: &mpsc::Sender<ClientEvent>,
 ) -> bool {
-    let watching = async {
-        let mut stream = calls::watch(channel, range, from, false).await?;
-        while let Some(response) = stream.message().await? {
-            if response.canceled {
-                return Ok::<bool, Status>(response.compact_revision > 0);
-            }
-            let changes: Vec<_> =
-                response.events.into_iter().filter_map(watch_event).map(|it| it.event).collect();
-            if !changes.is_empty() && tell.send(ClientEvent::Changed(changes)).await.is_err() {
-                break;
-            }
+    let Ok(mut watch) = calls::watch(channel, range, from, false).await else { return false };
+    while let Ok(response) = watch.next().await {
+        if response.canceled {
+            return response.compact_revision > 0;
         }
-        Ok(false)
-    };
-    watching.await.unwrap_or(false)
+        let changes: Vec<_> =
+            response.events.into_iter().filter_map(watch_event).map(|it| it.event).collect();
+        if !changes.is_empty() && tell.send(ClientEvent::Changed(changes)).await.is_err() {
+            break;
+        }
+    }
+    false
 }

@@ -414,22 +414,21 @@ fn line_of(text: &str, offset: usize) -> usize {
     text.get(..offset).unwrap_or_default().matches('\n').count() + 1
 }
 
-/// The parser's message with the key it is about and, where the message leaves it open, the fix.
+/// The parser's message, with the key or the fix that follows from the place of the mistake.
 fn explained(message: &str, offset: Option<usize>, text: &str) -> String {
     let message = message.trim().replace('\n', ", ");
-    let line = offset.and_then(|at| text.lines().nth(line_of(text, at) - 1)).unwrap_or_default();
-    let key = line.split('=').next().unwrap_or_default().trim();
-    let table = key.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-    if let Some(table) = table.filter(|_| message.contains("expected a sequence")) {
-        return format!("[{table}] can stand there several times: write [[{table}]]");
-    }
-    if message.contains("unknown field") {
-        let example = advice::drill_example();
-        return format!("{message}; see {example} for a valid drill");
-    }
-    match message.contains("invalid type") && table.is_none() && !key.is_empty() {
-        true => format!("{key}: {message}"),
-        false => message,
+    let Some((before, behind)) = offset.and_then(|at| text.split_at_checked(at)) else {
+        return message;
+    };
+    let start = before.rsplit('\n').next().unwrap_or_default();
+    let line = format!("{start}{}", behind.lines().next().unwrap_or_default());
+    let table = line.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    match (table, start.split_once('=')) {
+        (Some(list @ ("step" | "expect" | "rollback")), _) => {
+            format!("[{list}] can stand there several times: write [[{list}]]")
+        }
+        (_, Some((key, _))) => format!("{}: {message}", key.trim()),
+        _ => format!("{message}; see {} for a valid drill", advice::drill_example()),
     }
 }
 

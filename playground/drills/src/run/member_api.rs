@@ -1,6 +1,8 @@
 //! Requests of steps to members, in etcd's API: keys, membership, alarms, maintenance. Each is sent
 //! once and has a time limit.
 
+use client::key_range::prefix_end;
+use client::{Failure, FailureKind};
 use std::time::Duration;
 
 use client::Wire;
@@ -18,15 +20,13 @@ pub const DRILL_PREFIX: &str = "etcd-tui-drill/";
 /// The prefix of keys written by steps.
 const PREFIX: &str = "etcd-tui-drill/step/";
 
+/// Errors keep etcd's words, because `refused` in a drill quotes them.
 async fn ask<T>(
     call: impl Future<Output = Result<Response<T>, Status>>,
     timeout: Duration,
-) -> Result<T, String> {
-    match tokio::time::timeout(timeout, call).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(status.message().to_string()),
-        Err(_) => Err(format!("no answer in {} ms", timeout.as_millis())),
-    }
+) -> Result<T, Failure> {
+    let call = async { call.await.map(Response::into_inner).map_err(Failure::verbatim) };
+    client::in_time(timeout, call).await
 }
 
 /// Puts one key.
@@ -35,7 +35,7 @@ pub async fn put(
     key: &str,
     value: Vec<u8>,
     timeout: Duration,
-) -> Result<i64, String> {
+) -> Result<i64, Failure> {
     let request = pb::PutRequest {
         key: format!("{PREFIX}{key}").into(),
         value: value.into(),
@@ -51,7 +51,7 @@ pub async fn get(
     key: &str,
     serializable: bool,
     timeout: Duration,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, Failure> {
     let key = format!("{PREFIX}{key}").into();
     let request = pb::RangeRequest { key, serializable, ..Default::default() };
     let answer = ask(KvClient::new(channel).range(request), timeout).await?;
@@ -59,31 +59,26 @@ pub async fn get(
 }
 
 /// Deletes the keys of steps and returns their number.
-pub async fn delete_all(channel: Wire) -> Result<i64, String> {
+pub async fn delete_all(channel: Wire) -> Result<i64, Failure> {
     delete(channel, PREFIX).await
 }
 
 /// Deletes all keys of drills, also of their load and application, and returns their number.
-pub async fn delete_traces(channel: Wire) -> Result<i64, String> {
+pub async fn delete_traces(channel: Wire) -> Result<i64, Failure> {
     delete(channel, DRILL_PREFIX).await
 }
 
-async fn delete(channel: Wire, prefix: &'static str) -> Result<i64, String> {
+async fn delete(channel: Wire, prefix: &'static str) -> Result<i64, Failure> {
     let request = pb::DeleteRangeRequest {
         key: prefix.into(),
-        range_end: prefix_end(prefix).into(),
+        range_end: prefix_end(prefix.as_bytes()).into(),
         ..Default::default()
     };
     Ok(ask(KvClient::new(channel).delete_range(request), TIMEOUT).await?.deleted)
 }
 
-/// The end of the range of a prefix that ends in `/`.
-fn prefix_end(prefix: &str) -> String {
-    prefix.trim_end_matches('/').to_string() + "0"
-}
-
 /// The current revision.
-pub async fn revision(channel: Wire) -> Result<i64, String> {
+pub async fn revision(channel: Wire) -> Result<i64, Failure> {
     let range = pb::RangeRequest { key: "a".into(), ..Default::default() };
     let answer = ask(KvClient::new(channel).range(range), TIMEOUT).await?;
     Ok(answer.header.map_or(0, |it| it.revision))
@@ -103,10 +98,10 @@ pub enum RevisionMeaning {
 }
 
 /// Finds out what a revision refers to that a step has received.
-pub async fn meaning(channel: Wire, revision: i64) -> Result<RevisionMeaning, String> {
+pub async fn meaning(channel: Wire, revision: i64) -> Result<RevisionMeaning, Failure> {
     let range = pb::RangeRequest {
         key: PREFIX.into(),
-        range_end: prefix_end(PREFIX).into(),
+        range_end: prefix_end(PREFIX.as_bytes()).into(),
         revision,
         min_mod_revision: revision,
         ..Default::default()
@@ -114,14 +109,14 @@ pub async fn meaning(channel: Wire, revision: i64) -> Result<RevisionMeaning, St
     match ask(KvClient::new(channel).range(range), TIMEOUT).await {
         Ok(answer) if answer.kvs.is_empty() => Ok(RevisionMeaning::Another),
         Ok(_) => Ok(RevisionMeaning::Step),
-        Err(why) if why.contains("revision has been compacted") => Ok(RevisionMeaning::Compacted),
-        Err(why) if why.contains("is a future revision") => Ok(RevisionMeaning::Future),
+        Err(why) if why.kind == FailureKind::Compacted => Ok(RevisionMeaning::Compacted),
+        Err(why) if why.kind == FailureKind::FutureRevision => Ok(RevisionMeaning::Future),
         Err(why) => Err(why),
     }
 }
 
 /// Compacts up to the current revision.
-pub async fn compact(channel: Wire) -> Result<i64, String> {
+pub async fn compact(channel: Wire) -> Result<i64, Failure> {
     let revision = revision(channel.clone()).await?;
     let mut kv = KvClient::new(channel);
     let request = pb::CompactionRequest { revision, physical: true };
@@ -130,13 +125,13 @@ pub async fn compact(channel: Wire) -> Result<i64, String> {
 }
 
 /// Defragments a member.
-pub async fn defragment(channel: Wire) -> Result<(), String> {
+pub async fn defragment(channel: Wire) -> Result<(), Failure> {
     let call = async { MaintenanceClient::new(channel).defragment(pb::DefragmentRequest {}).await };
     ask(call, Duration::from_secs(30)).await.map(drop)
 }
 
 /// The raised alarms with the ids of their members.
-pub async fn alarms(channel: Wire) -> Result<Vec<(u64, pb::AlarmType)>, String> {
+pub async fn alarms(channel: Wire) -> Result<Vec<(u64, pb::AlarmType)>, Failure> {
     let action = pb::alarm_request::AlarmAction::Get.into();
     let request = pb::AlarmRequest { action, ..Default::default() };
     let answer = ask(MaintenanceClient::new(channel).alarm(request), TIMEOUT).await?;
@@ -144,7 +139,7 @@ pub async fn alarms(channel: Wire) -> Result<Vec<(u64, pb::AlarmType)>, String> 
 }
 
 /// Disarms all alarms and returns their number.
-pub async fn disarm(channel: Wire) -> Result<i64, String> {
+pub async fn disarm(channel: Wire) -> Result<i64, Failure> {
     let raised = alarms(channel.clone()).await?;
     for (member_id, alarm) in &raised {
         let action = pb::alarm_request::AlarmAction::Deactivate.into();
@@ -155,29 +150,33 @@ pub async fn disarm(channel: Wire) -> Result<i64, String> {
 }
 
 /// Transfers leadership. The request must go to the leader.
-pub async fn move_leader(leader: Wire, to: u64) -> Result<(), String> {
+pub async fn move_leader(leader: Wire, to: u64) -> Result<(), Failure> {
     let request = pb::MoveLeaderRequest { target_id: to };
     let call = async { MaintenanceClient::new(leader).move_leader(request).await };
     ask(call, TIMEOUT).await.map(drop)
 }
 
 /// Adds a voting member.
-pub async fn member_add(channel: Wire, url: &str) -> Result<(), String> {
+pub async fn member_add(channel: Wire, url: &str) -> Result<(), Failure> {
     let request = pb::MemberAddRequest { peer_ur_ls: vec![url.to_string()], is_learner: false };
     ask(ClusterClient::new(channel).member_add(request), TIMEOUT).await.map(drop)
 }
 
 /// Removes the member with this peer URL.
-pub async fn member_remove(channel: Wire, url: &str) -> Result<(), String> {
+pub async fn member_remove(channel: Wire, url: &str) -> Result<(), Failure> {
     let list = members(channel.clone()).await?;
     let member = list.iter().find(|member| member.peer_ur_ls.iter().any(|it| it == url));
-    let id = member.ok_or_else(|| format!("no member has the peer URL {url}"))?.id;
+    let id = member
+        .ok_or_else(|| {
+            Failure::new(FailureKind::NoSuchMember, format!("no member has the peer URL {url}"))
+        })?
+        .id;
     let request = pb::MemberRemoveRequest { id };
     ask(ClusterClient::new(channel).member_remove(request), TIMEOUT).await.map(drop)
 }
 
 /// The member list.
-pub async fn members(channel: Wire) -> Result<Vec<pb::Member>, String> {
+pub async fn members(channel: Wire) -> Result<Vec<pb::Member>, Failure> {
     let request = pb::MemberListRequest { linearizable: true };
     Ok(ask(ClusterClient::new(channel).member_list(request), TIMEOUT).await?.members)
 }

@@ -267,9 +267,9 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         timeout: drill.workload.timeout.0,
         each: Some(EACH_PACE),
     };
-    let workload = Workload::start(targets.clone(), load).await.map_err(|status| {
-        CannotRun::Broken(format!("the cluster does not answer: {}", status.message()))
-    })?;
+    let workload = Workload::start(targets.clone(), load)
+        .await
+        .map_err(|failure| CannotRun::Broken(format!("the cluster does not answer: {failure}")))?;
     if let Some(kind) = drill.application.or(options.application) {
         let prefix = format!("{DRILL_PREFIX}application/{:x}/", rand::random::<u32>());
         let setup = Setup { targets, prefix, timeout: drill.workload.timeout.0 };
@@ -413,11 +413,11 @@ async fn settle(state: &RunState, completed: bool) -> Result<(), String> {
             *state.recording.lock() = Some(recording);
             Ok(())
         }
-        Err(status) => {
+        Err(failure) => {
             let timeline: Timeline = monitor.timeline();
             let history = history::History::default();
             *state.recording.lock() = Some(Recording { history, timeline });
-            Err(format!("the keys of the restored cluster could not be read: {}", status.message()))
+            Err(format!("the keys of the restored cluster could not be read: {failure}"))
         }
     }
 }

@@ -184,14 +184,16 @@ async fn led(context: &Context, view: &ClusterView) -> Result<ClusterView, Strin
 }
 
 /// Puts one value. An attempt without an answer is repeated, since writing it twice does no harm.
-async fn fill(channel: &Wire, number: usize, bytes: usize) -> Result<i64, String> {
+async fn fill(channel: &Wire, number: usize, bytes: usize) -> Result<i64, client::Failure> {
     let key = format!("fill/{number}");
     let mut attempts = 1;
     loop {
         let value = vec![b'x'; bytes];
         match member_api::put(channel.clone(), &key, value, FILL_TIMEOUT).await {
             Ok(revision) => return Ok(revision),
-            Err(why) if attempts == FILL_ATTEMPTS || why.contains("exceeded") => return Err(why),
+            Err(why) if attempts == FILL_ATTEMPTS || why.kind == client::FailureKind::NoSpace => {
+                return Err(why);
+            }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
         attempts += 1;

@@ -135,7 +135,7 @@ async fn alarms(client: &Client) -> Result<Vec<String>, String> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let answer = match leader_target(client, &view(client).await?) {
-            Some(target) => member_api::disarm(target.channel).await,
+            Some(target) => member_api::disarm(target.channel).await.map_err(String::from),
             None => Err("there is no leader".into()),
         };
         match answer {

@@ -1,5 +1,7 @@
 //! Sends the requests of the history to a member, and converts the answers.
 
+use client::watch::Watch;
+use client::{Failure, FailureKind};
 use std::time::Duration;
 
 use client::Wire;
@@ -9,42 +11,27 @@ use history::record::{
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::lease_client::LeaseClient;
-use proto::etcdserverpb::watch_client::WatchClient;
 use proto::mvccpb::KeyValue;
-use tokio_stream::StreamExt as _;
-use tonic::{Code, Status, Streaming};
 
 /// Sends a request once. The outcome is unknown if there is no answer within `timeout`.
 pub async fn call(channel: Wire, request: &Request, timeout: Duration) -> Outcome {
-    match tokio::time::timeout(timeout, ask(channel, request)).await {
-        Ok(Ok(response)) => Outcome::Ok(response),
-        Ok(Err(status)) => outcome(&status),
-        Err(_) => Outcome::Unknown(format!("no answer in {} ms", timeout.as_millis())),
+    client::in_time(timeout, ask(channel, request)).await.map_or_else(outcome, Outcome::Ok)
+}
+
+/// Whether the request may have taken effect despite this error. Only the kinds that are named here
+/// count as refusals, so that a new kind cannot make a correct history look wrong.
+fn outcome(failure: Failure) -> Outcome {
+    use FailureKind::*;
+    match failure.kind {
+        // Errors from before the proposal, or of a proposal without effect. `NoSpace` is none: the
+        // write that exceeds the quota is applied and still answered with it.
+        Server | Compacted | FutureRevision | TooManyOperations | RequestTooLarge | NoSuchLease
+        | Login | TokenRefused | Anonymous | Denied => Outcome::Refused(failure.text),
+        _ => Outcome::Unknown(failure.text),
     }
 }
 
-/// Whether the request may have taken effect despite this error.
-pub fn outcome(status: &Status) -> Outcome {
-    let text = format!("{:?}: {}", status.code(), status.message());
-    match status.code() {
-        // The write that exceeds the quota is applied and still answered with this error.
-        Code::ResourceExhausted if status.message().contains("database space exceeded") => {
-            Outcome::Unknown(text)
-        }
-        // Errors from before the proposal, or of a proposal without effect.
-        Code::InvalidArgument
-        | Code::NotFound
-        | Code::FailedPrecondition
-        | Code::OutOfRange
-        | Code::PermissionDenied
-        | Code::Unauthenticated
-        | Code::ResourceExhausted
-        | Code::Unimplemented => Outcome::Refused(text),
-        _ => Outcome::Unknown(text),
-    }
-}
-
-async fn ask(channel: Wire, request: &Request) -> Result<Response, Status> {
+async fn ask(channel: Wire, request: &Request) -> Result<Response, Failure> {
     let mut kv = KvClient::new(channel.clone());
     let mut lease = LeaseClient::new(channel);
     let (header, answer) = match request {
@@ -77,7 +64,8 @@ async fn ask(channel: Wire, request: &Request) -> Result<Response, Status> {
             let wire = tokio_stream::once(pb::LeaseKeepAliveRequest { id: *id });
             let mut answers = lease.lease_keep_alive(wire).await?.into_inner();
             let answer = answers.message().await?;
-            let answer = answer.ok_or_else(|| Status::unavailable("the stream ended"))?;
+            let answer =
+                answer.ok_or_else(|| Failure::new(FailureKind::Broken, "the stream ended"))?;
             (answer.header, Answer::Ttl(answer.ttl))
         }
     };
@@ -164,16 +152,13 @@ fn pairs(kvs: Vec<KeyValue>) -> Vec<Pair> {
     kvs.into_iter().map(pair).collect()
 }
 
-/// Opens a watch from a revision on. It ends when the returned stream is dropped.
-///
-/// # Errors
-/// If the member refuses the watch.
+/// Opens a watch from a revision on, with the previous values if they are wanted.
 pub async fn watch(
     channel: Wire,
     range: &KeyRange,
     from: i64,
     previous: bool,
-) -> Result<Streaming<pb::WatchResponse>, Status> {
+) -> Result<Watch, Failure> {
     let create = pb::WatchCreateRequest {
         key: range.key.clone().into(),
         range_end: end(range).into(),
@@ -181,11 +166,7 @@ pub async fn watch(
         prev_kv: previous,
         ..Default::default()
     };
-    let union = pb::watch_request::RequestUnion::CreateRequest(create);
-    let request = pb::WatchRequest { request_union: Some(union) };
-    // The request stream must stay open, because its end would end the watch.
-    let requests = tokio_stream::once(request).chain(tokio_stream::pending());
-    Ok(WatchClient::new(channel).watch(requests).await?.into_inner())
+    Watch::open(channel, vec![create], super::collect::TIMEOUT).await
 }
 
 /// Converts a key-value pair for the history.
@@ -197,5 +178,26 @@ pub fn pair(kv: KeyValue) -> Pair {
         mod_revision: kv.mod_revision,
         version: kv.version,
         lease: kv.lease,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_clear_refusal_has_a_known_outcome() {
+        use tonic::{Code, Status};
+        let is_known =
+            |code, text| matches!(outcome(Status::new(code, text).into()), Outcome::Refused(_));
+        assert!(is_known(Code::NotFound, "etcdserver: requested lease not found"));
+        assert!(is_known(Code::FailedPrecondition, "etcdserver: lease already exists"));
+        assert!(!is_known(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded"));
+        assert!(!is_known(Code::Unavailable, "etcdserver: no leader"));
+        for code in
+            [Code::Unavailable, Code::Unknown, Code::Internal, Code::Cancelled, Code::DataLoss]
+        {
+            assert!(!is_known(code, "something new"), "{code:?}");
+        }
     }
 }

@@ -20,6 +20,7 @@ pub mod outage;
 pub mod timeline;
 mod watcher;
 
+use client::{Failure, FailureKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -29,7 +30,6 @@ use history::History;
 use history::record::{MemberHash, Nanos, Operation, Outcome, Put, Request, Watch};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tonic::transport::Endpoint;
 
 pub use outage::Outage;
 pub use timeline::{RequestKind, RequestResult, Sample, Timeline};
@@ -48,15 +48,8 @@ impl Target {
     ///
     /// # Errors
     /// If the URL is invalid.
-    pub fn new(
-        name: &str,
-        url: &str,
-        session: Arc<Session>,
-    ) -> Result<Self, tonic::transport::Error> {
-        let endpoint = Endpoint::from_shared(url.to_string())?
-            .connect_timeout(Duration::from_secs(1))
-            .tcp_nodelay(true);
-        let channel = Wire::new(endpoint.connect_lazy(), session);
+    pub fn new(name: &str, url: &str, session: Arc<Session>) -> Result<Self, Failure> {
+        let channel = Wire::new(playground::probe::channel(url)?, session);
         Ok(Self { name: name.to_string(), channel })
     }
 }
@@ -158,10 +151,7 @@ impl Workload {
     ///
     /// # Errors
     /// If no member returns the initial state.
-    pub async fn start(
-        targets: Vec<Target>,
-        options: WorkloadOptions,
-    ) -> Result<Self, tonic::Status> {
+    pub async fn start(targets: Vec<Target>, options: WorkloadOptions) -> Result<Self, Failure> {
         let start = collect::state(&targets, &options.prefix).await?;
         let recorder = Arc::new(Recorder {
             origin: Instant::now(),
@@ -199,7 +189,7 @@ impl Workload {
     }
 
     /// Writes a last key and returns its revision, after which no earlier write can take effect.
-    async fn settle(&self) -> Result<i64, tonic::Status> {
+    async fn settle(&self) -> Result<i64, Failure> {
         let deadline = tokio::time::Instant::now() + collect::TIMEOUT;
         for (attempt, target) in self.targets.iter().cycle().enumerate() {
             let request = Request::Put(Put {
@@ -224,12 +214,12 @@ impl Workload {
                 Outcome::Refused(why) | Outcome::Unknown(why)
                     if tokio::time::Instant::now() >= deadline =>
                 {
-                    return Err(tonic::Status::unavailable(why));
+                    return Err(Failure::new(FailureKind::Broken, why));
                 }
                 _ => tokio::time::sleep(Duration::from_millis(50)).await,
             }
         }
-        Err(tonic::Status::invalid_argument("there is no member to ask"))
+        Err(Failure::local("there is no member to ask"))
     }
 
     /// Ends the load without reading the final state of the cluster.
@@ -246,7 +236,7 @@ impl Workload {
     ///
     /// # Errors
     /// If no member returns it.
-    pub async fn finish(mut self) -> Result<Recording, tonic::Status> {
+    pub async fn finish(mut self) -> Result<Recording, Failure> {
         self.recorder.stop.store(true, Ordering::Release);
         while self.clients.join_next().await.is_some() {}
         let end = self.settle().await?;

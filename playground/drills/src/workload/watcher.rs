@@ -1,12 +1,11 @@
 //! Watches the keys of the load at one member, and reopens broken watches without a gap.
 
+use client::Failure;
 use std::sync::Arc;
 use std::time::Duration;
 
 use history::record::{Event, Watch, WatchEvent, WatchMessage};
-use proto::etcdserverpb as pb;
 use proto::mvccpb::event::EventType;
-use tonic::{Status, Streaming};
 
 use super::calls::{self, pair};
 use super::generate::Generator;
@@ -32,15 +31,15 @@ impl Watcher {
     /// Watches until the task is aborted.
     pub async fn run(mut self) {
         loop {
-            if let Err(status) = self.watch().await {
-                tracing::debug!(member = self.target.name, %status, "a watch broke off");
+            if let Err(failure) = self.watch().await {
+                tracing::debug!(member = self.target.name, %failure, "a watch broke off");
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
 
     /// Runs one watch until it ends.
-    async fn watch(&mut self) -> Result<(), Status> {
+    async fn watch(&mut self) -> Result<(), Failure> {
         let range = Generator::everything(&self.prefix);
         let stream = calls::watch(self.target.channel.clone(), &range, self.from, true).await?;
         let slot = {
@@ -64,14 +63,15 @@ impl Watcher {
 
     async fn listen(
         &mut self,
-        mut stream: Streaming<pb::WatchResponse>,
+        mut stream: client::watch::Watch,
         slot: usize,
-    ) -> Result<(), Status> {
-        while let Some(response) = stream.message().await? {
+    ) -> Result<(), Failure> {
+        loop {
+            let response = stream.next().await?;
             let received = self.recorder.now();
             let revision = response.header.map_or(0, |header| header.revision);
-            if response.canceled {
-                return Err(Status::cancelled(response.cancel_reason));
+            if let Some(failure) = client::watch::cancelled(&response) {
+                return Err(failure);
             }
             let mut watches = self.recorder.watches.lock();
             let watch = &mut watches[slot];
@@ -92,7 +92,6 @@ impl Watcher {
             let sample = Sample { made: received, took: 0, result: RequestResult::Ok };
             self.recorder.timeline.lock().add(RequestKind::Watch(self.member), sample);
         }
-        Ok(())
     }
 }
 

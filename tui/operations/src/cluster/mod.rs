@@ -140,6 +140,8 @@ pub struct Cluster {
     pub revision_times: RevisionTimes,
     pub growth: Growth,
     pub events: VecDeque<FeedEvent>,
+    /// How many snapshots the supervisor has said that it saved.
+    pub backups: usize,
     announced: updates::Announced,
     pending: updates::PendingSamples,
 }

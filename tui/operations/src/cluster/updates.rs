@@ -323,10 +323,9 @@ impl Cluster {
     /// Takes an event of the supervisor, which may be older than this session.
     pub fn on_event(&mut self, now: Now, event: ClusterEvent) -> Vec<Polling> {
         self.now = now;
-        let ClusterEvent { node, text, unix_ms, .. } = event;
-        let unwanted = ["exited", "killed", "failed", "crash"];
-        let bad = unwanted.iter().any(|word| text.contains(word));
-        let level = if bad { Level::Bad } else { Level::Text };
+        let ClusterEvent { node, text, unix_ms, kind, .. } = event;
+        self.backups += usize::from(kind == protocol::EventKind::Backup);
+        let level = if kind == protocol::EventKind::Failure { Level::Bad } else { Level::Text };
         let text = node.map_or(text.clone(), |node| format!("{node} {text}"));
         let age_ms = self.now.unix_ms.saturating_sub(unix_ms);
         let at = Now { mono_ms: self.now.mono_ms.saturating_sub(age_ms), unix_ms };

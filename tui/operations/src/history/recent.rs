@@ -7,21 +7,14 @@
 use crate::history::KeyVersion;
 use client::key_range::KeyRange;
 use client::keys::{ANSWER_WITHIN, meta};
-use client::pool::MESSAGE_BYTES_MOST;
-use client::{Failure, FailureKind, Pool, Wire, within};
+use client::watch::{self, Watch};
+use client::{Failure, FailureKind, Pool};
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_create_request::FilterType;
-use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{
-    StatusRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
-};
+use proto::etcdserverpb::{StatusRequest, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
 
 /// How far back. This holds up etcd's writes for less than 0.1 s.
 const REVISIONS: i64 = 10_000;
@@ -45,22 +38,6 @@ pub struct Recent {
     pub changes: Vec<KeyVersion>,
 }
 
-fn request(union: RequestUnion) -> WatchRequest {
-    WatchRequest { request_union: Some(union) }
-}
-
-fn create(range: &KeyRange, from: i64, deletions_only: bool) -> WatchRequest {
-    let filters = if deletions_only { vec![FilterType::Noput.into()] } else { Vec::new() };
-    request(RequestUnion::CreateRequest(WatchCreateRequest {
-        key: range.start.clone().into(),
-        range_end: range.end.clone().into(),
-        start_revision: from,
-        filters,
-        fragment: true,
-        ..WatchCreateRequest::default()
-    }))
-}
-
 /// How many revisions have written [`WRITTEN_MOST`], if all are as large as the average.
 fn revisions(in_use: i64, revision: i64) -> i64 {
     let average = in_use / revision.max(1);
@@ -82,18 +59,23 @@ pub async fn recent(
     };
     let mut from = (revision - back).max(1);
     let mut is_first = from == 1;
-    let (mut sender, mut stream) = watch(&channel, create(range, from, deletions_only)).await?;
+    let open = |from: i64| {
+        let filters = if deletions_only { vec![FilterType::Noput.into()] } else { Vec::new() };
+        let create = WatchCreateRequest { filters, fragment: true, ..watch::create(range, from) };
+        Watch::open(channel.clone(), vec![create], ANSWER_WITHIN)
+    };
+    let mut watch = open(from).await?;
     let mut changes = Vec::new();
     let (mut bytes, mut asked, mut is_created) = (0, 0, false);
     loop {
-        let answer = next(&mut stream, &sender, &mut asked).await?;
+        let answer = next(&mut watch, &mut asked).await?;
         if answer.canceled && answer.compact_revision > from {
             (from, is_first) = (answer.compact_revision, true);
             // On a new stream: etcd answers no progress request beside a compacted watcher.
-            (sender, stream) = watch(&channel, create(range, from, deletions_only)).await?;
+            watch = open(from).await?;
             is_created = false;
-        } else if answer.canceled {
-            return Err(Failure::new(FailureKind::Server, answer.cancel_reason));
+        } else if let Some(failure) = watch::cancelled(&answer) {
+            return Err(failure);
         } else if answer.created {
             is_created = true;
         } else if is_created && answer.events.is_empty() {
@@ -114,38 +96,18 @@ pub async fn recent(
     Ok(Recent { from, is_first, changes })
 }
 
-/// Opens a stream with its first request.
-async fn watch(
-    channel: &Wire,
-    first: WatchRequest,
-) -> Result<(mpsc::Sender<WatchRequest>, Streaming<WatchResponse>), Failure> {
-    let (sender, receiver) = mpsc::channel(4);
-    let _ = sender.try_send(first);
-    let mut client =
-        WatchClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MOST);
-    Ok((sender, within(ANSWER_WITHIN, client.watch(ReceiverStream::new(receiver))).await?))
-}
-
 /// The next answer. When there is none for a while, the member is asked whether it has sent
 /// everything; it answers when it has.
-async fn next(
-    stream: &mut Streaming<WatchResponse>,
-    sender: &mpsc::Sender<WatchRequest>,
-    asked: &mut usize,
-) -> Result<WatchResponse, Failure> {
+async fn next(watch: &mut Watch, asked: &mut usize) -> Result<WatchResponse, Failure> {
     loop {
-        match timeout(QUIET_FOR, stream.message()).await {
-            Ok(Ok(Some(answer))) => return Ok(answer),
-            Ok(Ok(None)) => return Err(Failure::new(FailureKind::Broken, "the watch was closed")),
-            Ok(Err(status)) => return Err(Failure::from(&status)),
+        match timeout(QUIET_FOR, watch.next()).await {
+            Ok(answer) => return answer,
             Err(_) if *asked == ASKED_MOST => {
                 return Err(Failure::new(FailureKind::Timeout, "the watch did not catch up"));
             }
             Err(_) => {
                 *asked += 1;
-                let _ = sender.try_send(request(RequestUnion::ProgressRequest(
-                    WatchProgressRequest::default(),
-                )));
+                watch.ask_progress();
             }
         }
     }

@@ -14,15 +14,11 @@ use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::watch_client::WatchClient;
-use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     AlarmRequest, AlarmType, CompactionRequest, Compare, DefragmentRequest, HashKvRequest,
     MoveLeaderRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
-    WatchRequest,
 };
 use std::time::Duration;
-use tokio_stream::StreamExt;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// Compacting and defragmenting take longer the larger the database is. The step of the plan
@@ -85,13 +81,9 @@ async fn history(pool: &Pool) -> Result<(i64, i64), Failure> {
     let keys = pool.within(ANSWER_WITHIN, KvClient::new(channel.clone()).range(all)).await?.count;
     let create =
         WatchCreateRequest { key: PROBE_KEY.into(), start_revision: 1, ..Default::default() };
-    let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    // The stream of requests stays open: its end would end the watch.
-    let requests = tokio_stream::iter([create]).chain(tokio_stream::pending());
-    let mut client = WatchClient::new(channel);
-    let mut answers = pool.within(ANSWER_WITHIN, client.watch(requests)).await?;
+    let mut watch = client::watch::Watch::open(channel, vec![create], ANSWER_WITHIN).await?;
     let compacted = async {
-        while let Ok(Some(answer)) = answers.message().await {
+        while let Ok(answer) = watch.next().await {
             if answer.compact_revision > 0 {
                 return answer.compact_revision;
             }

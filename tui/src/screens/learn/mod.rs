@@ -36,8 +36,6 @@ const HOLD_MS: u64 = 2_000;
 const MEMBERS_AT_FIRST: usize = 3;
 /// Lines that a page key scrolls.
 const PAGE: i64 = 8;
-/// The supervisor's event for a backup begins with this.
-const SNAPSHOT_SAVED: &str = "saved a snapshot in ";
 
 /// Why an action of the course does not start now.
 enum NotNow {
@@ -52,7 +50,7 @@ impl LearnScreen {
         let cluster = &shared.cluster;
         let voters = cluster.voters();
         let kinds = 0..REQUEST_KINDS.len();
-        let saved = |text: &str| text.contains(SNAPSHOT_SAVED);
+
         Observation {
             healthy: cluster.health().state == State::Healthy,
             voters: voters.total,
@@ -61,7 +59,7 @@ impl LearnScreen {
             members: cluster.members.iter().map(|member| member.id).collect(),
             learners: cluster.members.iter().filter(|member| member.learner).count(),
             alarms: cluster.alarms.iter().map(|alarm| alarm.kind.clone()).collect(),
-            backups: cluster.events.iter().filter(|event| saved(&event.text)).count(),
+            backups: cluster.backups,
             cut_links: cluster.view.links.iter().filter(|link| link.fault.is_cut()).count(),
             service: kinds.clone().map(|kind| self.requests.service(kind)).collect(),
             gaps_ms: kinds.map(|kind| self.requests.gap_ms(kind, self.began_ms)).collect(),

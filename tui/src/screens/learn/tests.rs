@@ -190,7 +190,7 @@ fn the_data_is_deleted_only_after_the_snapshot() {
     assert_eq!(scene.requests(), [Request::Backup]);
     scene.served(40, [true; 3]);
     assert_eq!(learn(&scene).stage, Stage::Action);
-    scene.event("saved a snapshot in /x.db", 0);
+    scene.event(protocol::EventKind::Backup, "saved a snapshot in /x.db", 0);
     scene.served(40, [true; 3]);
     assert_eq!(learn(&scene).stage, Stage::Explanation);
     scene.press(&["n", "enter", "n"]);
