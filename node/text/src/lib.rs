@@ -368,6 +368,11 @@ pub fn member_id(id: u64) -> String {
     format!("{id:x}")
 }
 
+/// A lease id as etcdctl reads it and as the keys of locks have it: a negative one has a sign.
+pub fn lease_id(id: i64) -> String {
+    format!("{}{:x}", if id < 0 { "-" } else { "" }, id.unsigned_abs())
+}
+
 const BAR_WIDTH: u64 = 24;
 
 /// How far some work is, as a bar.
@@ -466,6 +471,7 @@ mod tests {
         assert_eq!(size(20_480), "20.0 KiB");
         assert_eq!(number(1_234_567), "1,234,567");
         assert_eq!(duration(188), "3m08s");
+        assert_eq!([26, -26, i64::MIN].map(lease_id), ["1a", "-1a", "-8000000000000000"]);
         assert_eq!(latency(430), "0.43 ms");
         assert_eq!(clock(0, 3_600), "01:00:00");
         assert_eq!(clock(0, -1), "23:59:59");

@@ -11,7 +11,11 @@ impl Model {
 
     pub(super) fn explain_member(&mut self, name: String) {
         self.screens.metrics.explain(name);
+        // The explanation is left like a page, for the screen that was shown before.
+        let (mut before, from) = (self.opened_from.clone(), self.current);
         self.show("Metrics");
+        before.extend((self.current != from).then_some(from));
+        self.opened_from = before;
     }
 
     pub(super) fn show_logs(&mut self, node: Option<String>) {

@@ -174,7 +174,7 @@ async fn read_contents(
 /// The name of the lock or election, if this is a key of one: etcd's clients and its Lock service
 /// write `name/lease`, with the lease in hexadecimal.
 fn queue_name(key: &[u8], lease: i64) -> Option<&[u8]> {
-    let name = key.strip_suffix(format!("{lease:x}").as_bytes())?.strip_suffix(b"/")?;
+    let name = key.strip_suffix(text::lease_id(lease).as_bytes())?.strip_suffix(b"/")?;
     (!name.is_empty()).then_some(name)
 }
 

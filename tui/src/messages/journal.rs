@@ -23,8 +23,11 @@ pub fn describe(effect: &Effect, cluster: &str) -> Option<(String, String)> {
             format!("etcdctl --endpoints={} move-leader {target:x}", quote(endpoint.as_bytes())),
         ),
         Effect::Leases(_, LeaseRequest::Revoke(leases)) => {
-            let leases: Vec<String> = leases.iter().map(|lease| format!("{lease:x}")).collect();
-            let command = leases.iter().map(|lease| format!("etcdctl lease revoke {lease}"));
+            let leases: Vec<String> = leases.iter().map(|lease| text::lease_id(*lease)).collect();
+            // A negative id would be taken for a flag.
+            let dashes = |lease: &str| if lease.starts_with('-') { "-- " } else { "" };
+            let command =
+                leases.iter().map(|it| format!("etcdctl lease revoke {}{it}", dashes(it)));
             let commands: Vec<String> = command.collect();
             (format!("revoke lease {}", leases.join(", ")), commands.join(" && "))
         }

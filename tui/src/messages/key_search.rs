@@ -63,7 +63,7 @@ impl KeySearch {
         query.matches(COLUMNS.len(), |column| match column {
             0 => Value::Text(text::escape(&meta.key).into()),
             1 if meta.lease == 0 => Value::None,
-            1 => Value::Text(format!("{:x}", meta.lease).into()),
+            1 => Value::Text(text::lease_id(meta.lease).into()),
             2 => Value::Number(meta.mod_revision),
             3 => Value::Number(meta.create_revision),
             4 => Value::Number(meta.version),

@@ -35,14 +35,18 @@ impl Growth {
         self.seen.push_back((now, in_use));
     }
 
-    /// Bytes that are added in an hour; `None` if nothing can be said.
+    /// Bytes that are added in an hour; `None` if nothing can be said. Only growth that goes on
+    /// counts: the rate is at most that of the slowest third of the last minute.
     pub fn per_hour(&self) -> Option<i64> {
         let ((first_at, first), (last_at, last)) = (self.seen.front()?, self.seen.back()?);
         let (ms, bytes) = (last_at.since(*first_at), last - first);
         if ms < LEAST_MS || bytes < LEAST_BYTES {
             return None;
         }
-        Some((bytes as f64 * 3_600_000.0 / ms as f64) as i64)
+        let rate = |bytes: i64, ms: u64| (bytes as f64 * 3_600_000.0 / ms as f64) as i64;
+        let ends: Vec<_> = self.seen.iter().rev().step_by(2).take(4).collect();
+        let thirds = ends.windows(2).map(|it| rate(it[0].1 - it[1].1, it[0].0.since(it[1].0)));
+        Some(thirds.min()?.min(rate(bytes, ms))).filter(|rate| *rate > 0 && ends.len() == 4)
     }
 
     /// Seconds until `bytes` more are in use, if it goes on like this.
@@ -77,6 +81,8 @@ mod tests {
     #[test]
     fn nothing_is_said_without_growth_or_soon_after_a_compaction() {
         assert_eq!(growth([5; 100]).per_hour(), None);
+        assert_eq!(growth((0..50).chain([50; 3])).per_hour(), None, "it has stopped");
+        assert_eq!(growth([0; 20].into_iter().chain([90])).per_hour(), None, "one import");
         assert_eq!(growth(0..5).per_hour(), None, "less than a minute");
         assert_eq!(growth((0..50).chain(10..14)).per_hour(), None, "compacted 30 s ago");
         assert_eq!(growth((0..50).chain(10..20)).per_hour(), Some(360 * MIB));

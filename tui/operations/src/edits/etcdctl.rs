@@ -76,7 +76,7 @@ fn lease(change: &KeyChange) -> String {
     match change.after.as_ref().map_or(0, |after| after.lease) {
         0 => String::new(),
         lease if change.existed() && lease == change.before.lease => " --ignore-lease".to_owned(),
-        lease => format!(" --lease={lease:x}"),
+        lease => format!(" --lease={}", text::lease_id(lease)),
     }
 }
 

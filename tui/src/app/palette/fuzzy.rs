@@ -1,7 +1,7 @@
 //! Fuzzy matching for the command palette.
 //!
 //! All typed characters must occur in order, in any case. Consecutive characters, beginnings of
-//! words and early places score higher, so that `kn2` finds `kill n2` first.
+//! words and early places score higher, so that `ln2` finds `logs n2` first.
 
 /// The score of a match, higher is better; `None` if `needle` does not match.
 pub fn score(needle: &str, text: &str) -> Option<i32> {

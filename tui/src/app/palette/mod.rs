@@ -11,7 +11,8 @@ mod tests;
 mod view;
 
 use super::model::{Model, Overlay};
-use crate::commands::Entry;
+use crate::commands::operation::Operation;
+use crate::commands::{Command, Entry};
 use crate::keymap::action::Action;
 use crate::keymap::key::{Code, Key};
 use crate::screens::Screen;
@@ -103,7 +104,8 @@ pub fn matching(model: &Model, typed: &str) -> Vec<Entry> {
 }
 
 /// How well an entry fits. Words of the name count most, then words of the description, and last
-/// letters that are scattered over the name.
+/// letters that are scattered over the name. What can do harm takes words of its name, or several
+/// of its description.
 fn fit(typed: &str, entry: &Entry) -> Option<i32> {
     let by_name = fuzzy::score(typed, &entry.text);
     if fuzzy::has_words(typed, &entry.text) {
@@ -111,7 +113,27 @@ fn fit(typed: &str, entry: &Entry) -> Option<i32> {
     }
     let is_word = typed.trim().chars().count() >= WORD_LEAST;
     let described = is_word && fuzzy::has_words(typed, &format!("{} {}", entry.text, entry.about));
+    if can_harm(&entry.command) {
+        return (described && typed.split_whitespace().count() > 1).then_some(DESCRIBED);
+    }
     if described { Some(DESCRIBED) } else { by_name }
+}
+
+/// Whether a command deletes or replaces data, or disturbs a cluster.
+fn can_harm(command: &Command) -> bool {
+    use Action::*;
+    match command {
+        // An operation that is refused now.
+        Command::Nothing => true,
+        Command::Operate(operation) => !matches!(operation, Operation::Heal | Operation::Backup),
+        Command::Act(action) | Command::ActOn(_, action) => {
+            matches!(action, Kill | Stop | Restart | Pause | Replace | Wipe | RemoveMember)
+                || matches!(action, Delete | Rename | PutBack | Undo | UndoEntry | Revoke | Resign)
+                || matches!(action, DeleteUser | DeleteRole | UndoAccess | RemoveContext | RunAll)
+                || matches!(action, Freeze | Reset | Delay | Rate | Flap | Isolate | Partition)
+        }
+        _ => false,
+    }
 }
 
 /// The commands that were run last, as far as they still exist.

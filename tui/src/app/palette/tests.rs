@@ -161,3 +161,16 @@ fn tab_completes_paths_up_to_where_the_keys_differ() {
     scene.write("x").send(Msg::Reply(id, names(children, None)));
     assert_eq!(input(&scene), "/app/x", "what is typed meanwhile stays");
 }
+
+#[test]
+fn scattered_letters_never_find_what_can_do_harm() {
+    let mut scene = faulty();
+    scene.press(&["7"]);
+    for typed in ["du", "dr", "kn2", "wp", "data"] {
+        let harms =
+            |text: &&String| ["delete ", "kill", "wipe"].iter().any(|it| text.starts_with(it));
+        assert_eq!(texts(&scene, typed).iter().find(harms), None, "{typed}");
+    }
+    assert_eq!(texts(&scene, "ki n2")[0], "kill n2");
+    assert_eq!(texts(&scene, "lgn2")[0], "logs n2");
+}

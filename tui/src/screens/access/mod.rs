@@ -171,7 +171,9 @@ impl AccessScreen {
         self.read(out, None);
         if let Err(failure) = outcome {
             let text = match failure.kind {
-                FailureKind::Timeout => format!("no answer: it may or may not be done: {title}"),
+                kind if kind.may_have_applied() => {
+                    format!("no answer: it may or may not be done: {title}")
+                }
                 FailureKind::Denied => format!("not done: {title}: {ONLY_ROOT}"),
                 _ => format!("not done: {title}: {}", failure.text),
             };

@@ -122,7 +122,7 @@ impl Detail {
         }
         let lease = if change.deleted { change.old_lease } else { change.meta.lease };
         if lease != 0 {
-            facts.push(dim(format!("  lease {lease:x}")));
+            facts.push(dim(format!("  lease {}", text::lease_id(lease))));
         }
         let size = |value: &Option<Excerpt>| match value {
             Some(value) => text::size(value.size as i64),

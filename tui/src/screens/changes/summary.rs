@@ -29,7 +29,7 @@ pub fn describe(change: &ValueChange) -> Vec<Piece> {
         }
         (None, Some(new)) => vec![dim("→ "), alone(new)],
         (Some(old), None) if change.old_lease != 0 => {
-            let lease = dim(&format!("lease {:x}", change.old_lease));
+            let lease = dim(&format!("lease {}", text::lease_id(change.old_lease)));
             if old.size == 0 { vec![lease] } else { vec![lease, dim(", was "), alone(old)] }
         }
         (Some(old), None) => vec![dim("was "), alone(old)],

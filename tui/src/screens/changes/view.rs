@@ -181,7 +181,7 @@ fn list(screen: &ChangesScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: 
     if rows == 0 {
         let text = match (history.is_empty(), &screen.feed) {
             (false, _) => "no change passes the filter; esc removes it",
-            (true, Feed::Live | Feed::Behind) => "nothing has changed yet",
+            (true, Feed::Live | Feed::Behind) => "no change was seen yet",
             (true, _) => "",
         };
         canvas.put(inner.x + 1, inner.y, inner.width.saturating_sub(2), text, Tone::Dim);

@@ -103,7 +103,7 @@ fn space(shared: &Shared, status: &MemberStatus) -> Option<(Tone, String)> {
     let left = status.quota.map(|quota| quota - status.db_in_use);
     let full_in = left.and_then(|left| shared.cluster.growth.seconds_for(left));
     let soon = full_in.filter(|seconds| *seconds < SOON_S);
-    let growth = soon.map(|seconds| format!(", full in {}", text::duration(seconds)));
+    let growth = soon.map(|seconds| format!(", full in {} at this rate", text::duration(seconds)));
     match status.quota_percent() {
         Some(percent) if percent >= QUOTA_HIGH => {
             let growth = growth.unwrap_or_default();

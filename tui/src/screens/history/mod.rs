@@ -198,8 +198,10 @@ impl HistoryScreen {
 
     fn on_lease(&self, out: &mut Outbox, mut content: Content, exists: bool) {
         if !exists {
-            let text =
-                format!("lease {:x} has expired: the key is put back without one", content.lease);
+            let text = format!(
+                "lease {} has expired: the key is put back without one",
+                text::lease_id(content.lease)
+            );
             out.notify(Tone::Warn, text);
             content.lease = 0;
         }

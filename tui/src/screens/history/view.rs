@@ -98,7 +98,7 @@ fn describe(version: &KeyVersion, shared: &Shared, widest: usize) -> Vec<Piece> 
         pieces.push((Tone::Dim, format!("  {} ago", text::duration(seconds))));
     }
     if meta.lease != 0 {
-        pieces.push((Tone::Dim, format!("  lease {:x}", meta.lease)));
+        pieces.push((Tone::Dim, format!("  lease {}", text::lease_id(meta.lease))));
     }
     pieces
 }

@@ -15,8 +15,8 @@ use crate::messages::msg::{Reply, RequestId};
 use crate::values::{self, Draft};
 use crate::widgets::text_input::TextInput;
 use crate::widgets::theme::Tone;
+use client::Failure;
 use client::keys::KeyMeta;
-use client::{Failure, FailureKind};
 use operations::edits::{Content, EditRequest, KeyEdit};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -249,7 +249,7 @@ impl Editor {
                 self.on_conflict(keys.into_iter().next().and_then(|now| now.found));
             }
             Ok(_) => {}
-            Err(failure) if failure.kind == FailureKind::Timeout => {
+            Err(failure) if failure.kind.may_have_applied() => {
                 self.problem = Some("no answer: it may or may not have been written".to_owned());
             }
             Err(failure) => self.problem = Some(format!("not written: {}", failure.text)),

@@ -120,7 +120,7 @@ fn lease_pieces(pane: &ValuePane, now: Now, lease: i64) -> Vec<Piece> {
     if lease == 0 {
         return vec![(Tone::Text, "none".to_owned())];
     }
-    let mut pieces = vec![(Tone::Text, format!("{lease:x}"))];
+    let mut pieces = vec![(Tone::Text, text::lease_id(lease))];
     match pane.lease {
         Some((left, granted, at)) if left >= 0 => {
             let passed = (now.since(at) / 1_000) as i64;

@@ -76,7 +76,7 @@ fn path(screen: &KeysScreen, is_file: bool, canvas: &mut Canvas<'_>, area: Rect)
         Live::Off => {}
     }
     if tree.serializable && tree.revision > 0 {
-        let text = "  serializable: there is no leader, one member answers";
+        let text = "  serializable: no leader is known, one member answers";
         pieces.push((Tone::Warn, text.to_owned()));
     }
     canvas.line(area.x, area.y, area.width, &pieces);

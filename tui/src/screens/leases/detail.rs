@@ -1,6 +1,6 @@
 //! An opened lease: the queues of its locks and elections, and all its keys.
 
-use super::known::{Known, RevisionTimes};
+use super::known::{Known, RevisionTimes, leave_queues};
 use super::purpose::{Kind, kind};
 use crate::cluster::shared::Shared;
 use crate::keymap::action::Action;
@@ -11,12 +11,10 @@ use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
 use operations::time::Now;
 use ratatui::layout::Rect;
+use std::collections::HashSet;
 
 /// The keys are read again after this time.
 const KEYS_EVERY_MS: u64 = 5_000;
-
-/// Before this time, it is too early to say that a lease is not renewed.
-const RENEWED_WITHIN_MS: u64 = 3_000;
 
 #[derive(Clone, Copy, Debug)]
 enum Row {
@@ -81,6 +79,18 @@ impl Detail {
         }
     }
 
+    /// These leases have ended, and their keys with them.
+    pub fn forget(&mut self, ended: &HashSet<i64>) {
+        leave_queues(&mut self.contents, ended);
+        if ended.contains(&self.lease) {
+            (self.has_ended, self.contents.key_count) = (true, 0);
+            self.contents.keys.clear();
+            // They are not read again.
+            self.contents.queues.clear();
+        }
+        self.fill();
+    }
+
     pub fn act(&mut self, action: Action, page: usize) {
         self.list.act(action, self.rows.len(), page);
     }
@@ -130,7 +140,7 @@ impl Detail {
         canvas: &mut Canvas<'_>,
         area: Rect,
     ) {
-        let mut title = vec![(Tone::Title, format!("Lease {:x}", self.lease))];
+        let mut title = vec![(Tone::Title, format!("Lease {}", text::lease_id(self.lease)))];
         match known.filter(|_| !self.has_ended) {
             Some(known) => title.push((Tone::Text, format!("  {}", time_left(known, shared.now)))),
             None => title.push((Tone::Warn, "  has expired or was revoked".to_owned())),
@@ -197,7 +207,8 @@ fn claim_pieces(
         (_, true) => (Tone::Text, format!("  waits {place:<5}")),
         (_, false) => (Tone::Text, format!("  candidate {place:<2}")),
     };
-    let mut pieces = vec![(tone, state), (Tone::Text, format!(" lease {:x}", claim.meta.lease))];
+    let mut pieces =
+        vec![(tone, state), (Tone::Text, format!(" lease {}", text::lease_id(claim.meta.lease)))];
     if is_own {
         pieces.push((Tone::Accent, " (this one)".to_owned()));
     }
@@ -213,14 +224,15 @@ fn claim_pieces(
     pieces
 }
 
-/// `8s of 10s left, renewed 2s ago`
+/// `3s of 10s left, not renewed for 6s`
 fn time_left(known: &Known, now: Now) -> String {
     let seconds = |seconds: i64| text::duration(seconds.max(0) as u64);
-    let left = format!("{} of {} left", seconds(known.left_s(now)), seconds(known.granted_s));
-    let ago = |at: Now| text::duration(now.since(at) / 1_000);
-    match known.renewed {
-        Some(at) => format!("{left}, renewed {} ago", ago(at)),
-        None if now.since(known.since) < RENEWED_WITHIN_MS => left,
-        None => format!("{left}, not renewed for {}", ago(known.since)),
-    }
+    let Some(left) = known.left_s(now) else { return "the time left is not known".to_owned() };
+    let unrenewed = known.unrenewed_s().map(|it| format!(", not renewed for {}", seconds(it)));
+    format!(
+        "{} of {} left{}",
+        seconds(left),
+        seconds(known.granted_s),
+        unrenewed.unwrap_or_default()
+    )
 }

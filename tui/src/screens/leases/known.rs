@@ -1,8 +1,9 @@
 //! What is known of each lease, and when a revision was reached.
 
 use super::purpose::Purpose;
-use crate::messages::leases::{LeaseContents, LeaseFacts};
+use crate::messages::leases::{Claim, LeaseContents, LeaseFacts};
 use operations::time::Now;
+use std::collections::HashSet;
 
 /// A lease that was asked about.
 #[derive(Clone, Debug)]
@@ -11,9 +12,7 @@ pub struct Known {
     pub granted_s: i64,
     /// When the member answered.
     at: Now,
-    /// When the time left was seen to go up.
-    pub renewed: Option<Now>,
-    pub since: Now,
+
     /// When it got the lock for which it had waited, if that was seen.
     pub holds_since: Option<Now>,
     pub contents: LeaseContents,
@@ -30,8 +29,7 @@ impl Known {
             ttl_s: facts.ttl_s,
             granted_s: facts.granted_s,
             at: now,
-            renewed: None,
-            since: now,
+
             holds_since: None,
             purpose: Purpose::of(facts.lease, &contents),
             contents,
@@ -40,26 +38,41 @@ impl Known {
     }
 
     pub fn update(&mut self, facts: LeaseFacts, now: Now) {
-        // The time left is in whole seconds.
-        if facts.ttl_s > self.left_s(now) + 1 {
-            self.renewed = Some(now);
-        }
         (self.ttl_s, self.granted_s, self.at) = (facts.ttl_s, facts.granted_s, now);
         if let Some(contents) = facts.contents {
-            let waited = self.purpose.place > 0;
-            self.purpose = Purpose::of(facts.lease, &contents);
-            if waited && self.purpose.place == 0 {
-                self.holds_since = Some(now);
-            }
-            self.contents = contents;
-            self.read_at = now;
+            (self.contents, self.read_at) = (contents, now);
+            self.find_purpose(facts.lease, now);
         }
     }
 
-    /// Seconds until it expires.
-    pub fn left_s(&self, now: Now) -> i64 {
-        (self.ttl_s - (now.since(self.at) / 1_000) as i64).max(0)
+    /// Takes the contents as they are now.
+    pub fn find_purpose(&mut self, lease: i64, now: Now) {
+        let waited = self.purpose.place > 0;
+        self.purpose = Purpose::of(lease, &self.contents);
+        if waited && self.purpose.place == 0 {
+            self.holds_since = Some(now);
+        }
     }
+
+    /// Seconds until it expires; `None` if it has expired or was renewed since the last answer.
+    pub fn left_s(&self, now: Now) -> Option<i64> {
+        let left = self.ttl_s - (now.since(self.at) / 1_000) as i64;
+        // The member rounds down.
+        (left >= -1).then_some(left.max(0))
+    }
+
+    /// For how long it had not been renewed at the last answer, if that is half of its time or more.
+    /// Clients renew after a third. A renewal itself may fall between two answers, and is not seen.
+    pub fn unrenewed_s(&self) -> Option<i64> {
+        Some(self.granted_s - self.ttl_s - 1).filter(|seconds| seconds * 2 >= self.granted_s)
+    }
+}
+
+/// Removes the leases that have ended from the queues. Returns whether there were any.
+pub fn leave_queues(contents: &mut LeaseContents, ended: &HashSet<i64>) -> bool {
+    let has_ended = |claim: &mut Claim| ended.contains(&claim.meta.lease);
+    let left = contents.queues.iter_mut().map(|it| it.claims.extract_if(.., has_ended).count());
+    left.sum::<usize>() > 0
 }
 
 /// When revisions were reached, as far as this session has seen it.
@@ -100,16 +113,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_renewal_is_seen_when_the_time_left_goes_up() {
-        let facts = |ttl_s, contents| LeaseFacts { lease: 7, ttl_s, granted_s: 60, contents };
+    fn only_the_last_answer_says_how_a_lease_is() {
+        let facts = |ttl_s, granted_s| LeaseFacts {
+            lease: 7,
+            ttl_s,
+            granted_s,
+            contents: Some(LeaseContents::default()),
+        };
         let start = Now::default();
-        let mut known = Known::new(facts(50, Some(LeaseContents::default())), start).expect("keys");
-        known.update(facts(40, None), start.plus_ms(10_000));
-        assert_eq!(known.renewed, None);
-        let later = start.plus_ms(20_000);
-        known.update(facts(59, None), later);
-        assert_eq!(known.renewed, Some(later));
-        assert_eq!(known.left_s(start.plus_ms(25_000)), 54);
+        let mut known = Known::new(facts(2, 3), start).expect("keys");
+        for second in 1..20 {
+            known.update(facts(1 + second % 2, 3), start.plus_ms(second as u64 * 1_000));
+            assert_eq!(known.unrenewed_s(), None);
+        }
+        known.update(facts(19, 60), start);
+        assert_eq!(known.unrenewed_s(), Some(40));
+        assert_eq!([5_000, 30_000].map(|ms| known.left_s(start.plus_ms(ms))), [Some(14), None]);
     }
 
     #[test]

@@ -69,8 +69,8 @@ pub struct LeasesScreen {
     failure: Option<Failure>,
     asking: Option<RequestId>,
     asked_at: Option<Now>,
-    /// The request to revoke leases, and how many.
-    revoking: Option<(RequestId, usize)>,
+    /// The request to revoke leases, and which.
+    revoking: Option<(RequestId, HashSet<i64>)>,
     detail: Option<Detail>,
     revisions: RevisionTimes,
     is_shown: bool,
@@ -121,29 +121,45 @@ impl LeasesScreen {
 
     fn on_list(&mut self, now: Now, leases: Vec<i64>, of_readable_keys: bool) {
         let present: HashSet<i64> = leases.iter().copied().collect();
-        self.known.retain(|lease, _| present.contains(lease));
+        self.forget(&self.known.keys().copied().filter(|it| !present.contains(it)).collect(), now);
         self.leases = leases;
         self.of_readable_keys = of_readable_keys;
         self.failure = None;
         self.fill(now);
     }
 
+    /// Removes leases that have ended, also from the queues in which others wait behind them.
+    fn forget(&mut self, ended: &HashSet<i64>, now: Now) {
+        if ended.is_empty() {
+            return;
+        }
+        self.leases.retain(|lease| !ended.contains(lease));
+        self.known.retain(|lease, _| !ended.contains(lease));
+        for (lease, known) in &mut self.known {
+            if known::leave_queues(&mut known.contents, ended) {
+                known.find_purpose(*lease, now);
+            }
+        }
+        self.detail.iter_mut().for_each(|detail| detail.forget(ended));
+    }
+
     fn on_facts(&mut self, now: Now, all: Vec<LeaseFacts>) {
         self.failure = None;
+        let mut ended = HashSet::new();
         for facts in all {
             let lease = facts.lease;
             if let Some(detail) = self.detail.as_mut().filter(|detail| detail.lease == lease) {
                 detail.update(&facts, now);
             }
             if facts.ttl_s < 0 {
-                self.known.remove(&lease);
-                self.leases.retain(|it| *it != lease);
+                ended.insert(lease);
             } else if let Some(known) = self.known.get_mut(&lease) {
                 known.update(facts, now);
             } else if let Some(known) = Known::new(facts, now) {
                 self.known.insert(lease, known);
             }
         }
+        self.forget(&ended, now);
         self.fill(now);
     }
 
@@ -213,18 +229,27 @@ impl LeasesScreen {
     /// Revokes leases: their keys are deleted.
     pub fn revoke(&mut self, out: &mut Outbox, leases: Vec<i64>) {
         let id = out.next_id();
-        self.revoking = Some((id, leases.len()));
+        self.revoking = Some((id, leases.iter().copied().collect()));
         out.send(Effect::Leases(id, LeaseRequest::Revoke(leases)));
     }
 
-    fn on_revoked(&mut self, out: &mut Outbox, count: usize, outcome: Result<Reply, Failure>) {
+    fn on_revoked(
+        &mut self,
+        out: &mut Outbox,
+        now: Now,
+        leases: &HashSet<i64>,
+        outcome: Result<Reply, Failure>,
+    ) {
         match outcome {
             Ok(_) => {
-                out.notify(Tone::Good, format!("revoked {}", text::count(count, "lease")));
+                out.notify(Tone::Good, format!("revoked {}", text::count(leases.len(), "lease")));
+                self.forget(leases, now);
+                self.fill(now);
             }
             Err(failure) => out.notify(Tone::Bad, revoke::failure(&failure)),
         }
-        self.listing = None;
+        // Answers that are under way may be older than the revocation.
+        (self.listing, self.asking) = (None, None);
         self.read_list(out);
         self.read_queues_again();
     }
@@ -325,8 +350,8 @@ impl Screen for LeasesScreen {
                 Ok(_) => {}
                 Err(failure) => self.failure = Some(failure),
             }
-        } else if let Some((_, count)) = self.revoking.take_if(|(waiting, _)| *waiting == id) {
-            self.on_revoked(out, count, outcome);
+        } else if let Some((_, leases)) = self.revoking.take_if(|(waiting, _)| *waiting == id) {
+            self.on_revoked(out, shared.now, &leases, outcome);
         } else {
             return Some(Msg::Reply(id, outcome));
         }

@@ -29,7 +29,7 @@ pub fn question(revoked: &[(i64, &LeaseContents)]) -> Command {
         lines.push(HOLDER_GOES_ON.to_owned());
     }
     let title = match leases[..] {
-        [lease] => format!("Revoke lease {lease:x}?"),
+        [lease] => format!("Revoke lease {}?", text::lease_id(lease)),
         _ => format!("Revoke {}?", text::count(leases.len(), "lease")),
     };
     let question = Question { title, lines, severity: Severity::Narrow };
@@ -82,7 +82,9 @@ fn outcome(lease: i64, revoked: &[i64], queue: &Queue) -> String {
         (Some(holder), _) if holder != lease => {
             let what = if is_lock { "lock" } else { "election" };
             format!(
-                "Lease {lease:x} leaves the queue of the {what} {name}; lease {holder:x} has it."
+                "Lease {} leaves the queue of the {what} {name}; lease {} has it.",
+                text::lease_id(lease),
+                text::lease_id(holder)
             )
         }
         (_, None) if is_lock => format!("The lock {name} is free then: no client waits for it."),
@@ -91,19 +93,25 @@ fn outcome(lease: i64, revoked: &[i64], queue: &Queue) -> String {
         }
         (_, Some(next)) if is_lock => {
             let next = next.meta.lease;
-            format!("The lock {name} goes to lease {next:x}, which has waited longest.")
+            format!(
+                "The lock {name} goes to lease {}, which has waited longest.",
+                text::lease_id(next)
+            )
         }
         (_, Some(next)) => {
             let value = text::readable(&next.value);
-            format!("{value} (lease {:x}) becomes the leader of {name}.", next.meta.lease)
+            format!(
+                "{value} (lease {}) becomes the leader of {name}.",
+                text::lease_id(next.meta.lease)
+            )
         }
     }
 }
 
 pub fn failure(failure: &Failure) -> String {
     match failure.kind {
-        FailureKind::Timeout => {
-            "no answer in time: it may be revoked or not, the list will show it".to_owned()
+        kind if kind.may_have_applied() => {
+            "no answer: it may be revoked or not, the list will show it".to_owned()
         }
         FailureKind::Denied => {
             "not revoked: that takes the permission to write all keys of the lease".to_owned()

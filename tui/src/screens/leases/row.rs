@@ -13,7 +13,7 @@ pub struct LeaseRow {
     pub lease: i64,
     /// `None` until a member was asked about it, as the other facts.
     expires: Option<Now>,
-    left_s: i64,
+    left_s: Option<i64>,
     granted_s: Option<i64>,
     keys: Option<i64>,
     kind: &'static str,
@@ -26,7 +26,7 @@ impl Row for LeaseRow {
     type Id = i64;
 
     const COLUMNS: &'static [Column<Self>] = &[
-        Column::<Self>::text("LEASE", |row| format!("{:x}", row.lease).into()).priority(3).always(),
+        Column::<Self>::text("LEASE", |row| text::lease_id(row.lease).into()).priority(3).always(),
         Column::<Self>::until("LEFT", |row| row.expires).cell(left_cell),
         Column::<Self>::duration("OF", |row| row.granted_s.map(|it| it * 1_000)).priority(4),
         Column::<Self>::number("KEYS", |row| row.keys).priority(2),
@@ -41,17 +41,18 @@ impl Row for LeaseRow {
     }
 
     fn note(&self) -> Option<String> {
-        self.expires.is_none().then(|| "…".to_owned())
+        self.granted_s.is_none().then(|| "…".to_owned())
     }
 }
 
 fn left_cell(row: &LeaseRow) -> (Tone, String) {
-    let share = row.left_s as f64 / row.granted_s.unwrap_or(1).max(1) as f64;
+    let Some(left_s) = row.left_s else { return (Tone::Dim, "?".to_owned()) };
+    let share = left_s as f64 / row.granted_s.unwrap_or(1).max(1) as f64;
     let filled = (share.clamp(0.0, 1.0) * BAR_COLUMNS as f64).ceil() as usize;
     let bar = "█".repeat(filled) + &"·".repeat(BAR_COLUMNS - filled);
     // Clients renew when a third of the time has passed.
     let tone = if share < 0.25 { Tone::Warn } else { Tone::Text };
-    (tone, format!("{} {bar}", text::duration(row.left_s.max(0) as u64)))
+    (tone, format!("{} {bar}", text::duration(left_s as u64)))
 }
 
 fn kind_cell(row: &LeaseRow) -> (Tone, String) {
@@ -68,7 +69,7 @@ impl LeaseRow {
         Self {
             lease,
             expires: None,
-            left_s: 0,
+            left_s: None,
             granted_s: None,
             keys: None,
             kind: "",
@@ -87,7 +88,7 @@ impl LeaseRow {
         };
         Self {
             lease,
-            expires: Some(now.plus_ms(left_s as u64 * 1_000)),
+            expires: left_s.map(|left_s| now.plus_ms(left_s as u64 * 1_000)),
             left_s,
             granted_s: Some(known.granted_s),
             keys: Some(known.contents.key_count as i64),
@@ -107,7 +108,9 @@ fn purpose(lease: i64, known: &Known, revisions: &RevisionTimes, now: Now) -> St
         }
         let queue = known.contents.queues.first()?;
         let claim = queue.claims.iter().find(|claim| claim.meta.lease == lease)?;
-        Some(format!(" for {}", revisions.age(claim.meta.create_revision, now)?))
+        let age = revisions.age(claim.meta.create_revision, now)?;
+        // A holder may have waited for most of that time.
+        Some(if *place == 0 { format!("; requested {age} ago") } else { format!(" for {age}") })
     };
     match (kind, place) {
         (Kind::Lock, 0) => {
@@ -116,7 +119,10 @@ fn purpose(lease: i64, known: &Known, revisions: &RevisionTimes, now: Now) -> St
                 1 => ", 1 waits".to_owned(),
                 more => format!(", {} wait", text::number(*more as u64)),
             };
-            format!("{name}: held{}{wait}", age().unwrap_or_default())
+            match (known.holds_since, age().unwrap_or_default()) {
+                (Some(_), age) => format!("{name}: held{age}{wait}"),
+                (None, age) => format!("{name}: held{wait}{age}"),
+            }
         }
         (Kind::Lock, place) => {
             format!("{name}: waits{}, number {place} in the queue", age().unwrap_or_default())

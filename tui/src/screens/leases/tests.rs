@@ -88,6 +88,8 @@ fn a_stuck_lock_is_on_top_and_passes_on_when_its_lease_is_revoked() {
     };
     scene.answer(revoke, Ok(Reply::Written { revision: 1_300 }));
     assert_eq!(scene.toast(), "revoked 1 lease");
+    assert_eq!(leases(&scene), [0x20, 0x40, 0x10]);
+    assert!(scene.text().contains("deploy: held"), "{}", scene.text());
     assert!(scene.effects.iter().any(|effect| listing(effect).is_some()), "the list is read again");
 }
 
@@ -179,4 +181,14 @@ fn resigning_deletes_only_the_key_of_the_holder() {
     let delete = KeyEdit { key: "deploy/30".into(), expect: 1_100 + 0x30, new: None };
     assert_eq!(scene.press(&["right", "enter"]).edits(), [delete]);
     assert!(!Scene::remote(3, true).leases().press(&["r"]).asks());
+}
+
+#[test]
+fn an_opened_lease_that_has_ended_holds_no_lock() {
+    let mut scene = Scene::remote(3, false);
+    scene.leases().press(&["enter"]);
+    assert!(scene.text().contains("holds it"));
+    let rest = Reply::Leases { leases: vec![0x20], of_readable_keys: false };
+    scene.press(&["4"]).answer(listing, Ok(rest));
+    assert!(!scene.text().contains("holds it"), "{}", scene.text());
 }

@@ -98,7 +98,7 @@ fn metrics(
         page.add(Tone::Dim, " ", &limits.join("; "));
     }
     if findings.is_empty() && serves {
-        page.add(Tone::Good, "●", "it is well: it serves, and no metric is above a limit");
+        page.add(Tone::Good, "●", "it is well: it serves, and no measured value is above a limit");
     }
     // These two say nothing about a small database, or in the first minutes.
     let is_expected = |metric| !matches!(metric, Metric::Forecast | Metric::Unused);

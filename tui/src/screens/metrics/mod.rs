@@ -210,6 +210,7 @@ impl MetricsScreen {
             Voter {
                 name: row.name.clone(),
                 leads: self.leads(shared, row),
+                watched_s: readings.map_or(0, Readings::watched_s),
                 write: value(Metric::Write),
                 disk_sync: value(Metric::DiskSync),
                 typical_sync: readings.and_then(Readings::typical_sync),
@@ -273,7 +274,10 @@ impl Screen for MetricsScreen {
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
         match action {
             Action::Explain => self.explained = Some(0),
-            Action::Back => self.explained = None,
+            Action::Back => {
+                self.explained = None;
+                out.run(Command::Return);
+            }
             Action::NextMember => self.step_member(shared, 1),
             Action::PreviousMember => self.step_member(shared, -1),
             Action::Refresh => self.read(shared, out),

@@ -160,6 +160,8 @@ fn the_screen_cluster_opens_the_explanation_of_its_member() {
     assert!(text.contains("Syncing its log to disk takes"), "{text}");
     assert!(text.contains("etcdHighFsyncDurations"), "{text}");
     scene.press(&["esc"]);
+    assert_eq!(scene.screen(), "Cluster");
+    scene.press(&["6", "enter", "esc"]);
     assert!(scene.text().contains("ALARM"), "back to the table");
     scene.press(&[":"]).write("explain n2").press(&["enter"]);
     assert!(scene.text().contains("It is well"), "{}", scene.text());

@@ -287,6 +287,9 @@ fn meaning(rule: &Rule, value: Option<f64>, is_known: bool) -> String {
         None if is_known && rule.metric == Metric::RoundTrip => {
             format!("{}; etcd measures it every 30 s", text::capitalized(rule.about))
         }
+        _ if matches!(rule.metric, Metric::LeaderChanges | Metric::SlowApplies) => {
+            format!("{}, as far as this screen has seen them", text::capitalized(rule.about))
+        }
         _ => text::capitalized(rule.about),
     }
 }

@@ -16,6 +16,8 @@ const SLOW_S: f64 = 0.05;
 pub struct Voter {
     pub name: String,
     pub leads: bool,
+    /// How long its writes have been watched.
+    pub watched_s: u64,
     pub write: Option<f64>,
     pub disk_sync: Option<f64>,
     /// Half of the syncs take less.
@@ -56,7 +58,12 @@ impl Verdict {
 pub fn verdict(voters: &[Voter], network: Option<f64>) -> Verdict {
     let took = voters.iter().filter_map(|voter| voter.write).max_by(f64::total_cmp);
     if took.is_none() && voters.iter().all(|voter| voter.disk_sync.is_none()) {
-        return Verdict::unknown("Nothing was written in the last minute.");
+        return Verdict::unknown(&match voters.iter().map(|voter| voter.watched_s).max() {
+            None | Some(0) => "It is not known how long writes take.".to_owned(),
+            Some(seconds) => {
+                format!("No write was seen in {} of metrics.", text::duration(seconds))
+            }
+        });
     }
     let Some(wait) = longest_wait(voters, took, network) else {
         return Verdict::unknown(
@@ -176,8 +183,9 @@ mod tests {
     #[test]
     fn nothing_is_said_about_writes_that_do_not_happen() {
         let idle = Voter { leads: true, ..Voter::default() };
-        assert!(verdict(&[idle], Some(0.2)).text.starts_with("Nothing was written"));
-        assert!(verdict(&[], None).text.starts_with("Nothing was written"));
+        let idle = Voter { watched_s: 2, ..idle };
+        assert_eq!(verdict(&[idle], Some(0.2)).text, "No write was seen in 2s of metrics.");
+        assert!(verdict(&[], None).text.starts_with("It is not known"));
         let of_35 = Voter { write: None, ..leader(12.0, 0.0) };
         assert!(verdict(&[of_35], None).text.starts_with("Writes wait longest for the disk of n1"));
     }
