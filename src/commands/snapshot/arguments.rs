@@ -21,7 +21,7 @@ pub enum FileCommand {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Save a snapshot of a running member, of any etcd, to a file
-    Save(Save),
+    Save(Box<Save>),
     #[command(flatten)]
     File(FileCommand),
     /// Export the data of a stopped etcd-tui member as a snapshot that etcd can restore

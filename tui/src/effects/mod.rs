@@ -488,15 +488,11 @@ fn stop(task: &mut Option<AbortHandle>) {
 }
 
 /// Runs an operation, and passes on what it reports.
-fn forward<T, F: Future<Output = ()>>(
+fn forward<T: Send + 'static, F: Future<Output = ()> + Send + 'static>(
     operation: impl FnOnce(mpsc::Sender<T>) -> F,
     messages: mpsc::Sender<Msg>,
     message: impl Fn(T) -> Msg + Send + 'static,
-) -> futures::future::BoxFuture<'static, ()>
-where
-    T: Send + 'static,
-    F: Send + 'static,
-{
+) -> futures::future::BoxFuture<'static, ()> {
     let (sender, reports) = mpsc::channel(1);
     let both = futures::future::join(operation(sender), pass_on(reports, messages, message));
     Box::pin(async move {
