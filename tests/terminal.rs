@@ -173,8 +173,14 @@ fn a_full_cluster_accepts_writes_again(engine: Engine) {
     terminal.shows("revisions of 4 keys");
     let follower = cluster.follower();
     cluster.nodes[follower].kill();
-    terminal.press_until("a", "it does not answer; s leaves it out");
-    cluster.restart(follower);
+    terminal.press_until("a", "and press enter to do it");
+    // Ctrl-U removes an `a` that came after the question.
+    let name = cluster.endpoints()[0].replace("http://", "");
+    terminal.press(&format!("\x15{name}\r"));
+    terminal.shows("✓ 1  compact");
+    terminal.shows("it does not answer from here");
+    // It is not healthy before the alarm is cleared.
+    cluster.spawn(follower);
     terminal.press_until("a", "accept writes");
     put(&cluster, 0).expect("space for a write");
     terminal.press("q");
