@@ -13,7 +13,6 @@ use client::pool::OPERATIONS_MOST;
 use client::{Failure, Pool};
 use proto::mvccpb::KeyValue;
 use std::fs::OpenOptions;
-use std::hash::Hasher;
 use std::io::{self, BufWriter};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
