@@ -57,12 +57,8 @@ impl Scope {
     pub async fn examine(&self, mut found: Found) -> (Checked, Survey) {
         let wants = |check: &str| !self.skip.iter().any(|it| it == check);
         found.credentials.metrics_urls.clone_from(&self.metrics_urls);
-        let mut observer = found.observer();
-        if let Some(view) = found.view {
-            let polling = observer.cluster.on_view(observer.now(), view);
-            observer.follow(polling);
-        }
-        let survey = checks::survey(observer, wants).await;
+        // Also of a local cluster: what its supervisor has said is old when an election ends.
+        let survey = checks::survey(found.observer(), wants).await;
         (Checked::new(found.title, checks::findings(&survey, wants)), survey)
     }
 }
