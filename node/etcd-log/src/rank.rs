@@ -1,0 +1,63 @@
+//! Compares the logs of one cluster as an election does: by the term of the last entry, then by its index.
+//!
+//! Invariant: two logs that hold an entry of the same index and term are equal up to it.
+
+use std::cmp::Reverse;
+
+/// The first known entry of a term.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TermStart {
+    pub term: u64,
+    pub index: u64,
+}
+
+/// The end of a log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Tip {
+    pub term: u64,
+    pub index: u64,
+    /// Ascending; empty if only the last entry is known.
+    pub terms: Vec<TermStart>,
+}
+
+impl Tip {
+    pub fn new(term: u64, index: u64) -> Self {
+        Self { term, index, terms: Vec::new() }
+    }
+
+    /// Each known term with its last index, the newest first.
+    fn term_ends(&self) -> impl Iterator<Item = (u64, u64)> {
+        let earlier = self.terms.windows(2).rev();
+        let earlier = earlier.map(|pair| (pair[0].term, pair[1].index.saturating_sub(1)));
+        std::iter::once((self.term, self.index)).chain(earlier)
+    }
+
+    /// The last index up to which both logs are equal, if they show a common term.
+    fn shared_with(&self, other: &Tip) -> Option<u64> {
+        let theirs: std::collections::BTreeMap<u64, u64> = other.term_ends().collect();
+        self.term_ends().find_map(|(term, end)| Some(end.min(*theirs.get(&term)?)))
+    }
+}
+
+/// The place of one copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ranked {
+    /// Its position in the input.
+    pub copy: usize,
+    /// Entries of the best copy that it does not have.
+    pub lacks: u64,
+    /// If not, it lacks at least that many: the logs show no common term.
+    pub exact: bool,
+}
+
+/// The copies, the best first. Equal ones keep their order.
+pub fn rank(copies: &[Tip]) -> Vec<Ranked> {
+    let mut order: Vec<(usize, &Tip)> = copies.iter().enumerate().collect();
+    order.sort_by_key(|(_, tip)| Reverse((tip.term, tip.index)));
+    let Some(&(_, best)) = order.first() else { return Vec::new() };
+    let place = |(copy, tip): (usize, &Tip)| match tip.shared_with(best) {
+        Some(shared) => Ranked { copy, lacks: best.index.saturating_sub(shared), exact: true },
+        None => Ranked { copy, lacks: best.index.saturating_sub(tip.index).max(1), exact: false },
+    };
+    order.into_iter().map(place).collect()
+}
