@@ -1,6 +1,7 @@
 //! Members of the previous release and of this one form one cluster, through a whole rolling upgrade.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest};
@@ -17,14 +18,24 @@ const FLAGS: [&str; 3] =
 const MISSED: usize = 150;
 const INSTALLS: &str = "applying snapshot";
 
-/// Stops a member, and starts it with `program` once it can only catch up by a snapshot. It misses
-/// keys, and a lease, a user and a v2 key with the number `round`.
-fn restart_behind(
-    cluster: &mut Cluster,
-    load: &Load,
-    (index, round): (usize, i64),
-    program: Option<&Path>,
-) {
+/// Stops a member, and starts it with `program` so far behind that it catches up by a snapshot.
+///
+/// A leader keeps the log after its newest snapshot for a while, however short the flags want it.
+/// So the member stays away again until the leader has cut the log.
+fn restart_behind(cluster: &mut Cluster, load: &Load, index: usize, program: Option<&Path>) {
+    let installs = |cluster: &Cluster| cluster.nodes[index].log().matches(INSTALLS).count();
+    let before = installs(cluster);
+    eventually("a snapshot", || {
+        miss_changes(cluster, load, index, program);
+        (installs(cluster) > before).then_some(()).ok_or("the log was enough".to_owned())
+    });
+    assert_equal_hashes(cluster);
+}
+
+/// The member misses keys, and a lease, a user and a v2 key with the number of the round.
+fn miss_changes(cluster: &mut Cluster, load: &Load, index: usize, program: Option<&Path>) {
+    static ROUNDS: AtomicI64 = AtomicI64::new(1);
+    let round = ROUNDS.fetch_add(1, Ordering::Relaxed);
     cluster.nodes[index].stop();
     load.wait_for(10);
     let other = cluster.leader();
@@ -37,13 +48,11 @@ fn restart_behind(
     assert_eq!(http::send(&url, "PUT", &format!("{key}?value=x"), &[], "").status, 201);
     load.wait_for(MISSED);
 
-    let installs = |cluster: &Cluster| cluster.nodes[index].log().matches(INSTALLS).count();
-    let before = installs(cluster);
     cluster.nodes[index].program = program.map(Path::to_owned);
     cluster.restart(index);
     let (client, url) = (cluster.client(index), cluster.nodes[index].client_url());
     client.catch_up();
-    assert!(installs(cluster) > before, "round {round}: no snapshot was sent");
+
     let ask = || LeaseTimeToLiveRequest { id: round, keys: false };
     let lease = eventually("the lease", || {
         Ok(client.wait(LeaseClient::new(client.channel()).lease_time_to_live(ask()))?)
@@ -52,7 +61,6 @@ fn restart_behind(
     let users = http::send(&url, "POST", "/v3/auth/user/list", &[], "{}").json();
     assert_eq!(users["users"].as_array().unwrap().len() as i64, round, "{users}");
     assert_eq!(http::send(&url, "GET", &key, &[], "").json()["node"]["value"], "x");
-    assert_equal_hashes(cluster);
 }
 
 /// The corruption check compares these hashes between members of both releases.
@@ -76,16 +84,16 @@ fn a_cluster_is_upgraded_under_load_with_snapshots_in_both_directions() {
     load.wait_for(30);
 
     // Both others are old, so an old leader sends the snapshot.
-    restart_behind(&mut cluster, &load, (0, 1), None);
+    restart_behind(&mut cluster, &load, 0, None);
     // Meanwhile one old and one new member are the quorum.
-    restart_behind(&mut cluster, &load, (1, 2), None);
+    restart_behind(&mut cluster, &load, 1, None);
     // Both others are new, so a new leader sends the snapshot to an old member.
-    restart_behind(&mut cluster, &load, (2, 3), Some(&previous));
+    restart_behind(&mut cluster, &load, 2, Some(&previous));
     // The old member must be able to start from it, and is needed for the quorum again.
     cluster.nodes[2].kill();
     cluster.restart(2);
-    restart_behind(&mut cluster, &load, (0, 4), None);
-    restart_behind(&mut cluster, &load, (2, 5), None);
+    restart_behind(&mut cluster, &load, 0, None);
+    restart_behind(&mut cluster, &load, 2, None);
 
     let acknowledged = load.stop();
     (0..3).for_each(|index| load::assert_kept(&cluster.client(index), &acknowledged));
