@@ -81,6 +81,7 @@ fn its_snapshot_is_shown(engine: Engine) {
     let path = file.to_str().unwrap();
     let why = machine.fails(1, &["open", path, "--frame", "120x30", "keys"]);
     assert!(why.contains("damaged"), "{why}");
+    bytes[middle] ^= 1;
     std::fs::write(&file, &bytes[..bytes.len() - 7]).unwrap();
     let why = machine.fails(1, &["open", path, "--frame", "120x30", "keys"]);
     assert!(why.contains("cut off"), "{why}");
