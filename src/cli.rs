@@ -20,6 +20,7 @@ use crate::commands::backup::Restore;
 use crate::commands::completions::Completions;
 use crate::commands::connect::Connect;
 use crate::commands::context::Context;
+use crate::commands::doctor::Doctor;
 use crate::commands::down::Down;
 use crate::commands::du::Du;
 use crate::commands::fault::Fault;
@@ -116,6 +117,8 @@ pub enum Command {
     Du(Du),
     /// Look at the keys in a snapshot file, without a cluster
     Open(Open),
+    /// Examine stopped data directories, and say which is best
+    Doctor(Doctor),
     /// Measure a cluster under load, and compare this program with etcd
     #[command(subcommand)]
     Bench(bench::arguments::Command),
@@ -165,7 +168,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     ("Faults", &["partition", "isolate", "heal", "fault", "link", "bridge"]),
     ("Drills and course", &["learn", "drill", "app"]),
-    ("Any etcd", &["connect", "context", "open", "snapshot", "bench"]),
+    ("Any etcd", &["connect", "context", "open", "doctor", "snapshot", "bench"]),
     (
         "Scripts, for any etcd",
         &["check", "report", "du", "free-space", "export", "import", "diff", "put-back", "undo"],

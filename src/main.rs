@@ -99,6 +99,7 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Check(arguments) => return check::run(&arguments).await,
         Command::Report(arguments) => return report::run(&arguments).await,
         Command::Du(arguments) => return commands::du::run(arguments).await,
+        Command::Doctor(arguments) => return commands::doctor::run(arguments).await,
         Command::Config => return config::run(),
         Command::Snapshot(command) => return snapshot::run(command).await,
         Command::Bench(command) => return bench::dispatch(command).await,
@@ -143,6 +144,7 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         | Command::Check(_)
         | Command::Report(_)
         | Command::Du(_)
+        | Command::Doctor(_)
         | Command::Config
         | Command::Snapshot(_)
         | Command::Bench(_)

@@ -11,6 +11,7 @@ pub mod bootstrap;
 pub mod config;
 pub mod consensus;
 mod context;
+pub mod doctor;
 mod maintenance;
 pub mod metrics;
 pub mod net;

@@ -13,6 +13,7 @@ pub mod config;
 pub mod connect;
 pub mod context;
 pub mod diff;
+pub mod doctor;
 pub mod down;
 pub mod drill;
 pub mod du;

@@ -73,6 +73,9 @@ fn no_json_field_is_lost() {
         run(&machine, &format!("link --cluster c leader>rest {fault}"));
         add("ps", "c --json");
     }
+    run(&machine, "kill n1 --cluster c");
+    let data = |node| format!("{}/nodes/{node}/data", machine.directory("c").display());
+    add("doctor", &format!("{} {} --json", data("n1"), data("n2")));
     // These reports have outages and an application, which a short drill would lack.
     for release in releases() {
         let report = serde_json::from_value(read_json(&release.join("report.json")));

@@ -28,7 +28,7 @@ mod values;
 mod widgets;
 
 pub use app::palette::CLUSTER_COMMANDS;
-pub use cluster::shared::SnapshotFile;
+pub use cluster::shared::{LogTail, SnapshotFile};
 pub use effects::clusters::{Answer, Clusters};
 pub use effects::snapshot::{
     OpenSnapshot, Opening, ReportOpening, ReportStep, SaveSnapshot, Saving,

@@ -21,7 +21,7 @@ mod tests;
 
 pub use rank::{Ranked, TermStart, Tip, rank};
 pub use reader::{Reader, SegmentName};
-pub use record::{Entry, EntryKind, HardState, SnapshotMarker};
+pub use record::{Entry, EntryKind, HardState, SnapshotMarker, frame};
 pub use summary::{Damage, End, Patch, Summary};
 
 /// Why a segment was not read. What is wrong with its content is [`Damage`].

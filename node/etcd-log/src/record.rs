@@ -121,7 +121,7 @@ pub(crate) fn read_frame(input: &mut impl Read) -> io::Result<Frame> {
 }
 
 /// The frame of a record that follows the checksum `chain`, which it advances.
-pub(crate) fn frame(kind: i64, data: Vec<u8>, chain: &mut u32) -> Vec<u8> {
+pub fn frame(kind: i64, data: Vec<u8>, chain: &mut u32) -> Vec<u8> {
     *chain = crc32c::crc32c_append(*chain, &data);
     let message = Record { kind, checksum: *chain, data: data.into() }.encode_to_vec();
     let padding = message.len().next_multiple_of(WORD) - message.len();

@@ -24,6 +24,7 @@ use super::Error;
 use crate::state::MetaRow;
 use crate::state::apply::State;
 use crate::state::auth::{self, Auth};
+use crate::state::membership::Member;
 use crate::state::membership::version::Version;
 use crate::state::mvcc::{KeyValue, Record, RecordKind, Revision};
 use crate::storage::record_codec;
@@ -32,14 +33,15 @@ pub(super) const KEY: &str = "key";
 pub(super) const META: &str = "meta";
 pub(super) const LEASE: &str = "lease";
 pub(super) const ALARM: &str = "alarm";
-const CLUSTER: &str = "cluster";
-const MEMBERS: &str = "members";
-const MEMBERS_REMOVED: &str = "members_removed";
+pub(super) const CLUSTER: &str = "cluster";
+pub(super) const MEMBERS: &str = "members";
+pub(super) const MEMBERS_REMOVED: &str = "members_removed";
 pub(super) const AUTH: &str = "auth";
 pub(super) const AUTH_USERS: &str = "authUsers";
 pub(super) const AUTH_ROLES: &str = "authRoles";
 
 const CONSISTENT_INDEX: &str = "consistent_index";
+const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 const TERM: &str = "term";
 const CONF_STATE: &str = "confState";
 pub(super) const STORAGE_VERSION: &str = "storageVersion";
@@ -202,7 +204,57 @@ pub(super) fn restore_auth(
     Ok(())
 }
 
-fn member_row(member: &crate::state::membership::Member) -> (Vec<u8>, Vec<u8>) {
+/// A member as etcd writes it in JSON, to its database and to its log.
+#[derive(Default, serde::Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct MemberRow {
+    pub name: String,
+    #[serde(rename = "peerURLs")]
+    pub peer_urls: Vec<String>,
+    #[serde(rename = "clientURLs")]
+    pub client_urls: Vec<String>,
+    pub is_learner: bool,
+    pub is_promote: bool,
+}
+
+impl MemberRow {
+    /// Empty if it is malformed: a file is restored with other members, and must not fail by these.
+    pub fn parse(json: &[u8]) -> Self {
+        serde_json::from_slice(json).unwrap_or_default()
+    }
+}
+
+/// Restores the members that the file names.
+pub(super) fn restore_members(state: &mut State, present: &Rows, removed: &Rows) {
+    let id = |key: &Vec<u8>| u64::from_str_radix(str::from_utf8(key).ok()?, 16).ok();
+    for (key, value) in present {
+        let MemberRow { name, peer_urls, client_urls, is_learner, .. } = MemberRow::parse(value);
+        let id = id(key).unwrap_or_default();
+        state.members.restore(Member {
+            id,
+            name,
+            peer_urls,
+            client_urls,
+            is_learner,
+            ..Member::default()
+        });
+    }
+    removed.keys().filter_map(id).for_each(|id| state.members.restore_removed(id));
+}
+
+/// The index of the last entry that the file has; 0 if it names none.
+pub(super) fn applied_index(meta: &Rows) -> u64 {
+    let bytes = meta.get(CONSISTENT_INDEX.as_bytes()).and_then(|value| value.first_chunk());
+    bytes.map_or(0, |bytes| u64::from_be_bytes(*bytes))
+}
+
+/// Empty if the file names none.
+pub(super) fn cluster_version(cluster: &Rows) -> String {
+    let text = cluster.get(CLUSTER_VERSION).and_then(|value| str::from_utf8(value).ok());
+    text.and_then(Version::parse).map(|version| version.to_string()).unwrap_or_default()
+}
+
+fn member_row(member: &Member) -> (Vec<u8>, Vec<u8>) {
     let mut json = serde_json::json!({ "id": member.id, "peerURLs": member.peer_urls });
     if member.is_learner {
         json["isLearner"] = true.into();

@@ -9,6 +9,7 @@
 //! | [`progress`] | counts the bytes read from a file |
 //! | [`mod@status`] | summarizes a file, as `snapshot status` prints it |
 //! | [`mod@restore`] | creates the data directory of a member of a new cluster from a file |
+//! | [`tail`], `request` | apply the committed entries of etcd's log that its database lacks |
 //! | [`offline`] | exports or defragments the data directory of a stopped member |
 //!
 //! `api::snapshot` sends backups to clients.
@@ -28,14 +29,16 @@ pub mod file;
 pub mod fuzz;
 pub mod offline;
 pub mod progress;
+mod request;
 pub mod restore;
 pub mod status;
+pub mod tail;
 #[cfg(test)]
 mod tests;
 
 pub use offline::{defragment, export as export_member};
 pub use progress::Progress;
-pub use restore::{RestoreOptions, Restored, restore};
+pub use restore::{RestoreOptions, Restored, restore, restore_with_log};
 pub use status::{Status, status};
 
 use std::io;
@@ -74,6 +77,8 @@ pub enum Error {
     NoMember(PathBuf),
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
+    #[error(transparent)]
+    EtcdLog(#[from] etcd_log::Error),
     #[error(transparent)]
     Wal(#[from] WalError),
     #[error(transparent)]

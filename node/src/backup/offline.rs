@@ -16,7 +16,6 @@ use sha2::{Digest, Sha256};
 
 use super::{Error, TemporaryDirectory, export as database};
 use crate::bootstrap::recover::{self, Recovery, StateAhead};
-use crate::consensus::entry::is_change;
 use crate::consensus::wal::{Wal, WalOptions};
 use crate::context::Directories;
 use crate::storage::data_dir::DataDir;
@@ -56,12 +55,7 @@ pub fn export(data_dir: &Path, wal_dir: Option<&Path>, to: &Path) -> Result<Expo
     let (directories, options) = (Directories::of(&directory), StoreOptions::default());
     let Recovery { store, mut state, .. } =
         recover::recover(&mut wal, &mut log, &directories, options, StateAhead::Accept)?;
-    if state.applied.voters == [log.identity.member_id]
-        && recover::is_continued(&state, &log)
-        && !wal.read(state.applied.index + 1, u64::MAX)?.iter().any(is_change)
-    {
-        recover::replay(&wal, &store, &mut state, log.last_index, |_| true)?;
-    }
+    recover::replay_if_alone(&wal, &store, &mut state, &log)?;
     let beside = to.with_extension(format!("{:016x}.tmp", rand::random::<u64>()));
     let work = TemporaryDirectory(beside);
     files::create_directory(&work.0).map_err(Error::io("create", &work.0))?;

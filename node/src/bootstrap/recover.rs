@@ -250,6 +250,22 @@ pub(crate) fn replay(
     Ok(())
 }
 
+/// Applies the rest of the log if the member is the only voter, for whom all of it is committed.
+pub(crate) fn replay_if_alone(
+    wal: &Wal,
+    store: &Store,
+    state: &mut State,
+    log: &Recovered,
+) -> Result<(), Error> {
+    if state.applied.voters == [log.identity.member_id]
+        && is_continued(state, log)
+        && !wal.read(state.applied.index + 1, u64::MAX)?.iter().any(is_change)
+    {
+        replay(wal, store, state, log.last_index, |_| true)?;
+    }
+    Ok(())
+}
+
 fn command(state: &mut State, store: &Store, entry: &Entry) -> Batch {
     let command = Command::decode(entry.data.clone()).ok().filter(|_| !entry.data.is_empty());
     let Some(command) = command else { return Batch::default() };

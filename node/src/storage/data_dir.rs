@@ -27,7 +27,7 @@ use nix::fcntl::{Flock, FlockArg};
 
 use super::files;
 
-const LOCK: &str = "lock";
+pub(crate) const LOCK: &str = "lock";
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -149,6 +149,11 @@ fn create_or_check(path: &Path) -> Result<(), DataDirError> {
     }
     let metadata = std::fs::metadata(path).map_err(io("look at"))?;
     check(path, &metadata, nix::unistd::geteuid().as_raw())
+}
+
+/// Fails if the directory exists, and is so open that its owner cannot start a member from it.
+pub(crate) fn check_mode(path: &Path) -> Result<(), DataDirError> {
+    std::fs::metadata(path).map_or(Ok(()), |metadata| check(path, &metadata, metadata.uid()))
 }
 
 fn check(path: &Path, metadata: &Metadata, user: u32) -> Result<(), DataDirError> {

@@ -17,6 +17,8 @@ use std::time::SystemTime;
 use anyhow::{Context, bail};
 use clap::Args;
 use client::User;
+use node::backup::tail::Tail;
+use node::doctor::member_directory;
 use playground::{Client, Home};
 use tokio::signal::unix::{SignalKind, signal};
 use tui::{OpenSnapshot, OpenStep};
@@ -27,12 +29,12 @@ use super::supervisor;
 use crate::output::{self, Meter};
 use crate::state_dir::CourseProgress;
 use crate::tui_bridge::{self, UiExit};
-pub use directory::{delete_abandoned, delete_copies};
-use viewer::Viewer;
+pub use directory::{Directory, delete_abandoned, delete_copies};
+use viewer::{Source, Viewer};
 
 #[derive(Debug, Args)]
 pub struct Open {
-    /// Snapshot file, also packed, the database member/snap/db of an etcd, or the data directory that has it
+    /// Snapshot file, also packed, the database member/snap/db of an etcd, or its data directory, which adds the writes in its log
     pub file: PathBuf,
     #[command(flatten)]
     pub frame: Frame,
@@ -57,6 +59,9 @@ pub async fn with_file<T>(
     work: impl AsyncFnOnce(Found) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let viewer = open(&crate::state_dir::open()?, named).await?;
+    if let Some(note) = log_note(&viewer.tail) {
+        output::print_error(&format!("{}: {note}", named.display()));
+    }
     let worked = async {
         let (endpoints, credentials) = (vec![viewer.url()], viewer.credentials()?);
         work(Found { title: title(named), endpoints, credentials, separator: None, view: None })
@@ -74,8 +79,7 @@ async fn open(home: &Home, named: &Path) -> anyhow::Result<Viewer> {
         meter.lock().unwrap_or_else(PoisonError::into_inner).print(&status_line(step));
     });
     let opened = async {
-        let file = database(named)?;
-        let opened = Viewer::open(home, &file, &report).await;
+        let opened = Viewer::open(home, Source::of(named)?, &report).await;
         opened.with_context(|| format!("cannot open {}", named.display()))
     };
     let mut hangup = signal(SignalKind::hangup())?;
@@ -116,7 +120,7 @@ impl Opened {
                 if let Some(unseen) = opened.take() {
                     unseen.discard();
                 }
-                let open = async { Viewer::open(&home, &database(&named)?, &report).await };
+                let open = async { Viewer::open(&home, Source::of(&named)?, &report).await };
                 let viewer = open.await.map_err(|error| output::sentence(&error))?;
                 *opened.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(viewer);
                 Ok(())
@@ -195,11 +199,14 @@ async fn show(
     let (beside, connection) = beside.unzip();
     let connection = connection.flatten();
     let (beside, takes_keys) = (beside.map(str::to_owned), connection.is_some());
+    let Tail { revisions, uncommitted, gap } = &viewer.tail;
+    let log =
+        tui::LogTail { writes: *revisions, uncommitted: *uncommitted, has_gap: gap.is_some() };
     let session = tui::Session {
         clusters: Some(tui_bridge::known_clusters(connection)),
         title: title(named),
         endpoints: vec![viewer.url()],
-        file: Some(tui::SnapshotFile { saved_unix_ms, beside, takes_keys }),
+        file: Some(tui::SnapshotFile { saved_unix_ms, beside, takes_keys, log }),
         read_only: true,
         credentials: viewer.credentials()?,
         ..tui::Session::default()
@@ -209,17 +216,35 @@ async fn show(
     left
 }
 
+/// What the log of a data directory has added, and what it could not add.
+fn log_note(tail: &Tail) -> Option<String> {
+    let log =
+        tui::LogTail { writes: tail.revisions, uncommitted: tail.uncommitted, has_gap: false };
+    let gap = tail.gap.as_ref().map(|gap| format!("the last writes may be missing: {gap}"));
+    let parts: Vec<String> = [log.added(), log.left_out(), gap].into_iter().flatten().collect();
+    (!parts.is_empty()).then(|| parts.join("; "))
+}
+
+impl Source {
+    fn of(named: &Path) -> anyhow::Result<Self> {
+        let log = named.is_dir().then(|| member_directory(named).join("wal"));
+        Ok(Self { file: database(named)?, log })
+    }
+}
+
 /// The database file that was named, or that of a named data directory.
 pub fn database(named: &Path) -> anyhow::Result<PathBuf> {
     let metadata = std::fs::metadata(named);
     if !metadata.with_context(|| format!("cannot open {}", named.display()))?.is_dir() {
         return Ok(named.to_owned());
     }
-    let file = named.join("member/snap/db");
+    let member = member_directory(named);
+    let file = member.join("snap/db");
     if !file.is_file() {
         let shown = named.display();
-        if named.join("member/state").is_dir() {
-            let export = advice::export(&shown.to_string());
+        if member.join("state").is_dir() {
+            let root = member.parent().filter(|_| member == named).unwrap_or(named);
+            let export = advice::export(&root.display().to_string());
             bail!("{shown} belongs to an etcd-tui member; stop it, and {export} makes a file");
         }
         bail!("{shown} is a directory without an etcd database (member/snap/db)");
@@ -264,5 +289,6 @@ mod tests {
         std::fs::create_dir_all(dir.path().join("member/snap")).unwrap();
         std::fs::write(dir.path().join("member/snap/db"), "").unwrap();
         assert!(database(dir.path()).unwrap().ends_with("member/snap/db"));
+        assert!(database(&dir.path().join("member")).unwrap().ends_with("member/snap/db"));
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use node::Server;
-use node::backup::{self, Progress, file::Hash};
+use node::backup::{self, Progress, file::Hash, tail::Tail};
 use node::config::{Config, Listen};
 use playground::dirs::ClusterDirs;
 use playground::{Home, owner_session};
@@ -32,7 +32,16 @@ const STOP_LIMIT: Duration = Duration::from_secs(5);
 /// How often a database is copied at most. A copy during which a member wrote to it is of no use.
 const COPIES_MAX: u32 = 5;
 
+/// What is shown.
+pub struct Source {
+    pub file: PathBuf,
+    /// The directory of etcd's log, if the file is the database of a data directory.
+    pub log: Option<PathBuf>,
+}
+
 pub struct Viewer {
+    /// What the log has added to the file.
+    pub tail: Tail,
     server: Server,
     directory: Directory,
     socket: PathBuf,
@@ -58,13 +67,13 @@ impl Drop for CancelOnDrop {
 
 impl Viewer {
     /// Restores the file and starts the member. Dropping this before its end cancels the work.
-    pub async fn open(home: &Home, file: &Path, report: &ReportOpening) -> anyhow::Result<Self> {
+    pub async fn open(home: &Home, source: Source, report: &ReportOpening) -> anyhow::Result<Self> {
         let progress = CancelOnDrop(Progress::default());
         let (stages, stage) = watch::channel(Stage::Copying);
         let (finished, mut finish) = oneshot::channel();
-        let (home, file, counted) = (home.clone(), file.to_owned(), progress.0.clone());
+        let (home, counted) = (home.clone(), progress.0.clone());
         thread::spawn(move || {
-            let opened = Self::prepare(&home, &file, &counted, &stages);
+            let opened = Self::prepare(&home, &source, &counted, &stages);
             // Refused if the work was cancelled.
             if let Err(Ok(unwanted)) = finished.send(opened) {
                 unwanted.discard();
@@ -90,7 +99,7 @@ impl Viewer {
     /// The work of the thread.
     fn prepare(
         home: &Home,
-        file: &Path,
+        Source { file, log }: &Source,
         progress: &Progress,
         stages: &watch::Sender<Stage>,
     ) -> anyhow::Result<Self> {
@@ -105,8 +114,9 @@ impl Viewer {
             file = directory.dirs.path().join("db");
             copy(&snapshot.path, &file)?;
         }
-        stages.send_replace(Stage::Reading(size * if hash == Hash::Check { 3 } else { 2 }));
-        backup::restore(&backup::RestoreOptions {
+        let passes = 2 + u64::from(hash == Hash::Check) + u64::from(log.is_some());
+        stages.send_replace(Stage::Reading(size * passes));
+        let options = backup::RestoreOptions {
             file,
             hash,
             data_dir: directory.dirs.data(NAME),
@@ -116,7 +126,9 @@ impl Viewer {
             token: NAME.to_owned(),
             bump_revision: 0,
             progress: progress.clone(),
-        })?;
+        };
+        // The log is read after the database, so that it continues that of a running member too.
+        let (_, tail) = backup::restore_with_log(&options, log.as_deref())?;
         drop(snapshot);
         // Only there if it was copied.
         let _ = std::fs::remove_file(directory.dirs.path().join("db"));
@@ -130,7 +142,7 @@ impl Viewer {
             }
             anyhow::Ok(server)
         })?;
-        Ok(Self { server, directory, socket })
+        Ok(Self { tail, server, directory, socket })
     }
 
     pub fn url(&self) -> String {

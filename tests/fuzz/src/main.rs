@@ -16,6 +16,7 @@ static ENTRY: LazyLock<fn(&[u8]) -> bool> =
     LazyLock::new(|| match std::env::var("FUZZ_TARGET").unwrap_or_default().as_str() {
         "bbolt" => node::backup::fuzz::database,
         "config" => config::config_file,
+        "etcd-log" => node::backup::fuzz::etcd_log,
         "frames" => node::consensus::transport::fuzz::frames,
         "gateway" => node::api::gateway_request,
         "log" => node::consensus::wal::fuzz::log,

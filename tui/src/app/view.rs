@@ -124,6 +124,7 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
         pieces.insert(3, (1, (Tone::Bad, "TLS NOT VERIFIED ".to_owned())));
     }
     if let Some(file) = &session.file {
+        pieces.extend(log_tail(file));
         let key = model.keymap.key_for(Mode::Global, Action::Quit);
         if let (Some(cluster), Some(key)) = (&file.beside, key) {
             pieces.push((3, (Tone::Accent, format!("  {key}: back to {cluster}"))));
@@ -158,6 +159,19 @@ fn certificate_warning(model: &Model) -> Option<Piece> {
     let now_ms = model.shared.now.unix_ms;
     let (level, state) = urgent(&model.shared.cluster.certificates, now_ms).first()?.state(now_ms);
     Some((level.into(), format!("  ▲ certificate {state}")))
+}
+
+/// What the log of a data directory has added, and what is missing.
+fn log_tail(file: &SnapshotFile) -> impl Iterator<Item = (u8, Piece)> {
+    let gap = file.log.has_gap.then(|| "▲ log incomplete: see doctor".to_owned());
+    let parts = [
+        (0, Tone::Warn, gap),
+        (1, Tone::Text, file.log.added()),
+        (3, Tone::Warn, file.log.left_out()),
+    ];
+    parts
+        .into_iter()
+        .filter_map(|(order, tone, text)| Some((order, (tone, format!("  {}", text?)))))
 }
 
 /// When a snapshot file was written.

@@ -88,6 +88,31 @@ pub struct SnapshotFile {
     pub beside: Option<String>,
     /// Whether keys of the file can be put back into that cluster.
     pub takes_keys: bool,
+    pub log: LogTail,
+}
+
+/// What the log of an etcd's data directory has added to its database file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LogTail {
+    pub writes: u64,
+    /// Entries that the member does not know to be committed.
+    pub uncommitted: u64,
+    /// Whether committed writes may be missing, because the log is damaged or not there.
+    pub has_gap: bool,
+}
+
+impl LogTail {
+    pub fn added(&self) -> Option<String> {
+        let writes = if self.writes == 1 { "write" } else { "writes" };
+        (self.writes > 0)
+            .then(|| format!("+{} committed {writes} from the log", text::number(self.writes)))
+    }
+
+    pub fn left_out(&self) -> Option<String> {
+        let entries = if self.uncommitted == 1 { "entry" } else { "entries" };
+        let count = text::number(self.uncommitted);
+        (self.uncommitted > 0).then(|| format!("{count} uncommitted {entries} left out"))
+    }
 }
 
 /// Why a read-only session refuses to write.

@@ -702,8 +702,11 @@ fn file_shown_beside_a_cluster() {
     let beside = Some("prod".to_owned());
     let session = &mut scene.model.shared.session;
     session.title = "monday.db".to_owned();
-    session.file =
-        Some(SnapshotFile { saved_unix_ms: Some(START.unix_ms), beside, takes_keys: false });
+    session.file = Some(SnapshotFile {
+        saved_unix_ms: Some(START.unix_ms),
+        beside,
+        ..SnapshotFile::default()
+    });
     scene.keys();
     check("file-shown", &mut scene);
 }

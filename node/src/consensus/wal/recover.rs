@@ -66,13 +66,46 @@ fn file_paths(dir: &Path) -> Result<Vec<PathBuf>, WalError> {
     }
 }
 
-/// Reads the whole log, with memory for one segment.
+/// Reads the whole log, and makes it ready for appending.
 pub(super) fn recover(dir: &Path, options: WalOptions) -> Result<(Resume, Recovered), WalError> {
+    let mut replay = Replay::new();
+    let Verified { full, name, path, bytes, offset, torn } = verify(dir, &mut replay)?;
+    remove_temporary_files(dir)?;
+    let repaired = match torn {
+        None => None,
+        Some(why) => Some(cut_tail(dir, name, &path, &bytes, offset, why, options)?),
+    };
+    let active = reopen(dir, name, path, offset, replay.chain, options)?;
+    replay.finish(active, full, repaired).ok_or_else(|| WalError::Missing { dir: dir.to_owned() })
+}
+
+/// Reads the log and changes nothing: what it holds before the first error, and that error.
+/// `repaired` is set if it has a torn tail.
+pub(crate) fn inspect(dir: &Path) -> (Option<Recovered>, Option<WalError>) {
+    let mut replay = Replay::new();
+    match verify(dir, &mut replay) {
+        Ok(verified) => (replay.recovered(verified.torn.map(str::to_owned)), None),
+        Err(error) => (replay.recovered(None), Some(error)),
+    }
+}
+
+/// The earlier segments of a whole log, and its last one.
+struct Verified {
+    full: VecDeque<FullSegment>,
+    name: Name,
+    path: PathBuf,
+    bytes: Vec<u8>,
+    /// Where its valid records end.
+    offset: usize,
+    torn: Option<&'static str>,
+}
+
+/// Reads the whole log, with memory for one segment.
+fn verify(dir: &Path, replay: &mut Replay) -> Result<Verified, WalError> {
     let mut names = list(dir)?;
     let Some((last_name, last_path)) = names.pop() else {
         return Err(WalError::Missing { dir: dir.to_owned() });
     };
-    let mut replay = Replay::new();
     let mut bytes = Vec::new();
     let mut full = VecDeque::new();
     for (name, path) in names {
@@ -93,14 +126,7 @@ pub(super) fn recover(dir: &Path, options: WalOptions) -> Result<(Resume, Recove
         Ending::Torn(why) => Some(why),
         Ending::Corrupt(why) => return Err(WalError::corrupt(&last_path, offset, why)),
     };
-
-    remove_temporary_files(dir)?;
-    let repaired = match torn {
-        None => None,
-        Some(why) => Some(cut_tail(dir, last_name, &last_path, &bytes, offset, why, options)?),
-    };
-    let active = reopen(dir, last_name, last_path, offset, replay.chain, options)?;
-    replay.finish(active, full, repaired).ok_or_else(|| WalError::Missing { dir: dir.to_owned() })
+    Ok(Verified { full, name: last_name, path: last_path, bytes, offset, torn })
 }
 
 /// State while reading the log.
@@ -231,22 +257,26 @@ impl Replay {
     }
 
     /// `None` if no segment was read.
+    fn recovered(&self, repaired: Option<String>) -> Option<Recovered> {
+        Some(Recovered {
+            identity: self.identity?,
+            hard_state: self.state.hard_state.clone(),
+            terms: self.state.terms(),
+            first_index: self.state.base() + 1,
+            last_index: self.state.last(),
+            markers: self.markers.clone(),
+            repaired,
+        })
+    }
+
     fn finish(
         self,
         active: Segment,
         full: VecDeque<FullSegment>,
         repaired: Option<String>,
     ) -> Option<(Resume, Recovered)> {
-        let identity = self.identity?;
-        let recovered = Recovered {
-            identity,
-            hard_state: self.state.hard_state.clone(),
-            terms: self.state.terms(),
-            first_index: self.state.base() + 1,
-            last_index: self.state.last(),
-            markers: self.markers,
-            repaired,
-        };
+        let recovered = self.recovered(repaired)?;
+        let identity = recovered.identity;
         let Self { state, spans, bytes_since_snapshot, .. } = self;
         let resume = Resume { identity, active, full, state, spans, bytes_since_snapshot };
         Some((resume, recovered))

@@ -1,0 +1,226 @@
+//! Reads an entry of etcd's log as a command of our state machine. Pure.
+//!
+//! Invariant: a command is checked for permissions exactly where etcd checks its request when it
+//! applies it, so that a request that etcd refused has no effect here.
+
+use base64::Engine as _;
+use bytes::Bytes;
+use etcd_log::{Entry, EntryKind};
+use prost::Message;
+use proto::command::{self, Command, MemberAttributes, MemberChange, command::Kind, member_change};
+use proto::etcdserverpb as pb;
+
+use super::buckets::MemberRow;
+use crate::state::apply::permissions::{by_member, on_behalf};
+use crate::state::auth::Caller;
+
+/// What an entry asks for.
+pub(super) enum Request {
+    Command(Command),
+    /// With the attributes that an initial member has from the start.
+    Members(MemberChange, MemberAttributes),
+    /// It changes neither keys, leases, alarms, users nor members.
+    Other,
+}
+
+/// `etcdserverpb.InternalRaftRequest`.
+#[derive(Clone, PartialEq, Message)]
+struct Internal {
+    #[prost(message, optional, tag = "100")]
+    header: Option<Header>,
+    #[prost(
+        oneof = "Body",
+        tags = "2, 4, 5, 6, 7, 8, 9, 10, 11, 1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204, 1301"
+    )]
+    body: Option<Body>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Header {
+    #[prost(string, tag = "2")]
+    username: String,
+    #[prost(uint64, tag = "3")]
+    auth_revision: u64,
+}
+
+#[derive(Clone, PartialEq, prost::Oneof)]
+enum Body {
+    #[prost(message, tag = "2")]
+    V2(V2),
+    #[prost(message, tag = "4")]
+    Put(pb::PutRequest),
+    #[prost(message, tag = "5")]
+    DeleteRange(pb::DeleteRangeRequest),
+    #[prost(message, tag = "6")]
+    Txn(pb::TxnRequest),
+    #[prost(message, tag = "7")]
+    Compaction(pb::CompactionRequest),
+    #[prost(message, tag = "8")]
+    LeaseGrant(pb::LeaseGrantRequest),
+    #[prost(message, tag = "9")]
+    LeaseRevoke(pb::LeaseRevokeRequest),
+    #[prost(message, tag = "10")]
+    Alarm(pb::AlarmRequest),
+    #[prost(message, tag = "11")]
+    LeaseCheckpoint(command::LeaseCheckpoint),
+    #[prost(message, tag = "1000")]
+    AuthEnable(pb::AuthEnableRequest),
+    #[prost(message, tag = "1011")]
+    AuthDisable(pb::AuthDisableRequest),
+    #[prost(message, tag = "1100")]
+    UserAdd(pb::AuthUserAddRequest),
+    #[prost(message, tag = "1101")]
+    UserDelete(pb::AuthUserDeleteRequest),
+    #[prost(message, tag = "1103")]
+    UserPassword(pb::AuthUserChangePasswordRequest),
+    #[prost(message, tag = "1104")]
+    UserGrantRole(pb::AuthUserGrantRoleRequest),
+    #[prost(message, tag = "1105")]
+    UserRevokeRole(pb::AuthUserRevokeRoleRequest),
+    #[prost(message, tag = "1200")]
+    RoleAdd(pb::AuthRoleAddRequest),
+    #[prost(message, tag = "1201")]
+    RoleDelete(pb::AuthRoleDeleteRequest),
+    #[prost(message, tag = "1203")]
+    RoleGrantPermission(pb::AuthRoleGrantPermissionRequest),
+    #[prost(message, tag = "1204")]
+    RoleRevokePermission(pb::AuthRoleRevokePermissionRequest),
+    #[prost(message, tag = "1301")]
+    Publish(Publish),
+}
+
+/// A request of the v2 API. Up to etcd 3.5, members publish their names with one.
+#[derive(Clone, PartialEq, Message)]
+struct V2 {
+    #[prost(bytes = "bytes", tag = "3")]
+    path: Bytes,
+    #[prost(bytes = "bytes", tag = "4")]
+    value: Bytes,
+}
+
+/// `membershippb.ClusterMemberAttrSetRequest`.
+#[derive(Clone, PartialEq, Message)]
+struct Publish {
+    #[prost(uint64, tag = "1")]
+    member_id: u64,
+    #[prost(message, required, tag = "2")]
+    attributes: Attributes,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Attributes {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, repeated, tag = "2")]
+    client_urls: Vec<String>,
+}
+
+/// `raftpb.ConfChange`. Its context is the member as JSON.
+#[derive(Clone, PartialEq, Message)]
+struct ConfChange {
+    #[prost(int32, tag = "2")]
+    kind: i32,
+    #[prost(uint64, tag = "3")]
+    member_id: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    context: Bytes,
+}
+
+const ADD_NODE: i32 = 0;
+const REMOVE_NODE: i32 = 1;
+const UPDATE_NODE: i32 = 2;
+const ADD_LEARNER: i32 = 3;
+
+/// `None` if the entry cannot be read.
+pub(super) fn decode(entry: &Entry) -> Option<Request> {
+    let data = || entry.data.clone();
+    match EntryKind::try_from(entry.kind).ok()? {
+        EntryKind::Normal => match Internal::decode(data()) {
+            Ok(Internal { header, body: Some(body) }) => {
+                Some(request(header.unwrap_or_default(), body).unwrap_or(Request::Other))
+            }
+            Ok(_) => Some(Request::Other),
+            // etcd too takes what it cannot decode for a bare request of the v2 API.
+            Err(_) => {
+                let body = Body::V2(V2::decode(data()).ok()?);
+                Some(request(Header::default(), body).unwrap_or(Request::Other))
+            }
+        },
+        EntryKind::ConfChange => change(&ConfChange::decode(data()).ok()?),
+        // etcd proposes none.
+        EntryKind::ConfChangeV2 => None,
+    }
+}
+
+fn request(header: Header, body: Body) -> Option<Request> {
+    let unchecked = |kind| Some(Request::Command(by_member(kind)));
+    // etcd 3.4 logs the password itself. Nobody logs in to the state that is built here.
+    let hash = |text: &str| {
+        Bytes::from(base64::engine::general_purpose::STANDARD.decode(text).unwrap_or_default())
+    };
+    let kind = match body {
+        Body::Compaction(it) => return unchecked(Kind::Compaction(it)),
+        Body::LeaseGrant(it) => return unchecked(Kind::LeaseGrant(it)),
+        Body::LeaseCheckpoint(it) => return unchecked(Kind::LeaseCheckpoint(it)),
+        Body::Alarm(it) => return unchecked(Kind::Alarm(it)),
+        Body::V2(it) => return unchecked(Kind::MemberAttributes(published(&it)?)),
+        Body::Publish(Publish { member_id, attributes: Attributes { name, client_urls } }) => {
+            let row = MemberRow { name, client_urls, ..MemberRow::default() };
+            return unchecked(Kind::MemberAttributes(attributes(member_id, row)));
+        }
+        Body::Put(it) => Kind::Put(it),
+        Body::DeleteRange(it) => Kind::DeleteRange(it),
+        Body::Txn(it) => Kind::Txn(it),
+        Body::LeaseRevoke(it) => Kind::LeaseRevoke(command::LeaseRevoke { ids: vec![it.id] }),
+        Body::AuthEnable(it) => Kind::AuthEnable(it),
+        Body::AuthDisable(it) => Kind::AuthDisable(it),
+        Body::UserAdd(it) => Kind::UserAdd(command::UserAdd {
+            password_hash: hash(&it.hashed_password),
+            no_password: it.options.is_some_and(|options| options.no_password),
+            name: it.name,
+        }),
+        Body::UserDelete(it) => Kind::UserDelete(it),
+        Body::UserPassword(it) => Kind::UserPassword(command::UserPassword {
+            password_hash: hash(&it.hashed_password),
+            name: it.name,
+        }),
+        Body::UserGrantRole(it) => Kind::UserGrantRole(it),
+        Body::UserRevokeRole(it) => Kind::UserRevokeRole(it),
+        Body::RoleAdd(it) => Kind::RoleAdd(it),
+        Body::RoleDelete(it) => Kind::RoleDelete(it),
+        Body::RoleGrantPermission(it) => Kind::RoleGrantPermission(it),
+        Body::RoleRevokePermission(it) => Kind::RoleRevokePermission(it),
+    };
+    let caller = Caller { name: header.username, revision: header.auth_revision };
+    Some(Request::Command(on_behalf(caller, kind)))
+}
+
+fn published(request: &V2) -> Option<MemberAttributes> {
+    let path = str::from_utf8(&request.path).ok()?;
+    let id = path.strip_prefix("/0/members/")?.strip_suffix("/attributes")?;
+    Some(attributes(u64::from_str_radix(id, 16).ok()?, MemberRow::parse(&request.value)))
+}
+
+fn attributes(member_id: u64, row: MemberRow) -> MemberAttributes {
+    let MemberRow { name, client_urls, .. } = row;
+    MemberAttributes { member_id, name, client_urls, ..MemberAttributes::default() }
+}
+
+fn change(wire: &ConfChange) -> Option<Request> {
+    let row = MemberRow::parse(&wire.context);
+    let kind = match wire.kind {
+        ADD_NODE if row.is_promote => member_change::Kind::Promote,
+        ADD_NODE | ADD_LEARNER => member_change::Kind::Add,
+        REMOVE_NODE => member_change::Kind::Remove,
+        UPDATE_NODE => member_change::Kind::Update,
+        _ => return None,
+    };
+    let change = MemberChange {
+        kind: kind as i32,
+        member_id: wire.member_id,
+        peer_urls: row.peer_urls.clone(),
+        is_learner: wire.kind == ADD_LEARNER,
+        max_learners: None,
+    };
+    Some(Request::Members(change, attributes(wire.member_id, row)))
+}
