@@ -6,15 +6,16 @@
 use crate::client_arguments;
 use crate::commands::check::Check;
 use crate::commands::diff::Diff;
-use crate::commands::edits;
 use crate::commands::free_space::FreeSpace;
+use crate::commands::node_action::Members;
 use crate::commands::report::Report;
+use crate::commands::{edits, rescue};
 use clap::parser::ValueSource;
 use clap::{
     Arg, ArgMatches, Command as Definition, CommandFactory, FromArgMatches, Parser, Subcommand,
 };
 
-use crate::commands::arguments::{ClusterName, Nodes};
+use crate::commands::arguments::ClusterName;
 use crate::commands::attach::Attach;
 use crate::commands::backup::Restore;
 use crate::commands::completions::Completions;
@@ -76,7 +77,13 @@ pub enum Command {
     #[command(flatten)]
     NodeAction(NodeAction),
     /// Replace nodes by new members with empty data directories
-    Replace(Nodes),
+    Replace(Members),
+    /// Restart one member after the other, the leader last
+    RollingRestart(rescue::Rolling),
+    /// Restart one member after the other with a new etcd
+    Upgrade(rescue::Upgrade),
+    /// Get a lost quorum back, from the best survivor or a snapshot
+    Recover(rescue::Recover),
     /// Add nodes, as learners first
     Grow(Resize),
     /// Remove the nodes added last
@@ -166,6 +173,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "wipe",
         ],
     ),
+    ("Plans", &["rolling-restart", "upgrade", "recover"]),
     ("Faults", &["partition", "isolate", "heal", "fault", "link", "bridge"]),
     ("Drills and course", &["learn", "drill", "app"]),
     ("Any etcd", &["connect", "context", "open", "doctor", "snapshot", "bench"]),
@@ -254,7 +262,7 @@ fn long_help(command: &Definition) -> String {
         text.push_str(&heading(command, title));
         for name in *names {
             let about = command.find_subcommand(name).and_then(Definition::get_about);
-            text.push_str(&format!("  {name:<12} {}\n", about.cloned().unwrap_or_default()));
+            text.push_str(&format!("  {name:<15} {}\n", about.cloned().unwrap_or_default()));
         }
         text.push('\n');
     }
@@ -363,7 +371,10 @@ mod tests {
         let Command::NodeAction(NodeAction::Kill(nodes)) = parse("etcd-tui kill leader") else {
             panic!()
         };
-        assert_eq!((&*nodes.selector, &*nodes.of.cluster), ("leader", NAME_DEFAULT));
+        assert_eq!(
+            (&*nodes.selector, nodes.target.local_name(None).unwrap()),
+            ("leader", Some(NAME_DEFAULT))
+        );
         let Command::Up(up) = parse("etcd-tui up x -n 5 -d --frame 80x24 cluster") else {
             panic!()
         };

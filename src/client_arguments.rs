@@ -94,6 +94,11 @@ pub struct ClientArguments {
     /// Accepted for compatibility, without effect: there is no limit to raise
     #[arg(long, hide = true)]
     pub max_recv_bytes: Option<String>,
+    /// The way to the members, and the TLS files that were read over it.
+    #[arg(skip)]
+    pub route: Option<Arc<dyn net::Route>>,
+    #[arg(skip)]
+    pub in_memory: tls::InMemory,
 }
 
 /// Parses a boolean flag; an empty variable means `DEFAULT`.
@@ -171,6 +176,7 @@ impl ClientArguments {
             client_cert_file: file(&self.cert),
             client_key_file: file(&self.key),
             self_signed: self.insecure_skip_tls_verify,
+            in_memory: self.in_memory.clone(),
             ..TlsOptions::default()
         }
     }
@@ -205,6 +211,7 @@ impl ClientArguments {
     pub fn connector(&self) -> Result<Connector, PlaygroundError> {
         let options = ConnectOptions {
             tls: self.tls_options(),
+            route: self.route.clone(),
             dial_timeout: duration("dial-timeout", &self.dial_timeout)?,
             keepalive_time: duration("keepalive-time", &self.keepalive_time)?,
             keepalive_timeout: duration("keepalive-timeout", &self.keepalive_timeout)?,
@@ -216,7 +223,8 @@ impl ClientArguments {
     pub fn trust(&self) -> Result<client::Credentials, PlaygroundError> {
         let token = text(&self.auth_jwt_token);
         let certificate = file(&self.cert).filter(|_| token.is_none());
-        let certificate_user = certificate.and_then(|path| tls::common_name(&path).ok().flatten());
+        let certificate_user =
+            certificate.and_then(|path| tls::common_name(&path, &self.in_memory).ok().flatten());
         Ok(client::Credentials {
             connector: self.connector()?,
             request_timeout: self.command_timeout()?,

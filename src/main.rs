@@ -22,6 +22,7 @@ mod download;
 mod etcd_flags;
 #[cfg(test)]
 mod interface_tests;
+mod local_control;
 mod logging;
 mod output;
 mod settings;
@@ -131,6 +132,9 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Login(arguments) => login::run(home, arguments).await,
         Command::NodeAction(action) => node_action::run(home, action).await,
         Command::Replace(nodes) => membership::replace(home, nodes).await,
+        Command::RollingRestart(arguments) => commands::rescue::rolling_restart(&arguments).await,
+        Command::Upgrade(arguments) => commands::rescue::upgrade(&arguments).await,
+        Command::Recover(arguments) => commands::rescue::recover(&arguments).await,
         Command::Grow(arguments) => membership::grow(home, arguments).await,
         Command::Shrink(arguments) => membership::shrink(home, arguments).await,
         Command::NetworkFault(fault) => links::run(home, fault).await,

@@ -95,6 +95,25 @@ pub fn print_json(document: &impl serde::Serialize) -> anyhow::Result<()> {
     Ok(print(&(serde_json::to_string_pretty(document)? + "\n"))?)
 }
 
+/// Whether a question can be asked.
+pub fn can_ask() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Asks on the terminal, and returns the line that was typed; `None` without a terminal.
+pub fn ask(question: &str) -> Option<String> {
+    if !can_ask() {
+        return None;
+    }
+    tui::release_terminal();
+    // What was typed ahead answers nothing.
+    let _ = nix::sys::termios::tcflush(io::stdin(), nix::sys::termios::FlushArg::TCIFLUSH);
+    eprint!("{}", visible(question));
+    let mut line = String::new();
+    io::stdin().read_line(&mut line).ok()?;
+    Some(line.trim().to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -37,7 +37,7 @@ const SOURCES: &[&str] = &[
     "playground/health/src",
     "playground/history/src",
     "playground/links/src",
-    "playground/protocol/src",
+    "playground/hosts/src", "playground/protocol/src",
     "tui/src",
     "tui/operations/src",
     "tests",
@@ -62,10 +62,11 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     ("playground/health", &[]),
     ("playground/history", &[]),
+("playground/hosts", &["etcd_log", "net", "protocol", "text"]),
     ("playground/links", &["protocol"]),
     ("playground/protocol", &["advice", "health", "text"]),
     ("tui", &["advice", "client", "health", "operations", "proto", "protocol", "text"]),
-    ("tui/operations", &["advice", "bbolt", "client", "health", "proto", "protocol", "text"]),
+    ("tui/operations", &["advice", "bbolt", "client", "etcd_log", "health", "hosts", "proto", "protocol", "text"]),
 ];
 
 const WORKSPACE_CRATES: &[&str] = &[
@@ -76,7 +77,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "drills",
     "etcd_log",
     "health",
-    "history",
+    "history", "hosts",
     "link-proxies",
     "net",
     "node",

@@ -32,6 +32,7 @@ fn options(machine: &Machine) -> run::RunOptions {
         program: Path::new(env!("CARGO_BIN_EXE_etcd-tui")).to_path_buf(),
         version: "test".into(),
         cluster: None,
+        remote: None,
         engine: Default::default(),
         seed: 1,
         application: None,

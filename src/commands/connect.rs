@@ -1,12 +1,15 @@
 //! `connect`: opens the terminal UI on any etcd cluster: a saved context, or one whose URLs are given.
 
+use crate::contexts::RouteArguments;
 use std::process::ExitCode;
 
 use clap::Args;
 use client::User;
 use playground::PlaygroundError;
 
-use super::{arguments::Frame, context::ContextOptions, home, open};
+use super::arguments::Frame;
+use super::context::ContextOptions;
+use super::{home, open};
 use crate::client_arguments::{self, ClientArguments};
 use crate::contexts::{self, Connection, Contexts, SavedContext};
 use crate::state_dir;
@@ -32,6 +35,8 @@ pub struct Connect {
     pub frame: Frame,
     #[command(flatten)]
     pub client: ClientArguments,
+    #[command(flatten)]
+    pub route: RouteArguments,
 }
 
 pub async fn run(arguments: Connect) -> anyhow::Result<ExitCode> {
@@ -61,16 +66,13 @@ async fn connection(arguments: Connect) -> anyhow::Result<Connection> {
         let connection = Connection::of_context_with(name, &arguments.client).await?;
         return Ok(Connection { write: connection.write || arguments.write, ..connection });
     }
-    let Connect { target, save, write, options, mut client, .. } = arguments;
-    if !target.is_empty() {
-        client.endpoints = target;
-    }
+    let Connect { target, save, write, options, client, route, .. } = arguments;
+    let client = route.client(client, target);
     let Some(name) = save else {
-        let context = options.apply(SavedContext::default(), write);
-        return Connection::open(None, client, &context).await;
+        return Connection::open(None, client, &options.apply(route.context(), write)).await;
     };
     let context = options.apply(SavedContext::of_arguments(&client).await?, write);
-    Contexts::open()?.save(&name, &context)?;
+    let context = super::context::save(&name, context, &route, client.clone()).await?;
     Connection::open(Some(&name), client, &context).await
 }
 

@@ -1,6 +1,8 @@
 //! `context`: lists, saves and deletes contexts.
 
+use crate::contexts::RouteArguments;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
@@ -50,6 +52,8 @@ pub struct Add {
     pub options: ContextOptions,
     #[command(flatten)]
     pub client: ClientArguments,
+    #[command(flatten)]
+    pub route: RouteArguments,
 }
 
 /// What etcdctl has no flags for.
@@ -74,12 +78,10 @@ pub async fn run(arguments: Context) -> anyhow::Result<ExitCode> {
     let contexts = Contexts::open()?;
     match arguments.command.unwrap_or(Command::List) {
         Command::List => list(&contexts)?,
-        Command::Add(mut add) => {
-            if !add.urls.is_empty() {
-                add.client.endpoints = add.urls;
-            }
-            let context = SavedContext::of_arguments(&add.client).await?;
-            contexts.save(&add.context, &add.options.apply(context, add.write))?;
+        Command::Add(add) => {
+            let client = add.route.client(add.client.clone(), add.urls.clone());
+            let context = add.options.apply(SavedContext::of_arguments(&client).await?, add.write);
+            save(&add.context, context, &add.route, client).await?;
             let open = advice::connect(&add.context);
             output::print(&format!("saved {}: {open} opens it\n", add.context))?;
         }
@@ -91,6 +93,37 @@ pub async fn run(arguments: Context) -> anyhow::Result<ExitCode> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Saves a context. One with a route or a control is tried first, and gets the control that is found.
+pub async fn save(
+    name: &str,
+    context: SavedContext,
+    route: &RouteArguments,
+    client: ClientArguments,
+) -> anyhow::Result<SavedContext> {
+    let contexts = Contexts::open()?;
+    let mut context = context.routed_like(route.context(), client.names_members());
+    if route.is_set() {
+        contexts.check_name(name)?;
+        let remote =
+            Connection::open(Some(name), client, &context).await?.supervise(Duration::from_secs(1));
+        context.read_key |= contexts::is_allowed(name);
+        if let Some(remote) = remote {
+            remote.survey().await;
+            let cluster = remote.cluster();
+            let kinds: Vec<_> =
+                cluster.sites.iter().filter_map(|it| Some(it.known().ok()?.kind())).collect();
+            let common = kinds.first().copied().filter(|first| kinds.iter().all(|it| it == first));
+            context.control.kind = context.control.kind.or(common);
+            output::print(&super::ps::nodes_table(&cluster.view))?;
+        }
+    }
+    contexts.save(name, &context)?;
+    if context.read_key && !route.read_key {
+        output::print("it reads the key without a question from now on: `read-key` in its file\n")?;
+    }
+    Ok(context)
 }
 
 /// Prints how far the connection to each endpoint comes. It is an error if one fails.
@@ -160,7 +193,12 @@ fn row(name: String, context: &SavedContext) -> Vec<String> {
     let password = context.user.as_ref().map(|_| context.password_from.to_string());
     vec![
         name,
-        context.endpoints.join(","),
+        context
+            .route_title()
+            .into_iter()
+            .chain(context.endpoints.clone())
+            .collect::<Vec<_>>()
+            .join(","),
         context.user.clone().unwrap_or_else(dash),
         password.unwrap_or_else(dash),
         if context.write { "read and write" } else { "read-only" }.to_owned(),

@@ -64,7 +64,9 @@ async fn compare_with_other(arguments: &Diff) -> anyhow::Result<ExitCode> {
         (None, Some(name)) => {
             let client = ClientArguments::of_endpoints(Vec::new())
                 .with_timeouts_of(&arguments.target.client);
-            let there = Target { cluster: None, context: None, client }.find(Some(name)).await?;
+            let there = Target { cluster: None, context: None, client, route: Default::default() }
+                .find(Some(name))
+                .await?;
             compare(arguments, context, Some(there)).await
         }
         (None, None) => compare(arguments, context, None).await,

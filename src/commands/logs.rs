@@ -3,18 +3,17 @@
 //! On a terminal, lines are formatted for reading with local times, as on the log screen. A pipe or
 //! a file gets the lines as the nodes wrote them.
 
-use std::{
-    io::{IsTerminal as _, stdout},
-    process::ExitCode,
-    time::Duration,
-};
+use super::target::{POLL_EVERY, Target};
+use operations::remote::Remote;
+use protocol::selector::{Eligible, Selector};
+use std::io::{IsTerminal as _, stdout};
+use std::process::ExitCode;
+use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use clap::Args;
-use playground::{
-    Home, launch,
-    logs::{self, Follower},
-};
+use playground::logs::{self, Follower};
+use playground::{Home, launch};
 use protocol::ClusterView;
 
 use crate::output;
@@ -26,17 +25,38 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 pub struct Logs {
-    /// Name of the cluster, or a node of the default cluster
+    /// Local cluster or saved context; or a node, of the default cluster or of the one that a flag names
     pub name: Option<String>,
     /// Node [default: all nodes, merged by time]
     pub node: Option<String>,
     /// Keep printing new lines
     #[arg(short, long)]
     pub follow: bool,
+    #[command(flatten)]
+    pub target: Target,
 }
 
 pub async fn run(home: &Home, arguments: &Logs) -> anyhow::Result<ExitCode> {
-    let (view, node) = find(home, arguments).await?;
+    let Logs { name, node, target, .. } = arguments;
+    let (name, node) = match target.has_name() && node.is_none() {
+        true => (None, name.clone()),
+        false => (name.as_deref(), node.clone()),
+    };
+    let (view, node, remote) = match target.local_name(name)? {
+        Some(cluster) => {
+            let (view, node) = find(home, cluster, node).await?;
+            (view, node, None)
+        }
+        None => {
+            let remote = target.find(name).await?.controlled(POLL_EVERY).await?;
+            if arguments.follow {
+                remote.mirror_logs();
+            }
+            let view = remote.view();
+            let node = node.map(|node| by_role(&view, node));
+            (view, node, Some(remote))
+        }
+    };
     let nodes: Vec<(&str, &str)> = view
         .nodes
         .iter()
@@ -53,7 +73,12 @@ pub async fn run(home: &Home, arguments: &Logs) -> anyhow::Result<ExitCode> {
         nodes.iter().map(|(name, path)| (*name, Follower::from_end(*path))).collect();
     let mut existing = Vec::new();
     for (name, path) in &nodes {
-        let lines = logs::tail(path.as_ref(), 0, LINES)?;
+        let lines = match &remote {
+            // The copy begins with them.
+            Some(_) if arguments.follow => Vec::new(),
+            Some(remote) => remote_lines(remote, name, labelled).await?,
+            None => logs::tail(path.as_ref(), 0, LINES)?,
+        };
         existing.extend(lines.into_iter().map(|line| ((*name).to_owned(), line)));
     }
     let readable = stdout().is_terminal().then(tui::log_reader);
@@ -72,21 +97,42 @@ pub async fn run(home: &Home, arguments: &Logs) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// The cluster and the node. A single name is a cluster, or else a node of the default cluster.
-async fn find(home: &Home, arguments: &Logs) -> anyhow::Result<(ClusterView, Option<String>)> {
-    let default = launch::NAME_DEFAULT;
-    match (&arguments.name, &arguments.node) {
-        (None, _) => Ok((launch::view(home, default).await?, None)),
-        (Some(name), None) if !home.cluster(name).exists() && home.cluster(default).exists() => {
-            let view = launch::view(home, default).await?;
-            if view.node(name).is_none() {
-                let ls = advice::ls();
-                bail!("{name} is neither a cluster nor a node of cluster {default}: see {ls}");
-            }
-            Ok((view, Some(name.clone())))
+/// The member that a word such as `leader` stands for; any other word stays.
+fn by_role(view: &ClusterView, word: String) -> String {
+    let names = Selector::parse_for(&word, &view.nodes)
+        .ok()
+        .and_then(|it| it.resolve(view, Eligible::Any).ok());
+    names.filter(|names| names.len() == 1).map_or(word, |mut names| names.remove(0))
+}
+
+/// The last lines of a remote member. Among `several`, one that cannot be read does not stop the others.
+async fn remote_lines(remote: &Remote, name: &str, several: bool) -> anyhow::Result<Vec<String>> {
+    let site = remote.cluster().site(name).cloned().unwrap_or_default();
+    match remote.fleet.log(&site).await.with_context(|| format!("cannot read the log of {name}")) {
+        Err(error) if several => {
+            output::print_error(&output::sentence(&error));
+            Ok(Vec::new())
         }
-        (Some(name), node) => Ok((launch::view(home, name).await?, node.clone())),
+        lines => lines,
     }
+}
+
+/// The local cluster and the node. A single name is a cluster, or else a node of the default cluster.
+async fn find(
+    home: &Home,
+    name: &str,
+    node: Option<String>,
+) -> anyhow::Result<(ClusterView, Option<String>)> {
+    let default = launch::NAME_DEFAULT;
+    if node.is_some() || home.cluster(name).exists() || !home.cluster(default).exists() {
+        return Ok((launch::view(home, name).await?, node));
+    }
+    let view = launch::view(home, default).await?;
+    if view.node(name).is_none() {
+        let ls = advice::ls();
+        bail!("{name} is neither a cluster nor a node of cluster {default}: see {ls}");
+    }
+    Ok((view, Some(name.to_owned())))
 }
 
 /// Merges lines by time; lines of one node keep their order.

@@ -2,6 +2,11 @@
 //!
 //! They take a while, so the events of the cluster are printed to standard error meanwhile.
 
+use operations::cluster::member_row::MemberRow;
+use operations::plans::{MemberPlan, PlanKind};
+use playground::PlaygroundError;
+use protocol::selector::Eligible;
+use protocol::{NodeState, NodeView};
 use std::process::ExitCode;
 
 use clap::Args;
@@ -10,11 +15,13 @@ use playground::spec::ClusterSpec;
 use protocol::selector::Selector;
 use protocol::{ClusterView, Request};
 
-use super::{
-    arguments::{ClusterName, Nodes},
-    interrupt::or_interrupted,
-    supervisor,
-};
+use super::arguments::ClusterName;
+use super::interrupt::or_interrupted;
+use super::node_action::Members;
+use super::plan::{self, PlanFlags};
+use super::rescue::GOES_ON;
+use super::supervisor;
+use super::target::POLL_EVERY;
 use crate::output;
 
 #[derive(Debug, Args)]
@@ -26,9 +33,54 @@ pub struct Resize {
     pub nodes: Option<usize>,
 }
 
-pub async fn replace(home: &Home, nodes: Nodes) -> anyhow::Result<ExitCode> {
-    nodes.selector.parse::<Selector>()?;
-    change(home, &nodes.of.cluster, Request::Replace { selector: nodes.selector }).await
+pub async fn replace(home: &Home, members: Members) -> anyhow::Result<ExitCode> {
+    match members.local(home, "replace", Eligible::Any).await? {
+        Some(_) if members.permission.dry_run => Ok(ExitCode::SUCCESS),
+        Some(cluster) => {
+            change(home, cluster, Request::Replace { selector: members.selector.clone() }).await
+        }
+        None => replace_remotely(&members).await,
+    }
+}
+
+/// Runs the plan for each member. Where its host is not reached, the user starts the new one.
+async fn replace_remotely(members: &Members) -> anyhow::Result<ExitCode> {
+    let found = members.target.find(None).await?;
+    found.permits(members.permission)?;
+    let mut observer = found.observer();
+    let remote = found.supervisor(POLL_EVERY).await;
+    if remote.is_none() {
+        observer.survey().await;
+    }
+    let cluster =
+        remote.as_ref().map_or_else(|| observer.cluster.clone(), |remote| remote.cluster());
+    if let Some(failure) = cluster.unreachable() {
+        anyhow::bail!("cannot reach {}: {failure}", found.title);
+    }
+    let of_row = |row: MemberRow| {
+        let node = NodeView::new(&row.name, NodeState::Running, row.role);
+        NodeView { member_id: row.id, host: Some(Default::default()), ..node }
+    };
+    let view = ClusterView {
+        cluster: found.title.clone(),
+        nodes: cluster.rows().into_iter().map(of_row).collect(),
+        ..Default::default()
+    };
+    let names = Selector::parse_for(&members.selector, &view.nodes)?.resolve(&view, Eligible::Any);
+    let flags = PlanFlags { force: members.force, json: false, permission: members.permission };
+    for name in names.map_err(PlaygroundError::from)? {
+        let id = view.node(&name).and_then(|node| node.member_id).unwrap_or(0);
+        let kind = PlanKind::Members(MemberPlan::Replace(id));
+        let plan = match &remote {
+            Some(remote) => remote.plan(&kind, None, false).await?,
+            None => plan::open(&found, &kind, None, false).await?,
+        };
+        let status = plan::run(plan, &found.title, flags, GOES_ON).await?;
+        if status != ExitCode::SUCCESS {
+            return Ok(status);
+        }
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 pub async fn grow(home: &Home, arguments: Resize) -> anyhow::Result<ExitCode> {

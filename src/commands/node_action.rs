@@ -1,5 +1,10 @@
-//! `kill`, `stop`, `start`, `restart`, `pause`, `resume`, `wipe`: one action on the selected nodes.
+//! `kill`, `stop`, `start`, `restart`, `pause`, `resume`, `wipe`: one action on the selected nodes of
+//! a local cluster, or on the members of a remote one.
 
+use clap::Args;
+use operations::cluster::quorum::{self, Severity};
+use playground::PlaygroundError;
+use protocol::selector::Eligible;
 use std::process::ExitCode;
 
 use clap::Subcommand;
@@ -7,28 +12,63 @@ use playground::Home;
 use protocol::Request;
 use protocol::selector::Selector;
 
-use super::{arguments::Nodes, perform};
+use super::target::{POLL_EVERY, Permission, Target};
+use super::{perform, plan, supervisor};
+use crate::output::{self, Meter};
+
+#[derive(Debug, Args)]
+pub struct Members {
+    /// Nodes: n2 (or n1,n3), leader, follower, follower:2, followers, minority, majority, all
+    pub selector: String,
+    /// Go on without a question if a remote cluster would lose its quorum
+    #[arg(long)]
+    pub force: bool,
+    #[command(flatten)]
+    pub permission: Permission,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+impl Members {
+    /// The local cluster, if that is meant. With `--dry-run` this prints its nodes that would be used.
+    pub async fn local(
+        &self,
+        home: &Home,
+        verb: &str,
+        eligible: Eligible,
+    ) -> anyhow::Result<Option<&str>> {
+        let Some(cluster) = self.target.local_name(None)? else { return Ok(None) };
+        // A malformed selector is wrong usage, whether or not the cluster runs.
+        let selector = self.selector.parse::<Selector>()?;
+        if self.permission.dry_run {
+            let view = supervisor(home, cluster).await?.view().await?;
+            let names = selector.resolve(&view, eligible).map_err(PlaygroundError::from)?;
+            output::print_lines(&[format!("· {verb} {}", names.join(", "))])?;
+        }
+        Ok(Some(cluster))
+    }
+}
 
 #[derive(Debug, Subcommand)]
 pub enum NodeAction {
     /// Kill nodes with SIGKILL, like a crash
-    Kill(Nodes),
+    Kill(Members),
     /// Stop nodes with SIGTERM
-    Stop(Nodes),
+    Stop(Members),
     /// Start stopped nodes
-    Start(Nodes),
+    Start(Members),
     /// Restart nodes one after the other
-    Restart(Nodes),
+    Restart(Members),
     /// Freeze nodes with SIGSTOP
-    Pause(Nodes),
+    Pause(Members),
     /// Continue paused nodes
-    Resume(Nodes),
+    Resume(Members),
     /// Move the data of stopped nodes aside
-    Wipe(Nodes),
+    Wipe(Members),
 }
 
 impl NodeAction {
-    fn parts(self) -> (protocol::NodeAction, Nodes) {
+    fn parts(self) -> (protocol::NodeAction, Members) {
         match self {
             Self::Kill(nodes) => (protocol::NodeAction::Kill, nodes),
             Self::Stop(nodes) => (protocol::NodeAction::Stop, nodes),
@@ -42,8 +82,49 @@ impl NodeAction {
 }
 
 pub async fn run(home: &Home, action: NodeAction) -> anyhow::Result<ExitCode> {
-    let (action, nodes) = action.parts();
-    // A malformed selector is wrong usage, whether or not the cluster runs.
-    nodes.selector.parse::<Selector>()?;
-    perform(home, &nodes.of.cluster, Request::Act { action, selector: nodes.selector }).await
+    let (action, members) = action.parts();
+    match members.local(home, action.as_str(), Eligible::for_action(action)).await? {
+        Some(_) if members.permission.dry_run => Ok(ExitCode::SUCCESS),
+        Some(cluster) => {
+            perform(home, cluster, Request::Act { action, selector: members.selector.clone() })
+                .await
+        }
+        None => remotely(action, &members).await,
+    }
+}
+
+async fn remotely(action: protocol::NodeAction, members: &Members) -> anyhow::Result<ExitCode> {
+    let found = members.target.find(None).await?;
+    found.permits(members.permission)?;
+    let remote = found.controlled(POLL_EVERY).await?;
+    let nodes = remote.select(action, &members.selector).map_err(PlaygroundError::from)?;
+    let cluster = remote.cluster();
+    let targets: Vec<_> =
+        nodes.iter().map(|node| cluster.target(node.member_id.unwrap_or(0))).collect();
+    let effect = quorum::of_several(cluster.voters(), &targets, action);
+    let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
+    let title = format!("{} {}", action.as_str(), names.join(", "));
+    if members.permission.dry_run {
+        let sites = names.iter().filter_map(|name| cluster.site(name));
+        let commands = sites.flat_map(|site| hosts::commands(site, &hosts::Task::Act(action)));
+        let mut lines = vec![format!("· {title}: {}", effect.sentence)];
+        lines.extend(commands.map(|command| format!("    {command}")));
+        output::print_lines(&lines)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let said = format!("{title}: {}", effect.sentence);
+    if effect.severity >= Severity::Outage && !members.force && !plan::accepts(&found.title, &said)
+    {
+        anyhow::bail!("{said}; --force accepts that");
+    }
+    if !matches!(action, protocol::NodeAction::Start | protocol::NodeAction::Resume) {
+        output::print_error(&effect.sentence);
+    }
+    let mut meter = Meter::default();
+    meter.print(&format!("{title} …"));
+    // By name, since the roles may have changed during the question.
+    let done = remote.perform(Request::Act { action, selector: names.join(",") }).await;
+    drop(meter);
+    output::print_lines(&done.map_err(PlaygroundError::from)?)?;
+    Ok(ExitCode::SUCCESS)
 }

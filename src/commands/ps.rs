@@ -8,16 +8,18 @@ use playground::{Engine, Home, launch};
 use protocol::{ClusterView, LinkFault, LinkView, NodeState, NodeView, Role};
 use serde::Serialize;
 
-use super::arguments::ClusterName;
+use super::target::{POLL_EVERY, Target};
 use crate::output;
 
 #[derive(Debug, Args)]
 pub struct Ps {
-    #[command(flatten)]
-    pub cluster: ClusterName,
+    /// Local cluster or saved context [default: the local cluster `default`]
+    pub name: Option<String>,
     /// Print JSON
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    pub target: Target,
 }
 
 /// The document of `ps --json`. Scripts read its fields, so they keep their names and meaning.
@@ -45,6 +47,11 @@ struct PsNode<'a> {
     db_size: Option<i64>,
     version: Option<&'a str>,
     faults: Vec<String>,
+    /// These two only for a remote member, and empty if they are not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    host: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    runs_as: Option<&'a str>,
 }
 
 impl<'a> PsDocument<'a> {
@@ -61,6 +68,8 @@ impl<'a> PsDocument<'a> {
             applied_index: node.applied_index,
             db_size: node.db_size,
             version: node.version.as_deref(),
+            host: node.host.as_ref().map(|host| host.name.as_str()),
+            runs_as: node.host.as_ref().map(|host| host.runs.as_str()),
             faults: node.faults.iter().map(ToString::to_string).collect(),
         };
         Self {
@@ -75,18 +84,14 @@ impl<'a> PsDocument<'a> {
 }
 
 pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
-    let name = arguments.cluster.name();
-    if !home.cluster_names()?.iter().any(|it| it == name)
-        && Contexts::open()
-            .and_then(|it| it.names())
-            .is_ok_and(|names| names.iter().any(|it| it == name))
-    {
-        let check = advice::check(name);
-        anyhow::bail!(
-            "{name} is a remote cluster, whose processes are not known here: {check} shows its state"
-        );
-    }
-    let view = launch::view(home, arguments.cluster.name()).await?;
+    let (name, target) = (arguments.name.as_deref(), &arguments.target);
+    let (view, is_lost) = match target.local_name(name)? {
+        Some(name) => (launch::view(home, name).await?, false),
+        None => {
+            let cluster = target.find(name).await?.controlled(POLL_EVERY).await?.cluster();
+            (cluster.judged_view(), cluster.has_lost_quorum())
+        }
+    };
     if arguments.json {
         output::print_json(&PsDocument::of(&view))?;
     } else {
@@ -99,6 +104,9 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
             operation.unwrap_or_default(),
             nodes_table(&view)
         ))?;
+        if is_lost {
+            output::print("`etcd-tui recover` with the same cluster gets a quorum back\n")?;
+        }
         if let Some(advice) = view.login_advice() {
             output::print(&format!("{advice}\n"))?;
         }
@@ -136,7 +144,18 @@ pub fn nodes_table(view: &ClusterView) -> String {
             node.client_url.clone(),
         ]
     }));
-    if view.engine == Engine::Builtin.as_str() {
+    if view.nodes.iter().any(|node| node.host.is_some()) {
+        rows[0].extend(["HOST", "RUNS AS"].map(str::to_owned));
+        for (row, host) in rows[1..]
+            .iter_mut()
+            .zip(view.nodes.iter().map(|it| it.host.clone().unwrap_or_default()))
+        {
+            row.extend(
+                [host.name, host.runs]
+                    .map(|text| if text.is_empty() { "-".to_owned() } else { text }),
+            );
+        }
+    } else if view.engine == Engine::Builtin.as_str() {
         // Every node runs this program, so there is one version.
         let version = heading.iter().position(|it| *it == "VERSION").unwrap_or_default();
         rows.iter_mut().for_each(|row| drop(row.remove(version)));

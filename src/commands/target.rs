@@ -3,8 +3,11 @@
 //! Invariant: a name that could mean two clusters is refused, and a remote cluster is changed only
 //! with `--write`.
 
+use crate::contexts::RouteArguments;
+use crate::output::Meter;
 use operations::edits::{EditContext, ReachOther};
 use operations::journal::Journal;
+use operations::remote::Remote;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +23,8 @@ use crate::client_arguments::{ClientArguments, is_typed};
 use crate::contexts::{self, Connection, Contexts, SavedContext};
 use crate::state_dir;
 
-const POLL_EVERY: Duration = Duration::from_secs(1);
+pub const POLL_EVERY: Duration = Duration::from_secs(1);
+const NAMED_TWICE: &str = "name the cluster once: as an argument, or with a flag";
 
 /// The flags that name a cluster. A command without other arguments takes the name as one, too.
 #[derive(Clone, Debug, Args)]
@@ -34,6 +38,8 @@ pub struct Target {
     pub context: Option<String>,
     #[command(flatten)]
     pub client: ClientArguments,
+    #[command(flatten)]
+    pub route: RouteArguments,
 }
 
 /// The flags of a command that changes a cluster.
@@ -58,6 +64,8 @@ pub struct Found {
     pub separator: Option<char>,
     /// What the supervisor says, if it is a local cluster.
     pub view: Option<ClusterView>,
+    /// The connection to a remote one.
+    pub connection: Option<Connection>,
 }
 
 fn usage(text: String) -> anyhow::Error {
@@ -70,29 +78,50 @@ fn is_local(name: &str) -> bool {
 }
 
 impl Target {
-    /// Whether a flag names a context or a local cluster.
+    /// Whether a flag names a context, a local cluster or a route.
     pub fn has_name(&self) -> bool {
-        self.cluster.is_some() || self.context.is_some()
+        self.cluster.is_some() || self.context.is_some() || self.route.is_set()
+    }
+
+    /// For commands about processes: the name of the local cluster, unless a remote one is named.
+    /// Endpoints in a variable do not name one, since `env` sets them for a local cluster.
+    pub fn local_name<'a>(&'a self, argument: Option<&'a str>) -> anyhow::Result<Option<&'a str>> {
+        if argument.is_some() && self.cluster.is_some() {
+            return Err(usage(NAMED_TWICE.to_owned()));
+        }
+        let name = argument.or(self.cluster.as_deref());
+        let is_saved = |name: &str| {
+            Contexts::open()
+                .and_then(|it| it.names())
+                .is_ok_and(|all| all.iter().any(|it| it == name))
+        };
+        let is_remote = self.context.is_some()
+            || self.route.is_set()
+            || is_typed("endpoints")
+            || name.is_some_and(|name| !is_local(name) && (name.contains("://") || is_saved(name)));
+        Ok((!is_remote).then(|| name.unwrap_or(NAME_DEFAULT)))
     }
 
     /// Finds the cluster. `argument` is its name as an argument of the command.
     pub async fn find(&self, argument: Option<&str>) -> anyhow::Result<Found> {
-        if argument.is_some() && self.has_name() {
-            return Err(usage("name the cluster once: as an argument, or with a flag".to_owned()));
+        if argument.is_some() && (self.cluster.is_some() || self.context.is_some()) {
+            return Err(usage(NAMED_TWICE.to_owned()));
         }
         if let Some(name) = &self.context {
             return self.saved(name).await;
         }
         let name = match argument.or(self.cluster.as_deref()) {
             Some(name) => name,
-            None if !self.client.names_members() && is_local(NAME_DEFAULT) => {
+            None if !self.client.names_members()
+                && !self.route.is_set()
+                && is_local(NAME_DEFAULT) =>
+            {
                 return self.local(NAME_DEFAULT).await;
             }
-            None => return remote(self.client.clone()).await,
+            None => return self.remote(Vec::new()).await,
         };
         if !contexts::is_name(name) {
-            let endpoints = name.split(',').map(str::to_owned).collect();
-            return remote(ClientArguments { endpoints, ..self.client.clone() }).await;
+            return self.remote(name.split(',').map(str::to_owned).collect()).await;
         }
         let is_saved = Contexts::open()?.names()?.iter().any(|it| it == name);
         match (is_local(name), is_saved) {
@@ -108,14 +137,21 @@ impl Target {
         }
     }
 
+    async fn remote(&self, urls: Vec<String>) -> anyhow::Result<Found> {
+        let client = self.route.client(self.client.clone(), urls);
+        Connection::open(None, client, &self.route.context()).await.map(Found::from)
+    }
+
     pub async fn saved(&self, name: &str) -> anyhow::Result<Found> {
         Connection::of_context_with(name, &self.client).await.map(Found::from)
     }
 
     /// As the user of the command line, or else with the rights of the cluster's owner.
     pub async fn local(&self, name: &str) -> anyhow::Result<Found> {
-        if is_typed("endpoints") {
-            return Err(usage(format!("--endpoints does not apply to the local cluster {name}")));
+        if is_typed("endpoints") || self.route.is_set() {
+            return Err(usage(format!(
+                "--endpoints and routes do not apply to the local cluster {name}"
+            )));
         }
         let home = state_dir::open()?;
         let view = super::supervisor(&home, name).await?.view().await?;
@@ -130,17 +166,15 @@ impl Target {
             credentials: Credentials { session, request_timeout, ..Credentials::default() },
             separator: None,
             view: Some(view),
+            connection: None,
         })
     }
 }
 
-async fn remote(client: ClientArguments) -> anyhow::Result<Found> {
-    Connection::open(None, client, &SavedContext::default()).await.map(Found::from)
-}
-
 impl From<Connection> for Found {
-    fn from(Connection { title, endpoints, credentials, separator, .. }: Connection) -> Self {
-        Self { title, endpoints, credentials, separator, view: None }
+    fn from(connection: Connection) -> Self {
+        let Connection { title, endpoints, credentials, separator, .. } = connection.clone();
+        Self { title, endpoints, credentials, separator, view: None, connection: Some(connection) }
     }
 }
 
@@ -161,8 +195,36 @@ impl Found {
 
     /// For changes that are recorded in the journal.
     pub fn edits(&self, pool: Arc<Pool>) -> anyhow::Result<EditContext> {
-        let journal = Some(Journal::new(state_dir::open()?.path()));
-        Ok(EditContext { pool, journal, cluster: self.title.clone(), others: None })
+        state_dir::open()?;
+        Ok(contexts::edit_context(&self.title, pool))
+    }
+
+    /// What controls the members of a remote cluster, once they and their hosts were asked. `None` if
+    /// their hosts are not reached.
+    pub async fn supervisor(&self, every: Duration) -> Option<Arc<Remote>> {
+        let remote = self.connection.as_ref()?.supervise(every)?;
+        let mut meter = Meter::default();
+        meter.print("asking the members and their hosts …");
+        remote.survey().await;
+        Some(remote)
+    }
+
+    /// The same for commands that can do nothing without.
+    pub async fn controlled(&self, every: Duration) -> anyhow::Result<Arc<Remote>> {
+        let title = &self.title;
+        let Some(remote) = self.supervisor(every).await else {
+            bail!(
+                "the hosts of {title} are not known: reach them with --ssh or --kube, or with --control on this machine"
+            );
+        };
+        let cluster = remote.cluster();
+        if cluster.nodes().is_empty() {
+            bail!(
+                "the members of {title} are not known: {}",
+                cluster.unreachable().map_or(cluster.health().reason, ToString::to_string)
+            );
+        }
+        Ok(remote)
     }
 
     /// Makes this the other cluster of an edit or a comparison, under any name.

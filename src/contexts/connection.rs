@@ -1,14 +1,28 @@
 //! What the terminal UI and the commands need to reach a remote cluster.
 
+use super::route::Opening;
 use crate::client_arguments::is_typed;
+use crate::{download, output, state_dir};
+use operations::edits::{EditContext, Means};
+use operations::journal::Journal;
+use operations::remote::Remote;
 use playground::PlaygroundError;
+use std::sync::Arc;
+use std::time::Duration;
 use tui::ContextColor;
 
 use super::{Contexts, SavedContext, password};
 use crate::client_arguments::ClientArguments;
 
 /// Flags that a saved context has values for.
-const OF_CONTEXTS: [&str; 11] = [
+const OF_CONTEXTS: [&str; 18] = [
+    "ssh",
+    "kube",
+    "pods",
+    "control",
+    "start_command",
+    "stop_command",
+    "logs_command",
     "save",
     "endpoints",
     "cacert",
@@ -33,6 +47,8 @@ pub struct Connection {
     pub color: Option<ContextColor>,
     /// The character between the parts of keys, if it is not that of the settings.
     pub separator: Option<char>,
+    /// The members on their hosts, if those are reached.
+    pub fleet: Option<Arc<hosts::Fleet>>,
 }
 
 impl Connection {
@@ -53,6 +69,7 @@ impl Connection {
         }
         let mut context = Contexts::open()?.load(name)?;
         let mut client = context.arguments().with_timeouts_of(given);
+        context.read_key |= is_typed("read_key");
         if is_typed("user") {
             client.user.clone_from(&given.user);
             context.password_from = Default::default();
@@ -68,6 +85,8 @@ impl Connection {
     pub async fn unasked(name: &str) -> anyhow::Result<Self> {
         let context = Contexts::open()?.load(name)?;
         let mut client = context.arguments();
+        let fleet =
+            Opening { title: name, context: &context, may_ask: false }.open(&mut client).await?;
         let mut later = None;
         if let Some(user) = client.user_without_password().map(str::to_owned) {
             client.password = match password::known(&user, name) {
@@ -85,7 +104,14 @@ impl Connection {
         let credentials = client.trust()?;
         let credentials = client::Credentials { user_without_password: later, ..credentials };
         let SavedContext { write, color, separator, .. } = context;
-        Ok(Self { title: name.to_owned(), endpoints, credentials, write, color, separator })
+        Ok(Self { title: name.to_owned(), endpoints, credentials, write, color, separator, fleet })
+    }
+
+    /// Begins to watch the members' hosts, if they are reached. `every` is the time between two polls.
+    pub fn supervise(&self, every: Duration) -> Option<Arc<Remote>> {
+        let pool = Arc::new(client::Pool::new(self.credentials.clone()));
+        let context = edit_context(&self.title, pool);
+        Some(Remote::start(self.fleet.clone()?, self.endpoints.clone(), context, every))
     }
 
     /// With these arguments, and otherwise as the context says.
@@ -94,8 +120,18 @@ impl Connection {
         mut client: ClientArguments,
         context: &SavedContext,
     ) -> anyhow::Result<Self> {
+        let title = match name.map(str::to_owned).or_else(|| context.route_title()) {
+            // Several clusters may be behind one host.
+            Some(route) if name.is_none() && client.names_members() => {
+                format!("{route},{}", client.urls().await?.join(","))
+            }
+            Some(title) => title,
+            None => client.urls().await?.join(","),
+        };
+        let fleet = Opening { title: &title, context, may_ask: output::can_ask() }
+            .open(&mut client)
+            .await?;
         let endpoints = client.urls().await?;
-        let title = name.map_or_else(|| endpoints.join(","), str::to_owned);
         if let Some(user) = client.user_without_password().map(str::to_owned)
             && let Some(password) = context.password_from.read_for_session().await?
         {
@@ -105,6 +141,15 @@ impl Connection {
         password::complete(&mut client, &title, &endpoints).await?;
         let credentials = client.trust()?;
         let SavedContext { write, color, separator, .. } = *context;
-        Ok(Self { title, endpoints, credentials, write, color, separator })
+        Ok(Self { title, endpoints, credentials, write, color, separator, fleet })
     }
+}
+
+/// For changes of a cluster that are recorded in the journal, if there is a state directory.
+pub fn edit_context(title: &str, pool: Arc<client::Pool>) -> EditContext {
+    let state_directory = state_dir::open().ok().map(|home| home.path().to_owned());
+    let journal = state_directory.as_deref().map(Journal::new);
+    let save_snapshot = Some(tui::snapshots_for_plans(download::for_terminal_ui()));
+    let means = Means { control: None, save_snapshot, state_directory };
+    EditContext { pool, journal, cluster: title.to_owned(), others: None, means }
 }

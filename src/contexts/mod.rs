@@ -9,6 +9,7 @@
 mod connection;
 mod import;
 mod password;
+mod route;
 
 use std::fs;
 use std::io::ErrorKind;
@@ -22,9 +23,10 @@ use protocol::LaterFormat;
 use serde::{Deserialize, Serialize};
 use tui::{ContextColor, ContextFields};
 
-pub use connection::Connection;
+pub use connection::{Connection, edit_context};
 pub use import::{Found, KUBERNETES_DIRECTORY, found};
 pub use password::PasswordSource;
+pub use route::{RouteArguments, is_allowed};
 
 use crate::client_arguments::{ClientArguments, without_user};
 use crate::{config_dir, settings};
@@ -68,6 +70,20 @@ pub struct SavedContext {
     pub write: bool,
     /// The character between the parts of its keys, if it is not that of the settings.
     pub separator: Option<char>,
+    /// The route. These keys are written only if they are set, because c834a619 refuses them.
+    #[serde(skip_serializing_if = "is_default")]
+    pub ssh: Vec<String>,
+    pub kube: Option<String>,
+    pub pods: Option<String>,
+    /// Whether the private key may be read over the route without a question.
+    #[serde(skip_serializing_if = "is_default")]
+    pub read_key: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub control: hosts::ControlSettings,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl SavedContext {
@@ -106,6 +122,14 @@ impl SavedContext {
         })
     }
 
+    /// The same with the route and the control of `other`. `has_endpoints` if the user has named some.
+    pub fn routed_like(self, other: Self, has_endpoints: bool) -> Self {
+        let endpoints =
+            if has_endpoints || other.way().is_none() { self.endpoints } else { Vec::new() };
+        let Self { ssh, kube, pods, read_key, control, .. } = other;
+        Self { endpoints, ssh, kube, pods, read_key, control, ..self }
+    }
+
     /// What was typed into the fields of the terminal UI. `before` is the context that it replaces.
     pub async fn of_fields(fields: &ContextFields, before: Option<Self>) -> anyhow::Result<Self> {
         let wrong = |field: &str, problem: String| anyhow!("{field}: {problem}");
@@ -123,7 +147,9 @@ impl SavedContext {
             cert: path(&fields.cert),
             key: path(&fields.key),
             user: text(&fields.user),
-            insecure_skip_tls_verify: before.is_some_and(|before| before.insecure_skip_tls_verify),
+            insecure_skip_tls_verify: before
+                .as_ref()
+                .is_some_and(|before| before.insecure_skip_tls_verify),
             ..ClientArguments::of_endpoints(
                 fields.endpoints.split(',').map(str::to_owned).collect(),
             )
@@ -136,7 +162,9 @@ impl SavedContext {
                 .map(|it| settings::separator(&it))
                 .transpose()
                 .map_err(|it| wrong("Separator", it))?,
-            ..Self::of_arguments(&client).await?
+            ..Self::of_arguments(&client)
+                .await?
+                .routed_like(before.unwrap_or_default(), client.names_members())
         })
     }
 
@@ -211,6 +239,10 @@ impl Contexts {
         Ok(self.directory.join(format!("{name}.toml")))
     }
 
+    pub fn check_name(&self, name: &str) -> anyhow::Result<()> {
+        self.file(name).map(drop)
+    }
+
     /// The names, sorted.
     pub fn names(&self) -> anyhow::Result<Vec<String>> {
         let files = match fs::read_dir(&self.directory) {
@@ -233,7 +265,11 @@ impl Contexts {
             Some(context) => SavedContext { format: None, ..context },
             None => return Err(self.unknown(name).into()),
         };
-        if context.endpoints.is_empty() {
+        if !context.ssh.is_empty() && context.kube.is_some() {
+            let text = format!("{}: there is `ssh` and `kube`: remove one", file.display());
+            return Err(PlaygroundError::Usage(text).into());
+        }
+        if context.endpoints.is_empty() && context.way().is_none() {
             let text = format!("{}: there are no endpoints", file.display());
             return Err(PlaygroundError::Usage(text).into());
         }

@@ -133,7 +133,7 @@ fn saved() -> anyhow::Result<Vec<ContextSummary>> {
     let summary = |name: String| match contexts.load(&name) {
         Ok(context) => ContextSummary {
             name,
-            endpoints: context.endpoints,
+            endpoints: context.route_title().into_iter().chain(context.endpoints).collect(),
             user: context.user,
             write: context.write,
             color: context.color,

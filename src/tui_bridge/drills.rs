@@ -63,6 +63,7 @@ impl DrillRunner {
             program,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: (!own_cluster).then(|| self.cluster.clone()),
+            remote: None,
             engine,
             seed: 1,
             application,

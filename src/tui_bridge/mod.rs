@@ -7,14 +7,14 @@
 mod clusters;
 mod drills;
 mod load;
+mod remote;
 
-use std::{
-    io::IsTerminal,
-    path::PathBuf,
-    process::ExitCode,
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use crate::local_control;
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use anyhow::bail;
 use client::{Session, User};
@@ -150,13 +150,24 @@ pub async fn open_remote(
     frame: Option<&Frame>,
     open_snapshot: OpenSnapshot,
 ) -> anyhow::Result<UiExit> {
-    let Connection { title, endpoints, credentials, write, color, separator } = connection;
+    let remote = connection.supervise(VIEW_INTERVAL);
+    if let Some(remote) = remote.as_ref().filter(|_| frame.is_some()) {
+        remote.survey().await;
+    }
+    let supervisor = remote.map(|remote| {
+        let (supervisor, port) = link();
+        tokio::spawn(remote::bridge(remote, port));
+        supervisor
+    });
+    let Connection { title, endpoints, credentials, write, color, separator, fleet } = connection;
     let session = tui::Session {
         // Only a saved cluster has a name. That it is read-only was a decision.
         guarded: !write && contexts::is_name(&title),
         title,
         endpoints,
         read_only: !write,
+        supervisor,
+        control: fleet.map(|fleet| fleet as _),
         open_snapshot: Some(open_snapshot),
         credentials,
         color,
@@ -224,7 +235,10 @@ async fn local_session(
 ) -> anyhow::Result<(tui::Session, JoinHandle<()>)> {
     let view = client.view().await?;
     let (supervisor, port) = link();
+    let control = local_control::start(home, &view.cluster).await?;
     let session = tui::Session {
+        is_local: true,
+        control: Some(control.clone()),
         endpoints: view.endpoints(),
         title: view.cluster.clone(),
         supervisor: Some(supervisor),
@@ -243,7 +257,7 @@ async fn local_session(
     let mut drills = DrillRunner::new(home.clone(), view.cluster.clone());
     let bridge = tokio::spawn(async move {
         let mut load = Load::default();
-        bridge(Arc::new(client), port, course, &mut drills, &mut load).await;
+        bridge(Arc::new(client), &*control, port, course, &mut drills, &mut load).await;
         drills.close().await;
         load.close().await;
     });
@@ -253,6 +267,7 @@ async fn local_session(
 /// Passes commands and updates on until the UI or the supervisor has ended.
 async fn bridge(
     client: Arc<Client>,
+    control: &dyn hosts::Control,
     port: SupervisorPort,
     course: Option<CourseProgress>,
     drills: &mut DrillRunner,
@@ -290,7 +305,10 @@ async fn bridge(
                     sent => sent,
                 }
             }
-            _ = interval.tick() => send_view(&client, drills, &updates, &mut catalogue).await,
+            _ = interval.tick() => {
+                let sent = send_view(&client, drills, &updates, &mut catalogue).await;
+                sent.and(updates.send(SupervisorUpdate::Sites(control.sites())).await)
+            }
         };
         if sent.is_err() {
             return;

@@ -10,8 +10,8 @@
 //! The reducer is the only writer of the model, and drawing only reads it. Neither uses tokio,
 //! tonic or crossterm, so both are tested without a terminal or a network.
 //!
-//! The UI works with any etcd v3 cluster. A local cluster has a supervisor as well, to which the UI
-//! is connected by a [`SupervisorLink`].
+//! The UI works with any etcd v3 cluster. Where the processes of its members are known, a
+//! [`SupervisorLink`] leads to what runs them.
 
 mod app;
 mod cluster;
@@ -28,10 +28,11 @@ mod values;
 mod widgets;
 
 pub use app::palette::CLUSTER_COMMANDS;
-pub use cluster::shared::{LogTail, SnapshotFile};
+pub use cluster::shared::{LogTail, SnapshotFile, typed_name};
 pub use effects::clusters::{Answer, Clusters};
 pub use effects::snapshot::{
     OpenSnapshot, Opening, ReportOpening, ReportStep, SaveSnapshot, Saving,
+    for_plans as snapshots_for_plans,
 };
 pub use messages::clusters::{
     ClusterList, ContextFields, ContextSummary, LocalCluster, LocalState, Place,
@@ -87,8 +88,12 @@ pub struct Session {
     pub title: String,
     /// The colour of the name in the header.
     pub color: Option<ContextColor>,
-    /// The supervisor of a local cluster.
+    /// What runs the members: the supervisor of a local cluster, or what reaches their hosts.
     pub supervisor: Option<SupervisorLink>,
+    /// Whether the cluster was started on this machine.
+    pub is_local: bool,
+    /// Carries out the steps of plans on the members' hosts.
+    pub control: Option<Arc<dyn operations::Control>>,
     /// Opens the course: the ids of the pages that were completed before.
     pub course: Option<Vec<String>>,
     /// Refuses every write, until the user allows them.
@@ -163,7 +168,8 @@ impl Session {
         let session = SessionInfo {
             title: self.title,
             color: self.color,
-            local: self.supervisor.is_some(),
+            local: self.is_local,
+            has_hosts: self.supervisor.is_some() && !self.is_local,
             read_only: self.read_only,
             guarded: self.guarded,
             unverified: self.credentials.unverified,
@@ -203,6 +209,9 @@ impl Session {
             open_snapshot: self.open_snapshot,
             save_snapshot: self.save_snapshot,
             refresh: self.refresh,
+            control: self.control,
+            state_directory: self.state_directory.clone(),
+
             temporary_directory: self.state_directory.unwrap_or_else(std::env::temp_dir),
         };
         Ok(Runtime::new(model, self.supervisor, self.credentials, options))

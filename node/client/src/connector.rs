@@ -5,7 +5,8 @@ use futures::TryFutureExt as _;
 use futures::future::{BoxFuture, try_join};
 use net::go_tls_errors::{HandshakeFailure, handshake_failure};
 use net::tls::{Tls, TlsError, TlsOptions, Validity};
-use net::{DialError, DialStep, Dialer, Dialling, PageError, SocketAddress, Url};
+use net::{DialError, DialStep, Dialer, Dialling, PageError, Route, SocketAddress, Url};
+use std::sync::Arc;
 
 use std::time::Duration;
 use tonic::transport::Channel;
@@ -21,6 +22,8 @@ const PAGE_BYTES_MAX: usize = 8 << 20;
 #[derive(Clone, Debug, Default)]
 pub struct ConnectOptions {
     pub tls: TlsOptions,
+    /// The way to the members, if they are not reached directly.
+    pub route: Option<Arc<dyn Route>>,
     pub dial_timeout: Option<Duration>,
     pub keepalive_time: Option<Duration>,
     pub keepalive_timeout: Option<Duration>,
@@ -49,7 +52,18 @@ impl Connector {
             tls.check_dialling()?;
         }
         let pages = Tls::open(TlsOptions { http1: true, ..options.tls.clone() })?;
-        Ok(Self { options, grpc: Dialer::new(tls), pages: Dialer::new(pages) })
+        let dialer = |tls| Dialer::new(tls).by(options.route.clone());
+        Ok(Self { grpc: dialer(tls), pages: dialer(pages), options })
+    }
+
+    /// Blames the route for a call without an answer, if the route is down.
+    pub(crate) async fn blame_route(&self, failure: &mut Failure) {
+        let is_silence = failure.kind.is_about_connection() || failure.kind == FailureKind::Timeout;
+        if let Some(route) = self.options.route.clone().filter(|_| is_silence)
+            && let Some(why) = route.trouble().await
+        {
+            *failure = route_is_down(&why);
+        }
     }
 
     /// A channel that connects when it is first used, and again after a loss.
@@ -148,6 +162,7 @@ fn check(url: &str) -> Result<(), Failure> {
 fn explain(url: &Url, error: DialError) -> DialFailure {
     let (host, cause) = (url.host(), &error.cause);
     let (kind, text) = match error.step {
+        DialStep::Route => (FailureKind::Route, route_is_down(cause).text),
         DialStep::Name => (
             FailureKind::Address,
             format!("name lookup: {host} has no address ({cause}); check the spelling"),
@@ -156,6 +171,10 @@ fn explain(url: &Url, error: DialError) -> DialFailure {
         DialStep::Tls => (FailureKind::Tls, format!("TLS: {}", tls_error(host, cause))),
     };
     DialFailure { failure: Failure::new(kind, text), source: Some(error.cause) }
+}
+
+fn route_is_down(why: &dyn std::fmt::Display) -> Failure {
+    Failure::new(FailureKind::Route, format!("the route is down: {why}"))
 }
 
 fn connect_error(url: &Url, cause: &std::io::Error) -> String {

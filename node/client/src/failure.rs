@@ -22,6 +22,8 @@ pub struct Failure {
 pub enum FailureKind {
     /// The address is wrong.
     Address,
+    /// The way to the member, by ssh or kubectl, is down. Nothing is known about the member.
+    Route,
     /// No connection was opened.
     Refused,
     /// One side does not accept the TLS settings of the other.
@@ -92,7 +94,10 @@ impl FailureKind {
     /// Whether the same call may succeed a moment later.
     pub fn is_temporary(self) -> bool {
         self.is_about_connection()
-            || matches!(self, Self::Timeout | Self::NoLeader | Self::LeaderChanged | Self::Busy)
+            || matches!(
+                self,
+                Self::Route | Self::Timeout | Self::NoLeader | Self::LeaderChanged | Self::Busy
+            )
     }
 
     /// Whether the connection was not opened, or broke.

@@ -78,6 +78,9 @@ pub async fn status(pool: &Pool, url: &str) -> (u64, Result<MemberStatus, Failur
             outcome = Err(failure);
         }
     }
+    if let Err(failure) = &mut outcome {
+        pool.credentials().connector.blame_route(failure).await;
+    }
     if let (Err(failure), None) = (&mut outcome, identity.id()) {
         suggest_https(failure, url);
     }

@@ -208,6 +208,11 @@ impl Pool {
         Ok(Wire::new(channel?, self.credentials.session.clone()))
     }
 
+    /// A connection of its own to an address of this cluster.
+    pub fn own_wire(&self, url: &str) -> Result<Wire, Failure> {
+        self.wire(url, false)
+    }
+
     pub fn endpoints(&self) -> Vec<String> {
         self.endpoints.lock().iter().map(|endpoint| endpoint.url.clone()).collect()
     }

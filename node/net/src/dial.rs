@@ -2,7 +2,8 @@
 //!
 //! tonic gets sockets that are opened here, with TLS if the URL requires it, so that outgoing and
 //! incoming connections share their TLS settings. With `--peer-proxy` TCP connections go through
-//! tunnels of that proxy (HTTP CONNECT), with TLS inside the tunnel.
+//! tunnels of that proxy (HTTP CONNECT), with TLS inside the tunnel. A [`Route`] takes the place of
+//! this machine's network altogether.
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,18 +29,36 @@ const PLACEHOLDER: &str = "http://localhost";
 /// A connection that is being opened.
 pub type Dialling = std::pin::Pin<Box<dyn Future<Output = Result<Connection, DialError>> + Send>>;
 
+/// Work of a [`Route`].
+pub type Routing<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// A way to addresses that this machine cannot reach by itself, such as ssh.
+pub trait Route: std::fmt::Debug + Send + Sync {
+    /// Opens a socket to the host and port of a URL. Its own failures have the step [`DialStep::Route`].
+    fn open(self: Arc<Self>, url: Url) -> Routing<Result<Socket, DialError>>;
+
+    /// Why the route is down; `None` if it is up.
+    fn trouble(self: Arc<Self>) -> Routing<Option<String>>;
+}
+
 /// Opens connections to other members.
 #[derive(Clone)]
 pub struct Dialer {
     tls: Arc<Tls>,
     /// `host:port` of the proxy, if there is one.
     proxy: Option<Arc<str>>,
+    route: Option<Arc<dyn Route>>,
 }
 
 impl Dialer {
     /// A dialer with these TLS settings.
     pub fn new(tls: Arc<Tls>) -> Self {
-        Self { tls, proxy: None }
+        Self { tls, proxy: None, route: None }
+    }
+
+    /// Adds the route, if there is one.
+    pub fn by(self, route: Option<Arc<dyn Route>>) -> Self {
+        Self { route, ..self }
     }
 
     /// Adds the proxy, if there is one.
@@ -61,7 +80,7 @@ impl Dialer {
         socket_due: Instant,
         handshake_due: Instant,
     ) -> Result<Connection, DialError> {
-        let socket = timeout_at(socket_due, self.socket(&url.address)).await;
+        let socket = timeout_at(socket_due, self.socket(&url)).await;
         let socket = socket.map_err(|_| late(DialStep::Connect, "no connection in time"))??;
         if !url.secure {
             return Ok(Connection::plain(socket));
@@ -79,7 +98,7 @@ impl Dialer {
 
     /// The certificates that the server at `url` presents, also if either side refuses the other.
     pub async fn presented(&self, url: &Url, within: Duration) -> Result<Vec<Validity>, DialError> {
-        let socket = timeout_at(Instant::now() + within, self.socket(&url.address)).await;
+        let socket = timeout_at(Instant::now() + within, self.socket(url)).await;
         let socket = socket.map_err(|_| late(DialStep::Connect, "no connection in time"))??;
         timeout_at(Instant::now() + HANDSHAKE, self.tls.presented(url.host(), socket))
             .await
@@ -87,8 +106,11 @@ impl Dialer {
             .map_err(DialStep::Tls.failed())
     }
 
-    async fn socket(&self, address: &SocketAddress) -> Result<Socket, DialError> {
-        let address = match address {
+    async fn socket(&self, url: &Url) -> Result<Socket, DialError> {
+        if let Some(route) = &self.route {
+            return route.clone().open(url.clone()).await;
+        }
+        let address = match &url.address {
             SocketAddress::Tcp(address) => address,
             SocketAddress::Unix(path) => {
                 let opened = UnixStream::connect(path).await;
@@ -167,6 +189,8 @@ fn endpoint(url: &Url) -> Result<Endpoint, tonic::transport::Error> {
 /// The steps of opening a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DialStep {
+    /// The [`Route`], which says nothing about the member.
+    Route,
     /// Resolving the host name.
     Name,
     /// Opening the socket, including the proxy's tunnel.

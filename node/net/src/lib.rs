@@ -19,7 +19,7 @@ pub mod tunnel;
 
 pub use address::{AddressError, SocketAddress, Url, merge};
 pub use connection::{Connection, Socket};
-pub use dial::{DialError, DialStep, Dialer, Dialling};
+pub use dial::{DialError, DialStep, Dialer, Dialling, Route, Routing};
 pub use listener::{ListenError, Listener, SocketOptions, bind};
 pub use page::PageError;
 pub use security::{Security, SecurityError, TlsConfigs, url_without_pair};

@@ -8,8 +8,10 @@
 //! This is for the terminal UI, which chooses the cluster itself. If the user names the cluster,
 //! [`run`](crate::run) checks less.
 
+use crate::format::action::Action;
+use crate::format::condition::Condition;
 use protocol::drill::{DrillSummary, Placement};
-use protocol::{ClusterView, LinkFault, NodeState};
+use protocol::{ClusterView, LinkFault, NodeAction, NodeState};
 
 use crate::format::Drill;
 
@@ -55,13 +57,52 @@ pub(super) fn unsupported(drill: &Drill, view: &ClusterView) -> Option<String> {
             view.engine
         ));
     }
+    if let Some(why) = drill.steps.iter().find_map(|step| not_remotely(&step.action, view)) {
+        return Some(why);
+    }
     drill.capabilities().into_iter().find_map(|name| {
         match view.capabilities.iter().find(|it| it.name == name) {
             Some(it) if it.available => None,
             Some(it) => Some(format!("it needs {name}: {}", it.reason)),
+            None if is_remote(view) => {
+                Some(format!("it needs {name}, which only a local cluster has"))
+            }
             None => Some(format!("this cluster does not support {name}")),
         }
     })
+}
+
+pub(super) fn is_remote(view: &ClusterView) -> bool {
+    view.nodes.iter().any(|node| node.host.is_some())
+}
+
+/// Why a step is not done to a remote cluster.
+fn not_remotely(action: &Action, view: &ClusterView) -> Option<String> {
+    let refusal = |name: &str| {
+        let why = view.nodes.iter().find_map(|node| node.refusal(name))?;
+        Some(format!("it needs `{name}`: {why}"))
+    };
+    match action {
+        _ if !is_remote(view) => None,
+        // The rollback replaces a member whose data is gone.
+        Action::Act { action: NodeAction::Wipe, .. }
+        | Action::Replace(_)
+        | Action::MemberRemove(_) => refusal("replace"),
+        Action::Act { action, .. } => refusal(action.as_str()),
+        Action::Grow(_) | Action::Shrink(_) | Action::MemberAdd(_) => {
+            Some(format!("`{action}` needs other machines"))
+        }
+        Action::Compact | Action::Recovery(_) => {
+            Some(format!("`{action}` would destroy data of others"))
+        }
+        Action::Check(Condition::Voters(count))
+        | Action::Await { condition: Condition::Voters(count), .. }
+            if count + 1 < view.nodes.len() =>
+        {
+            Some(format!("it counts on {count} voters"))
+        }
+        _ => None,
+    }
 }
 
 /// Why this cluster cannot run the drill, although another one could.

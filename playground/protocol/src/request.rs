@@ -12,6 +12,7 @@
 //! | 2 | 57e3135c | |
 //! | 4 | c834a619 | `measurements`, `login`, the reason of the health |
 //! | 5 | 0.2.0 | `newest` in the hello, `version` in a call; an unknown request is refused |
+//! | 6 | 0.3.0 | `set_program` |
 
 use std::{ops::RangeInclusive, path::PathBuf};
 
@@ -26,7 +27,7 @@ use crate::{
 };
 
 /// The latest version of the protocol. Raised when either side could misunderstand an older peer.
-pub const VERSION: u32 = 5;
+pub const VERSION: u32 = 6;
 /// The versions that a supervisor speaks. Clients of c834a619 accept only a hello that begins at 4.
 pub const SUPERVISOR_VERSIONS: RangeInclusive<u32> = 4..=VERSION;
 /// The versions that a client speaks.
@@ -167,6 +168,13 @@ pub enum Request {
         /// The value of etcd's `--initial-cluster-token`.
         token: String,
     },
+    /// Run a node with another etcd from its next start on.
+    SetProgram {
+        /// The name of the node.
+        node: String,
+        /// The path of the program.
+        program: PathBuf,
+    },
     /// Use this etcd user for the supervisor's own requests. Answered when the cluster has accepted
     /// the password and it is saved.
     Login {
@@ -193,6 +201,7 @@ impl Request {
     pub fn exists_in(&self, version: u32) -> bool {
         match self {
             Self::Measurements | Self::Login { .. } => version >= 4,
+            Self::SetProgram { .. } => version >= 6,
             Self::View
             | Self::Act { .. }
             | Self::Fault { .. }

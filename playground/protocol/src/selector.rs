@@ -5,6 +5,7 @@
 //! majority` selects among nodes that are down, `kill majority` among running ones. A node that is
 //! named is returned whatever its state, so that the error can say why the action does not fit.
 
+use crate::NodeAction;
 use std::str::FromStr;
 
 use health::quorum;
@@ -47,6 +48,16 @@ pub enum Eligible {
 }
 
 impl Eligible {
+    /// The nodes that an action can be applied to.
+    pub fn for_action(action: NodeAction) -> Self {
+        match action {
+            NodeAction::Kill | NodeAction::Stop | NodeAction::Pause => Self::Live,
+            NodeAction::Start => Self::Dead,
+            NodeAction::Resume => Self::Paused,
+            NodeAction::Restart | NodeAction::Wipe => Self::Any,
+        }
+    }
+
     fn admits(self, node: &NodeView) -> bool {
         match self {
             Self::Live => node.state.is_live() && node.state != NodeState::Stopping,
@@ -100,6 +111,17 @@ impl FromStr for Selector {
 }
 
 impl Selector {
+    /// Reads a selector for these nodes. Remote members have any names, and a name beats a role.
+    pub fn parse_for(text: &str, nodes: &[NodeView]) -> Result<Self, UsageError> {
+        let names: Vec<String> = text.split(',').map(str::to_owned).collect();
+        let is_known = |name: &String| nodes.iter().any(|node| node.name == *name);
+        match text.parse() {
+            _ if names.iter().all(is_known) => Ok(Self::Named(names)),
+            Err(_) if nodes.iter().any(|node| node.host.is_some()) => Ok(Self::Named(names)),
+            parsed => parsed,
+        }
+    }
+
     /// The selected nodes, in the order of the view; never empty.
     pub fn resolve(&self, view: &ClusterView, eligible: Eligible) -> Result<Vec<String>, Refusal> {
         self.among(&view.nodes, eligible).map_err(|why| Refusal {
@@ -136,13 +158,14 @@ impl Selector {
             let is_selected = |node: &&NodeView| selected.iter().any(|it| it.name == node.name);
             return Ok(nodes.iter().filter(is_selected).map(|node| node.name.clone()).collect());
         }
+        let first = nodes.first().map_or("n1", |node| &node.name);
         Err(match self {
-            Self::Leader => "has no leader now: name a node instead, like n1".to_owned(),
+            Self::Leader => format!("has no leader now: name a node instead, like {first}"),
             Self::Follower(number) => {
                 let followers = text::count(with(Role::Follower).count(), "follower");
                 format!("has {followers} now, so there is no follower:{number}")
             }
-            Self::Followers => "has no followers now: name a node instead, like n1".to_owned(),
+            Self::Followers => format!("has no followers now: name a node instead, like {first}"),
             Self::Minority if nodes.len() < 3 => "has no minority that may fail".to_owned(),
             _ => format!("has no node that {}", eligible.as_str()),
         })
@@ -160,7 +183,7 @@ mod tests {
     }
 
     fn five() -> ClusterView {
-        use NodeState::*;
+        use NodeState::{Exited, Paused, Running};
         use Role::*;
         view(&[
             ("n1", Running, Leader),

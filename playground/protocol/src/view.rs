@@ -4,6 +4,7 @@
 //! A view holds facts, not formatted text. The exceptions are sentences of the supervisor, such as
 //! [`NodeView::why`].
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -29,12 +30,14 @@ pub enum NodeState {
     Exited,
     /// Ended because the cluster removed the member.
     Removed,
+    /// Of a remote member: neither it nor its host answers.
+    Unknown,
 }
 
 impl NodeState {
-    /// Whether there is a process.
+    /// Whether there is a process, or may be.
     pub fn is_live(self) -> bool {
-        matches!(self, Self::Starting | Self::Running | Self::Paused | Self::Stopping)
+        !matches!(self, Self::Stopped | Self::Exited | Self::Removed)
     }
 
     /// The word in tables, on screens and in JSON.
@@ -47,6 +50,7 @@ impl NodeState {
             Self::Stopped => "stopped",
             Self::Exited => "exited",
             Self::Removed => "removed",
+            Self::Unknown => "unknown",
         }
     }
 }
@@ -120,12 +124,31 @@ pub struct NodeView {
     /// Its cluster token, if it differs from the cluster's.
     #[serde(default)]
     pub token: Option<String>,
+    /// Only of a remote member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<HostView>,
+}
+
+/// Where and how a remote member runs.
+#[derive(Clone, Debug, Default, Eq, PartialEq, Serialize, Deserialize)]
+pub struct HostView {
+    /// Empty if it is not known.
+    pub name: String,
+    /// What starts it, such as `systemd unit etcd.service`; empty if that is not known.
+    pub runs: String,
+    /// The actions that cannot be done to it, each with the reason.
+    pub refusals: BTreeMap<String, String>,
 }
 
 impl NodeView {
     /// A node of which nothing else is known.
     pub fn new(name: &str, state: NodeState, role: Role) -> Self {
         Self { name: name.to_owned(), state, role, ..Self::default() }
+    }
+
+    /// Why the action with this name cannot be done to a member that runs like this one.
+    pub fn refusal(&self, action: &str) -> Option<&String> {
+        self.host.as_ref()?.refusals.get(action)
     }
 }
 

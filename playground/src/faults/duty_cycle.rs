@@ -54,7 +54,7 @@ impl DutyCycle {
             }
             // A suspended process would not handle SIGTERM.
             NodeState::Stopping => CycleStep { signal: Some(Signal::Continue), after: None },
-            NodeState::Stopped | NodeState::Exited | NodeState::Removed => {
+            NodeState::Stopped | NodeState::Exited | NodeState::Removed | NodeState::Unknown => {
                 CycleStep { signal: None, after: None }
             }
         }

@@ -149,6 +149,7 @@ impl Nodes {
                 .iter()
                 .map(|(name, node)| NodeView {
                     token: spec.node(name).and_then(|node| node.token.clone()),
+                    host: None,
                     ..self.node_view(name, node, now)
                 })
                 .collect(),
@@ -184,6 +185,7 @@ impl Nodes {
             cut_off: node.is_cut_off() && self.leader().is_some(),
             cluster_id: told.map(|report| report.cluster_id),
             token: None,
+            host: None,
         }
     }
 

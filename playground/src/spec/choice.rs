@@ -3,7 +3,8 @@
 //! A new cluster runs the requested programs. An existing cluster keeps its engine, because the data
 //! formats differ; the etcd programs of its nodes can be replaced while it is down, for upgrades.
 
-use std::path::PathBuf;
+use super::Version;
+use std::path::{Path, PathBuf};
 
 use super::{Binary, ClusterSpec, Engine};
 use crate::PlaygroundError;
@@ -169,6 +170,26 @@ impl EngineChoice {
             node.binary = Some(binary);
         }
         Ok(())
+    }
+}
+
+impl ClusterSpec {
+    /// Gives a node another etcd. When all nodes have it, it is that of new nodes, too.
+    pub fn set_program(&mut self, name: &str, path: &Path) -> Result<Version, PlaygroundError> {
+        let refused = |text: String| Err(PlaygroundError::Refused(text));
+        if self.engine == Engine::Builtin {
+            return refused(format!("cluster {} runs the builtin engine, and no etcd", self.name));
+        }
+        let binary = Binary::examine(path)?;
+        match self.nodes.iter_mut().find(|node| node.name == name) {
+            Some(node) => node.binary = Some(binary.clone()),
+            None => return refused(format!("cluster {} has no node {name}", self.name)),
+        }
+        if self.nodes.iter().all(|node| node.binary.as_ref() == Some(&binary)) {
+            self.nodes.iter_mut().for_each(|node| node.binary = None);
+            self.binary = Some(binary.clone());
+        }
+        Ok(binary.version)
     }
 }
 

@@ -66,6 +66,7 @@ impl Supervisor {
             Request::Grow { nodes } => return self.grow(nodes, answered).await,
             Request::Shrink { nodes } => return self.shrink(nodes, answered).await,
             Request::Link { from, to, fault } => self.link(&from, &to, fault),
+            Request::SetProgram { node, program } => self.set_program(&node, &program),
             Request::Heal => Ok(self.heal_links()),
             Request::Login { name, password } => {
                 return self.log_in(client::User { name, password }, answered);
@@ -85,6 +86,12 @@ impl Supervisor {
         };
         // The client may have gone.
         let _ = answered.send(answer);
+    }
+
+    fn set_program(&mut self, node: &str, program: &std::path::Path) -> Result<Reply, Refusal> {
+        let version = self.spec.set_program(node, program)?;
+        self.spec.save(&self.dirs.spec())?;
+        Ok(Reply::Done(vec![format!("{node} runs etcd {version} from its next start on")]))
     }
 
     pub(super) fn view(&self) -> ClusterView {
@@ -265,6 +272,7 @@ impl Supervisor {
         let (state, why) = self.nodes.state(node)?;
         let ended = match state {
             NodeState::Removed => "it was removed",
+            NodeState::Unknown => "its state is not known",
             NodeState::Stopped => "it was stopped",
             _ => "it has ended",
         };

@@ -53,6 +53,11 @@ pub struct Run {
     pub write: bool,
     #[command(flatten)]
     pub client: ClientArguments,
+    /// Saved context
+    #[arg(long, value_name = "NAME", conflicts_with = "cluster")]
+    pub context: Option<String>,
+    #[command(flatten)]
+    pub route: crate::contexts::RouteArguments,
 }
 
 #[derive(Debug, Args)]

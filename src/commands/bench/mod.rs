@@ -6,6 +6,7 @@
 
 pub mod arguments;
 
+use crate::contexts;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -63,7 +64,19 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
 }
 
 async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
-    let urls = arguments.client.urls().await?;
+    let (client, route) = (&arguments.client, &arguments.route);
+    let found = match &arguments.context {
+        Some(name) => contexts::Connection::of_context_with(name, client).await?,
+        None => {
+            contexts::Connection::open(
+                None,
+                route.client(client.clone(), Vec::new()),
+                &route.context(),
+            )
+            .await?
+        }
+    };
+    let urls = found.endpoints;
     if !arguments.write {
         let why = format!(
             "a benchmark writes to {}, below etcd-tui-bench/, and deletes these keys at the end: add \
@@ -72,8 +85,7 @@ async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
         );
         return Err(PlaygroundError::Usage(why).into());
     }
-    let connector = arguments.client.connector()?;
-    let session = arguments.client.session()?;
+    let client::Credentials { connector, session, .. } = found.credentials;
     let urls = urls.iter().cycle().take(arguments.load.connections as usize);
     let connections = urls.map(|url| {
         let channel = connector

@@ -48,6 +48,12 @@ pub struct Run {
     /// Run on this cluster [default: a temporary cluster for each drill]
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
+    /// Run on this remote cluster, whose context allows changes and reaches its hosts
+    #[arg(long, value_name = "NAME", conflicts_with = "cluster")]
+    pub context: Option<String>,
+    /// Allow drills to break the remote cluster
+    #[arg(long, requires = "context")]
+    pub write: bool,
     #[command(flatten)]
     pub engine: EngineArguments,
     /// Run an application on the cluster during the drill (see `etcd-tui app list`)

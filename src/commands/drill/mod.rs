@@ -5,14 +5,17 @@
 
 pub mod arguments;
 mod print;
+mod staging;
 
+use drills::run::Supervisor;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use arguments::{Command, Compare, Run, Show};
-use drills::run::{rollback, run_lock};
-use drills::{Drill, Report, catalogue, report, run};
+use drills::run::{self, rollback, run_lock};
+use drills::{Drill, Report, catalogue, report};
 use playground::spec::ClusterSpec;
 use playground::{Client, Home, PlaygroundError, launch};
 use protocol::LaterFormat;
@@ -83,8 +86,9 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
         return Err(PlaygroundError::Usage(why).into());
     }
     let engine = arguments.engine.choice()?;
-    if arguments.cluster.is_some() && engine != Default::default() {
-        let why = "--engine, --etcd-bin and --node-bin are for a temporary cluster: omit --cluster";
+    let cluster = arguments.cluster.clone().or(arguments.context.clone());
+    if cluster.is_some() && engine != Default::default() {
+        let why = "--engine, --etcd-bin and --node-bin are for a temporary cluster: omit --cluster and --context";
         return Err(PlaygroundError::Usage(why.into()).into());
     }
     if let Some(name) = &arguments.cluster {
@@ -93,21 +97,19 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
     if let Some(out) = &arguments.out {
         std::fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
     }
-    let (stopped, stop) = watch::channel(false);
-    tokio::spawn(async move {
-        interrupt::stop_signal().await;
-        // Fails if no drill runs; then there is nothing to stop.
-        let _ = stopped.send(true);
-        // The channel stays open and later signals have no effect, so that the rollback completes.
-        std::future::pending::<()>().await;
-    });
+    let remote = match &arguments.context {
+        Some(name) => Some(staging::open(name, arguments.write).await?),
+        None => None,
+    };
+    let stop = on_signal();
     let mut reports = Vec::new();
     for drill in drills {
         let options = run::RunOptions {
             home: home.clone(),
             program: std::env::current_exe()?,
             version: env!("CARGO_PKG_VERSION").to_string(),
-            cluster: arguments.cluster.clone(),
+            cluster: cluster.clone(),
+            remote: remote.clone(),
             engine: engine.clone(),
             seed: arguments.seed,
             application: arguments.application,
@@ -130,6 +132,19 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
         output::print(&print::summary(&reports))?;
     }
     Ok(ExitCode::from(status(&reports)))
+}
+
+/// Becomes true at the first Ctrl-C or SIGTERM.
+fn on_signal() -> watch::Receiver<bool> {
+    let (stopped, stop) = watch::channel(false);
+    tokio::spawn(async move {
+        interrupt::stop_signal().await;
+        // Fails if no drill runs; then there is nothing to stop.
+        let _ = stopped.send(true);
+        // The channel stays open and later signals have no effect, so that the rollback completes.
+        std::future::pending::<()>().await;
+    });
+    stop
 }
 
 /// Runs one drill and prints its progress.
@@ -220,17 +235,21 @@ async fn roll_back(home: &Home) -> anyhow::Result<ExitCode> {
                 Err(error) => return Err(error.into()),
             }
         } else {
-            let client = match Client::connect(home, name).await {
-                Err(PlaygroundError::NotRunning(_)) => {
-                    let request = launch::UpRequest { name: name.clone(), ..Default::default() };
-                    launch::up(home, &request, &std::env::current_exe()?, None).await?.client
-                }
-                client => client?,
+            let client: Arc<dyn Supervisor> = match mark.is_remote {
+                true => staging::open(name, true).await?,
+                false => Arc::new(match Client::connect(home, name).await {
+                    Err(PlaygroundError::NotRunning(_)) => {
+                        let request =
+                            launch::UpRequest { name: name.clone(), ..Default::default() };
+                        launch::up(home, &request, &std::env::current_exe()?, None).await?.client
+                    }
+                    client => client?,
+                }),
             };
-            let done = rollback::everything(&client, mark.nodes).await;
+            let done = rollback::everything(&*client, mark.nodes).await;
             let done = done.map_err(PlaygroundError::Refused)?;
             let deleted =
-                rollback::delete_traces(&client).await.map_err(PlaygroundError::Refused)?;
+                rollback::delete_traces(&*client).await.map_err(PlaygroundError::Refused)?;
             deleted.map_or(done.clone(), |deleted| format!("{done}; {deleted}"))
         };
         run_lock::forget(home, name);

@@ -64,8 +64,15 @@ pub async fn with_file<T>(
     }
     let worked = async {
         let (endpoints, credentials) = (vec![viewer.url()], viewer.credentials()?);
-        work(Found { title: title(named), endpoints, credentials, separator: None, view: None })
-            .await
+        work(Found {
+            title: title(named),
+            endpoints,
+            credentials,
+            separator: None,
+            view: None,
+            connection: None,
+        })
+        .await
     };
     let outcome = worked.await;
     viewer.stop().await;
@@ -170,6 +177,7 @@ pub async fn local_cluster(
         client::Credentials { session: client::Session::new(user.clone()), ..Default::default() };
     let endpoints = client.view().await?.endpoints();
     let beside = Connection {
+        fleet: None,
         title: cluster.clone(),
         endpoints,
         credentials,

@@ -18,5 +18,8 @@ pub mod plan_run;
 pub mod plans;
 pub mod poll;
 pub mod readings;
+pub mod remote;
 pub mod space;
 pub mod time;
+
+pub use hosts::{Control, Site};

@@ -1,9 +1,11 @@
 //! Observes a cluster without a screen: polls its members, and keeps what they say.
 
-use crate::cluster::{Cluster, PollResult, Polling};
+use crate::cluster::{Cluster, PollResult, Polling, on_host};
 use crate::poll;
 use crate::time::{Clock, Now};
+use client::members::Member;
 use client::{Credentials, Failure, FailureKind, Pool};
+use hosts::Control;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
@@ -19,6 +21,12 @@ pub struct Observer {
     pub cluster: Cluster,
     /// Why the cluster is not the one that was observed first. All calls of the pool fail from then on.
     pub gone: Option<String>,
+    /// Whether a cluster that takes the place of the observed one is observed in turn.
+    pub follows_any: bool,
+    /// What runs the members, and the name of the cluster.
+    control: Option<(Arc<dyn Control>, String)>,
+    /// The members that it was last told.
+    told: Vec<Member>,
     clock: Clock,
     poll_now: Arc<Notify>,
     results: mpsc::Receiver<PollResult>,
@@ -39,6 +47,9 @@ impl Observer {
             pool,
             cluster,
             gone: None,
+            follows_any: false,
+            control: None,
+            told: Vec::new(),
             clock: Clock::default(),
             poll_now,
             results,
@@ -46,6 +57,25 @@ impl Observer {
         };
         observer.follow(first);
         observer
+    }
+
+    /// Tells `control` the members from now on, and takes their sites into the cluster.
+    pub fn control_by(&mut self, control: Arc<dyn Control>, title: &str) {
+        self.control = Some((control, title.to_owned()));
+        self.take_sites();
+    }
+
+    pub fn take_sites(&mut self) {
+        let Some((control, title)) = &self.control else { return };
+        // Several observers tell it, and a list that is told again may be the older one.
+        if !self.cluster.members.is_empty() && self.told != self.cluster.members {
+            self.told.clone_from(&self.cluster.members);
+            control.clone().expect(self.told.iter().map(on_host).collect());
+        }
+        self.cluster.sites = control.sites();
+        let view = self.cluster.view_of_hosts(title);
+        let polling = self.cluster.on_view(self.clock.now(), view);
+        self.follow(polling);
     }
 
     pub fn now(&self) -> Now {
@@ -58,6 +88,7 @@ impl Observer {
         let is_last = result == PollResult::RoundEnded;
         let polling = self.cluster.on_poll(self.clock.now(), result);
         self.follow(polling);
+        self.take_sites();
         is_last
     }
 
@@ -98,6 +129,11 @@ impl Observer {
         for order in polling {
             match order {
                 Polling::Endpoints(urls) if self.gone.is_none() => self.pool.set_endpoints(&urls),
+                Polling::Anew { why, .. } if self.follows_any || self.cluster.is_recovering() => {
+                    self.pool.forget_cluster();
+                    let polling = self.cluster.begin_anew(&why);
+                    self.follow(polling);
+                }
                 Polling::Anew { why, .. } => {
                     self.pool.set_endpoints(&[]);
                     self.gone = Some(why);

@@ -1,7 +1,7 @@
 //! Runs a plan to its end without a screen.
 //!
 //! Invariant: no step starts after one has failed, and a step that would stop the writes of a cluster
-//! of several members starts only if it is forced.
+//! of several members starts only if the user accepts that.
 
 use crate::cluster::Polling;
 use crate::cluster::quorum::Severity;
@@ -38,6 +38,9 @@ pub struct StepReport {
     pub text: String,
     /// The commands that do the same.
     pub commands: Vec<String>,
+    /// Whether it waits for the user to run them.
+    #[serde(skip)]
+    pub needs_user: bool,
 }
 
 fn situation<'a>(observer: &'a Observer, title: &'a str) -> Situation<'a> {
@@ -52,13 +55,15 @@ fn situation<'a>(observer: &'a Observer, title: &'a str) -> Situation<'a> {
 }
 
 impl PlanRun {
-    /// Makes the plan. `setting` replaces the plan's own choice.
+    /// Makes the plan, or takes up one that the observed cluster has saved. `setting` replaces the plan's
+    /// own choice.
     pub async fn new(
-        observer: Observer,
+        mut observer: Observer,
         context: EditContext,
         kind: &PlanKind,
         setting: Option<&str>,
     ) -> Result<Self, Failure> {
+        observer.take_sites();
         let seen = situation(&observer, &context.cluster);
         let mut plan = kind.build(&seen);
         // Without the answer, the plan has its defaults.
@@ -68,8 +73,58 @@ impl PlanRun {
             plan.surveyed(&seen, answer);
         }
         setting.map(|text| plan.set(&seen, text)).transpose().map_err(Failure::local)?;
-        let runner = Runner::new(plan.steps(&seen));
+        let runner = Runner::of(&*plan, &seen);
         Ok(Self { observer, context, plan, runner })
+    }
+
+    /// Surveys the cluster, and makes the plan. One that was interrupted goes on, unless `is_anew`.
+    pub async fn open(
+        mut observer: Observer,
+        context: EditContext,
+        kind: &PlanKind,
+        setting: Option<&str>,
+        is_anew: bool,
+    ) -> Result<Self, Failure> {
+        observer.cluster.saved_plans =
+            context.saved_plans().into_iter().filter(|_| !is_anew).collect();
+        observer.survey().await;
+        if let Some(failure) = observer.cluster.unreachable().filter(|_| *kind != PlanKind::Recover)
+        {
+            return Err(Failure::new(
+                failure.kind,
+                format!("cannot reach {}: {failure}", context.cluster),
+            ));
+        }
+        let context = EditContext { pool: observer.pool.clone(), ..context };
+        Self::new(observer, context, kind, setting).await
+    }
+
+    pub fn title(&self) -> String {
+        self.plan.title(&situation(&self.observer, &self.context.cluster))
+    }
+
+    /// The step that runs next.
+    pub fn next(&self) -> Option<usize> {
+        self.runner.next().filter(|at| self.runner.rows[*at].state == State::Waiting)
+    }
+
+    /// What the user has to accept before the next step: that writes stop.
+    pub fn outage(&self) -> Option<String> {
+        let seen = situation(&self.observer, &self.context.cluster);
+        let step = &self.runner.rows[self.next()?].step;
+        let Check::Ready(effect) = step.check(&seen) else { return None };
+        let said =
+            step.warning(&seen).or((seen.cluster.voters().total > 1).then_some(effect.sentence));
+        said.filter(|_| effect.severity >= Severity::Outage)
+    }
+
+    /// Saves the progress. Without that, the plan goes on nevertheless.
+    fn save(&mut self) {
+        let seen = situation(&self.observer, &self.context.cluster);
+        if let Some(plan) = self.runner.unsaved(&*self.plan, &seen) {
+            let _ = self.context.save_plan(plan.clone());
+            self.observer.cluster.keep_plan(plan);
+        }
     }
 
     /// What the plan knows of the cluster now.
@@ -80,22 +135,27 @@ impl PlanRun {
 
     pub fn steps(&self) -> Vec<StepReport> {
         let seen = situation(&self.observer, &self.context.cluster);
-        let report = |row: &crate::plans::Row| {
+        let report = |(index, row): (usize, &crate::plans::Row)| {
             let (state, text) = match (row.state.clone(), row.step.check(&seen)) {
                 (State::Done(text), _) => (StepState::Done, text),
                 (State::Skipped(text), _) => (StepState::LeftOut, text),
                 (State::Failed(text), _) => (StepState::Failed, text),
                 (_, Check::Ready(effect)) => (StepState::Planned, effect.sentence),
-                (_, Check::Done(text) | Check::Blocked(text)) => (StepState::Planned, text),
+                (_, Check::Blocked(_)) if Some(index) > self.runner.next() => (StepState::Planned, "after the steps before it".to_owned()),
+(_, Check::Done(text) | Check::Blocked(text) | Check::LeftOut(text)) => {
+                    (StepState::Planned, text)
+                }
             };
             StepReport {
                 title: row.step.title(&seen),
                 state,
                 text,
                 commands: row.step.etcdctl(&seen),
+                needs_user: row.step.needs_user(&seen)
+                    && matches!(row.step.check(&seen), Check::Ready(_)),
             }
         };
-        self.runner.rows.iter().map(report).collect()
+        self.runner.rows.iter().enumerate().map(report).collect()
     }
 
     /// Runs the next step, and returns its number; `None` after the last one or a failed one.
@@ -104,27 +164,25 @@ impl PlanRun {
         is_forced: bool,
         mut progress: impl FnMut(&str),
     ) -> Option<usize> {
-        let index =
-            self.runner.next().filter(|at| self.runner.rows[*at].state == State::Waiting)?;
+        let index = self.next()?;
+        if let Some(outage) = self.outage().filter(|_| !is_forced) {
+            let why = format!("{}; --force accepts that", outage.trim_end_matches('.'));
+            self.runner.rows[index].state = State::Failed(why);
+            return Some(index);
+        }
         let seen = situation(&self.observer, &self.context.cluster);
         let row = &mut self.runner.rows[index];
         let title = row.step.title(&seen);
-        if let Check::Ready(effect) = row.step.check(&seen)
-            && effect.severity >= Severity::Outage
-            && seen.cluster.voters().total > 1
-            && !is_forced
-        {
-            row.state = State::Failed(format!("{}; --force accepts that", effect.sentence));
-            return Some(index);
-        }
         row.is_confirmed = true;
         let mut orders = Vec::new();
         // The state of the step has the reason.
         let _ = self.runner.start(&seen, &mut orders, index, false);
+        let has_run = self.runner.running().is_some();
         let mut asked: BoxFuture<'static, Result<Answer, Failure>> =
             Box::pin(std::future::pending());
         while let State::Running(_, text) = &self.runner.rows[index].state {
             progress(&format!("{title}: {text}"));
+            self.save();
             for order in std::mem::take(&mut orders) {
                 if let Order::Ask(request) = order {
                     asked = Box::pin(self.context.clone().maintain(request));
@@ -134,6 +192,7 @@ impl PlanRun {
                 answer = &mut asked => Some(answer),
                 () = self.observer.round() => None,
             };
+            self.observer.take_sites();
             let seen = situation(&self.observer, &self.context.cluster);
             match (answer, &self.observer.gone) {
                 (_, Some(why)) => self.runner.rows[index].state = State::Failed(why.clone()),
@@ -144,9 +203,12 @@ impl PlanRun {
                 (None, None) => self.runner.polled(&seen, &mut orders),
             }
         }
+        self.save();
         // The next step decides by what this one has changed.
-        self.observer.follow(vec![Polling::Now]);
-        self.observer.round().await;
+        if has_run {
+            self.observer.follow(vec![Polling::Now]);
+            self.observer.round().await;
+        }
         Some(index)
     }
 }

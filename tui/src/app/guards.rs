@@ -20,12 +20,17 @@ impl Model {
             Some((_, Command::Edit(edit))) if edit.key_of_kubernetes().is_some() => {
                 self.out.run(Command::Edit(edit.clone()))
             }
-            Some((_, command)) if is_final(command) => {
+            Some((_, command)) if is_final(command) || self.costs_remote_quorum(command) => {
                 let name = self.shared.session.typed_name();
                 self.overlay = Some(Overlay::Confirm(confirm.typing(name)));
             }
             _ => self.overlay = Some(Overlay::Confirm(confirm)),
         }
+    }
+
+    fn costs_remote_quorum(&self, command: &Command) -> bool {
+        let Command::Perform(operation) = command else { return false };
+        !self.shared.session.local && operation.question(&self.shared).severity >= Severity::Outage
     }
 
     /// Holds back an edit of Kubernetes' keys and asks for its name. Adds the one that was confirmed.

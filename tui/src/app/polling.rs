@@ -19,8 +19,22 @@ impl Model {
         }
     }
 
-    /// The permission to change a remote cluster does not hold for another one.
+    /// Takes the progress of a plan into the model when it is sent to the disk.
+    pub(super) fn keep_plans(&mut self, effects: &[Effect]) {
+        for effect in effects {
+            if let Effect::SavePlan(plan) = effect {
+                self.shared.cluster.keep_plan((**plan).clone());
+            }
+        }
+    }
+
+    /// The permission to change a remote cluster does not hold for another one, unless a plan of
+    /// this session is making that.
     fn begin_anew(&mut self, mut why: String, is_other: bool) {
+        if self.shared.cluster.is_recovering() {
+            why = "the new cluster answers".to_owned();
+        }
+        let is_other = is_other && !self.shared.cluster.is_recovering();
         let session = &mut self.shared.session;
         if is_other && !session.local && !std::mem::replace(&mut session.read_only, true) {
             why += "; this session is read-only now";
@@ -28,14 +42,26 @@ impl Model {
         self.out.send(Effect::ForgetCluster);
         let polling = self.shared.cluster.begin_anew(&why);
         self.follow(polling);
-        let Screens { logs, links, drills, learn, home, connection, file, .. } =
+        let Screens { logs, links, drills, learn, home, connection, file, plan, .. } =
             std::mem::take(&mut self.screens);
-        self.screens =
-            Screens { logs, links, drills, learn, home, connection, file, ..Screens::default() };
+        let is_planned = self.shared.cluster.is_recovering();
+        let plan = if is_planned { plan } else { Default::default() };
+        self.screens = Screens {
+            logs,
+            links,
+            drills,
+            learn,
+            home,
+            connection,
+            file,
+            plan,
+            ..Screens::default()
+        };
         self.shared.identity = None;
         self.overlay = None;
         self.edits.clear();
-        if self.screen().number().is_none() && self.screen().needs_cluster() {
+        let stays = is_planned && self.index_of("Plan") == Some(self.current);
+        if self.screen().number().is_none() && self.screen().needs_cluster() && !stays {
             self.current = self.opened_from.first().copied().unwrap_or_default();
             self.opened_from.clear();
         }

@@ -99,6 +99,7 @@ impl Model {
                 }
             }
             Msg::Supervisor(update) => self.on_supervisor(update),
+            Msg::SavedPlans(plans) => self.shared.cluster.saved_plans = plans,
             Msg::SupervisorGone => {
                 let text = self.shared.supervisor_gone_text();
                 let polling = self.shared.cluster.on_supervisor_gone(self.shared.now, text);
@@ -143,6 +144,10 @@ impl Model {
         let polling = match update {
             SupervisorUpdate::View(view) => self.shared.cluster.on_view(self.shared.now, *view),
             SupervisorUpdate::Event(event) => self.shared.cluster.on_event(self.shared.now, event),
+            SupervisorUpdate::Sites(sites) => {
+                self.shared.cluster.sites = sites;
+                Vec::new()
+            }
             SupervisorUpdate::Measurements(earlier) => {
                 self.shared.cluster.begin_charts(&earlier, self.shared.now);
                 Vec::new()
@@ -201,6 +206,7 @@ impl Model {
         }
         let effects = std::mem::take(&mut self.out.effects);
         let effects = self.without_unconfirmed(effects);
+        self.keep_plans(&effects);
         self.without_writes(effects)
     }
 

@@ -119,6 +119,9 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
         (1, (kind_tone, format!("{gap}{kind} "))),
         (0, state),
     ];
+    if model.shared.offers_recovery() {
+        pieces.push((1, (Tone::Accent, "  :recover".to_owned())));
+    }
     pieces.extend(certificate_warning(model).map(|piece| (1, piece)));
     if session.unverified {
         pieces.insert(3, (1, (Tone::Bad, "TLS NOT VERIFIED ".to_owned())));

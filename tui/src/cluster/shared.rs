@@ -35,6 +35,8 @@ pub struct SessionInfo {
     pub color: Option<ContextColor>,
     /// Whether the cluster has a supervisor on this machine.
     pub local: bool,
+    /// Whether it is remote, and the hosts of its members are looked at.
+    pub has_hosts: bool,
     pub read_only: bool,
     /// Whether the cluster was saved as read-only: then its name is typed before it can be changed.
     pub guarded: bool,
@@ -62,6 +64,11 @@ impl SessionInfo {
     /// Whether a cluster is open. Otherwise there is only the list of all.
     pub fn has_cluster(&self) -> bool {
         self.local || !self.endpoints.is_empty()
+    }
+
+    /// Whether the processes of the members are known.
+    pub fn has_processes(&self) -> bool {
+        self.local || self.has_hosts
     }
 
     /// What is typed to confirm what cannot be undone.
@@ -140,6 +147,11 @@ impl Shared {
     pub fn masks(&self, key: &[u8]) -> bool {
         let mut directories = key.split(|byte| *byte == b'/').rev().skip(1);
         !self.shows_secrets && directories.any(|name| name.eq_ignore_ascii_case(b"secrets"))
+    }
+
+    /// Whether to offer the plan that recovers a quorum. A local cluster has `start all` and `restore`.
+    pub fn offers_recovery(&self) -> bool {
+        !self.session.local && self.cluster.has_lost_quorum()
     }
 
     /// What plans decide by.

@@ -18,11 +18,10 @@ use protocol::{NodeAction, NodeState, NodeView, Role};
 
 /// Why the action cannot be done now; `None` if it can.
 pub fn refusal(shared: &Shared, action: MemberAction, name: &str) -> Option<String> {
-    if action.needs_supervisor() && !shared.session.local {
+    if action.needs_supervisor() && !shared.session.has_processes() {
         return Some(format!(
-            "{} needs the member's process: only in a cluster started here ({})",
-            action.as_str(),
-            advice::first_up()
+            "{} needs the member's process: connect with --ssh or --kube",
+            action.as_str()
         ));
     }
     if let Some(refusal) = shared.session.write_refusal() {
@@ -34,7 +33,7 @@ pub fn refusal(shared: &Shared, action: MemberAction, name: &str) -> Option<Stri
     if action == MemberAction::MoveLeader {
         return move_leader_refusal(shared, &row);
     }
-    let Some(node) = &row.node else {
+    let Some(node) = &row.process else {
         return Some(format!("{name} is not run by this cluster's supervisor"));
     };
     shared.supervisor_refusal().or_else(|| process_refusal(shared, action, &row, node))
@@ -47,6 +46,9 @@ fn process_refusal(
     node: &NodeView,
 ) -> Option<String> {
     let (name, state) = (&row.name, node.state);
+    if let Some(why) = node.refusal(action.as_str()) {
+        return Some(why.clone());
+    }
     match action {
         MemberAction::Node(NodeAction::Start) if state.is_live() => {
             Some(format!("{name} is {} already", state.as_str()))
@@ -119,6 +121,9 @@ pub fn question(shared: &Shared, action: MemberAction, name: &str) -> Question {
         MemberAction::Replace => {
             "The member is removed, and a new one with an empty data directory takes its place."
         }
+        MemberAction::Node(NodeAction::Wipe) if !shared.session.local => {
+            "Its data is moved aside on its host."
+        }
         MemberAction::Node(NodeAction::Wipe) => "All data of this member is deleted.",
         MemberAction::MoveLeader => "The leader transfers leadership to it.",
     };
@@ -126,6 +131,12 @@ pub fn question(shared: &Shared, action: MemberAction, name: &str) -> Question {
         Question { title, lines: vec![what.to_owned()], severity: Severity::Harmless };
     if let Some(row) = shared.cluster.row(name) {
         let effect = effect_on(shared, action, &row);
+        let host = row
+            .process
+            .as_ref()
+            .and_then(|node| node.host.as_ref())
+            .filter(|_| action.needs_supervisor());
+        question.lines.extend(host.map(|host| format!("On {}: {}.", host.name, host.runs)));
         question.lines.push(effect.sentence);
         question.severity = effect.severity;
     }
@@ -161,7 +172,13 @@ pub fn move_leader(shared: &Shared, out: &mut Outbox, name: &str) {
 /// The palette's entries for nodes and for the cluster as a whole.
 pub fn entries(shared: &Shared) -> Vec<Entry> {
     let local = shared.session.local;
-    let actions = || MemberAction::all().filter(move |it| local || !it.needs_supervisor());
+    // A remote member is replaced by a plan.
+    let is_offered = move |action: &MemberAction| match action {
+        MemberAction::Node(_) => shared.session.has_processes(),
+        MemberAction::Replace => local,
+        MemberAction::MoveLeader => true,
+    };
+    let actions = || MemberAction::all().filter(is_offered);
     let rows = shared.cluster.rows();
     let mut list = Vec::new();
     for action in actions() {

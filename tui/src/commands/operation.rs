@@ -63,6 +63,10 @@ impl Operation {
             Self::Nodes(action, names) if names.is_empty() => {
                 Some(format!("there is no node to {}", action.as_str()))
             }
+            Self::Nodes(action, names) => {
+                let nodes = shared.cluster.nodes().iter().filter(|node| names.contains(&node.name));
+                nodes.filter_map(|node| node.refusal(action.as_str())).next().cloned()
+            }
             Self::Grow(nodes) if *nodes > NODES_MAX => {
                 Some(format!("a cluster has at most {NODES_MAX} nodes"))
             }

@@ -27,7 +27,15 @@ pub fn entries(shared: &Shared) -> Vec<Entry> {
         entry("compact", "remove old revisions", PlanKind::Compact(None)),
         entry("disarm", "clear the NOSPACE alarm", PlanKind::Disarm),
         entry("compare hashes", "whether all members have the same data", PlanKind::CompareHashes),
+        entry("rolling restart", "restart one member after the other", PlanKind::RollingRestart),
+        entry("upgrade", "restart each member with a new etcd", PlanKind::Upgrade),
     ];
+    if !shared.session.local {
+        entries.push(entry("recover", "get a lost quorum back", PlanKind::Recover));
+    }
+    entries.extend(
+        shared.cluster.saved_plans.iter().map(|it| entry("continue", &it.title, PlanKind::of(it))),
+    );
     for row in shared.cluster.rows() {
         if let Some(id) = row.id {
             if !shared.session.local {

@@ -12,7 +12,10 @@ pub fn select(shared: &Shared, action: NodeAction, selector: &str) -> Result<Vec
     let rows = shared.cluster.rows();
     let role =
         |name: &str| rows.iter().find(|it| it.name == name).map_or(Role::Unknown, |it| it.role);
-    let seen = |node: &NodeView| NodeView::new(&node.name, node.state, role(&node.name));
+    let seen = |node: &NodeView| NodeView {
+        host: node.host.clone(),
+        ..NodeView::new(&node.name, node.state, role(&node.name))
+    };
     let nodes: Vec<NodeView> = match shared.cluster.nodes() {
         [] => rows.iter().map(|it| NodeView::new(&it.name, NodeState::Running, it.role)).collect(),
         nodes => nodes.iter().map(seen).collect(),
@@ -24,7 +27,7 @@ pub fn select(shared: &Shared, action: NodeAction, selector: &str) -> Result<Vec
     };
     // A list may be half typed.
     let words: Vec<&str> = selector.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
-    let selector = words.join(",").parse::<Selector>().map_err(|error| error.0)?;
+    let selector = Selector::parse_for(&words.join(","), &nodes).map_err(|error| error.0)?;
     selector.among(&nodes, eligible).map_err(|why| format!("the cluster {why}"))
 }
 

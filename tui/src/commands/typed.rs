@@ -10,9 +10,10 @@ use crate::cluster::shared::Shared;
 use operations::cluster::quorum::MemberAction;
 use protocol::{LinkFault, NodeAction, NodeFault};
 
-/// The entry for a command that acts on the nodes of a local cluster; `None` for any other word.
+/// The entry for a command that acts on nodes; `None` for any other word.
 pub fn typed(shared: &Shared, word: &str, argument: &str) -> Option<Entry> {
-    if !shared.session.local {
+    let is_action = NodeAction::ALL.iter().any(|action| action.as_str() == word);
+    if !(shared.session.local || shared.session.has_hosts && is_action) {
         return None;
     }
     let operation = match word {

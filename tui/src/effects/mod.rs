@@ -27,7 +27,7 @@ use client::{Credentials, Failure, Pool, User, metrics};
 use clusters::{Clusters, reply};
 use futures::TryFutureExt as _;
 use operations::cluster::PollResult;
-use operations::edits::{EditContext, PlannedEdit, ReachOther, ShortEdit};
+use operations::edits::{EditContext, Means, PlannedEdit, ReachOther, ShortEdit};
 use operations::journal::Journal;
 use operations::space::{self, SpaceRequest};
 use operations::{certificates, connection_test, history, maintenance, poll};
@@ -81,6 +81,8 @@ pub struct ExecutorOptions {
     pub clusters: Option<Arc<dyn Clusters>>,
     pub open_snapshot: Option<OpenSnapshot>,
     pub save_snapshot: Option<SaveSnapshot>,
+    pub control: Option<Arc<dyn operations::Control>>,
+    pub state_directory: Option<PathBuf>,
     /// Time between two polls.
     pub refresh: Option<Duration>,
     /// For large temporary files.
@@ -110,8 +112,17 @@ impl Executor {
         let others = clusters.clone().map(|clusters| -> ReachOther {
             Arc::new(move |name, writes| clusters.other(name, writes))
         });
+
+        let means = Means {
+            control: options.control,
+            save_snapshot: save_snapshot.clone().map(snapshot::for_plans),
+            state_directory: options.state_directory,
+        };
+        let edits = EditContext { pool: pool.clone(), journal, cluster, others, means };
+        // The channel is still empty.
+        let _ = messages.try_send(Msg::SavedPlans(edits.saved_plans()));
         let mut executor = Self {
-            edits: EditContext { pool: pool.clone(), journal, cluster, others },
+            edits,
             comparison: None,
             measuring: None,
             temporary_directory: options.temporary_directory,
@@ -276,6 +287,10 @@ impl Executor {
             }
             Effect::Maintain(id, request) => {
                 self.request(id, self.edits.clone().maintain(request).map_ok(Reply::Maintenance));
+            }
+            Effect::SavePlan(plan) => {
+                // The plan goes on without it, and the next step tries again.
+                let _ = self.edits.save_plan((*plan).clone());
             }
             Effect::ReadJournal(id) => {
                 self.request(id, self.edits.clone().entries().map_ok(Reply::Journal))

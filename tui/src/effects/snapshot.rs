@@ -98,3 +98,15 @@ async fn follow<T, S: Copy>(
         }
     }
 }
+
+/// The same for plans, which show no progress.
+pub fn for_plans(save: SaveSnapshot) -> operations::edits::SaveSnapshot {
+    Arc::new(move |wire, file| {
+        let saving = save(wire, file, Arc::new(|_| {}));
+        Box::pin(async move {
+            let saved = saving.await?;
+            let (keys, revision) = (text::keys(saved.keys), saved.revision);
+            Ok(format!("{keys} at revision {revision}, verified: {}", saved.file.display()))
+        })
+    })
+}

@@ -143,6 +143,8 @@ pub enum Effect {
     CompleteFile(String),
     /// A request of a plan's step.
     Maintain(RequestId, Maintenance),
+    /// Keep the progress of a plan, before its next request.
+    SavePlan(Box<operations::cluster::saved_plan::SavedPlan>),
     Supervisor(SupervisorCommand),
     /// Follow the log files of these nodes, and no others. Files followed already continue.
     TailLogs(Vec<(String, PathBuf)>),
@@ -235,6 +237,7 @@ impl Effect {
             Self::Access(_, request) => request.writes(),
             Self::Supervisor(command) => !matches!(command, SupervisorCommand::SaveCourse(_)),
             Self::Poll(_)
+            | Self::SavePlan(_)
             | Self::PollNow
             | Self::ForgetCluster
             | Self::List(..)

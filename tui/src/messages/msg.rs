@@ -100,6 +100,8 @@ pub enum Msg {
     Supervisor(SupervisorUpdate),
     /// The supervisor closed the connection: it has ended.
     SupervisorGone,
+    /// The plans that have begun and not ended.
+    SavedPlans(Vec<operations::cluster::saved_plan::SavedPlan>),
     Log {
         node: String,
         lines: Vec<String>,

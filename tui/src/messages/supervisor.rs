@@ -1,7 +1,7 @@
-//! The connection to the supervisor of a local cluster: two channels of plain data.
+//! The connection to what runs the members: two channels of plain data.
 //!
 //! The types are those of the crate `protocol`, which the supervisor itself uses. A remote cluster
-//! has no such connection, and everything that needs one is absent there.
+//! whose hosts are not reached has no such connection, and everything that needs one is absent there.
 
 use protocol::ApplicationKind;
 use protocol::view::Measurement;
@@ -30,6 +30,8 @@ pub enum SupervisorCommand {
 pub enum SupervisorUpdate {
     /// The cluster now; replaces the last view.
     View(Box<ClusterView>),
+    /// Where and how the members run, for plans.
+    Sites(Vec<operations::Site>),
     /// The catalogue of drills; replaces the last one.
     Drills(Vec<DrillSummary>),
     /// The state of the running drill.

@@ -73,6 +73,7 @@ fn take_number(page: &mut MetricsPage, sample: &Sample<'_>) {
         "etcd_mvcc_db_total_size_in_bytes" => &mut page.database,
         "etcd_mvcc_db_total_size_in_use_in_bytes" => &mut page.in_use,
         "process_resident_memory_bytes" => &mut page.memory,
+        "process_start_time_seconds" => &mut page.started,
         "etcd_debugging_mvcc_watcher_total" => &mut page.watchers,
         "etcd_network_client_grpc_received_bytes_total" => &mut page.received,
         "etcd_network_client_grpc_sent_bytes_total" => &mut page.sent,

@@ -28,6 +28,8 @@ pub struct MetricsPage {
     /// The part of the database that holds data.
     pub in_use: Option<f64>,
     pub memory: Option<f64>,
+    /// When its process has started, in seconds since 1970.
+    pub started: Option<f64>,
     pub watchers: Option<f64>,
     pub received: Option<f64>,
     pub sent: Option<f64>,

@@ -34,10 +34,13 @@ fn versions(protocol: &Protocol) -> Vec<&'static SupportedProtocolVersion> {
 fn pair(
     cert: &Option<PathBuf>,
     key: &Option<PathBuf>,
+    options: &TlsOptions,
     provider: &CryptoProvider,
 ) -> Result<Option<Arc<SingleCertAndKey>>, TlsError> {
     match (cert, key) {
-        (Some(cert), Some(key)) => identity::load(cert, key, provider).map(Some),
+        (Some(cert), Some(key)) => {
+            identity::load(cert, key, &options.in_memory, provider).map(Some)
+        }
         (Some(half), None) | (None, Some(half)) => Err(TlsError::HalfAPair(half.clone())),
         (None, None) => Ok(None),
     }
@@ -56,7 +59,7 @@ fn verification_rules(options: &TlsOptions) -> Result<(Arc<RootCertStore>, Rules
     }
     match &options.trusted_ca_file {
         Some(path) => {
-            rules.trusted = files::certificates(path)?;
+            rules.trusted = files::certificates(path, &options.in_memory)?;
             let (added, _) = roots.add_parsable_certificates(rules.trusted.iter().cloned());
             if added == 0 {
                 let why = "it contains no usable CA certificate".to_owned();
@@ -75,7 +78,7 @@ fn verification_rules(options: &TlsOptions) -> Result<(Arc<RootCertStore>, Rules
 /// The configuration of a listener, if there is a certificate.
 pub fn server(options: &TlsOptions) -> Result<Option<Arc<ServerConfig>>, TlsError> {
     let provider = provider(&options.protocol)?;
-    let Some(own) = pair(&options.cert_file, &options.key_file, &provider)? else {
+    let Some(own) = pair(&options.cert_file, &options.key_file, options, &provider)? else {
         return Ok(None);
     };
     let builder = ServerConfig::builder_with_provider(provider.clone())
@@ -99,7 +102,7 @@ pub fn server(options: &TlsOptions) -> Result<Option<Arc<ServerConfig>>, TlsErro
 /// Checks the client certificate and key at the start instead of at their first use.
 pub fn check_client_pair(options: &TlsOptions) -> Result<(), TlsError> {
     let provider = provider(&options.protocol)?;
-    pair(&options.client_cert_file, &options.client_key_file, &provider).map(drop)
+    pair(&options.client_cert_file, &options.client_key_file, options, &provider).map(drop)
 }
 
 fn client_provider(protocol: &Protocol) -> Result<Arc<CryptoProvider>, TlsError> {
@@ -124,9 +127,9 @@ pub fn server_verifier(options: &TlsOptions) -> Result<Arc<dyn ServerCertVerifie
 /// The configuration of outgoing connections.
 pub fn client(options: &TlsOptions) -> Result<Arc<ClientConfig>, TlsError> {
     let provider = client_provider(&options.protocol)?;
-    let own = match pair(&options.client_cert_file, &options.client_key_file, &provider)? {
+    let own = match pair(&options.client_cert_file, &options.client_key_file, options, &provider)? {
         Some(own) => Some(own),
-        None => pair(&options.cert_file, &options.key_file, &provider)?,
+        None => pair(&options.cert_file, &options.key_file, options, &provider)?,
     };
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&versions(&options.protocol))?

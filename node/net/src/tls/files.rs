@@ -31,16 +31,32 @@ fn failed(path: &Path, why: impl std::fmt::Display) -> TlsError {
     TlsError::File { path: path.to_owned(), why: why.to_string() }
 }
 
+/// PEM files that are only in memory, each under the name that messages use for it.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct InMemory(pub Vec<(PathBuf, Vec<u8>)>);
+
+impl std::fmt::Debug for InMemory {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.0.iter().map(|(name, _)| name)).finish()
+    }
+}
+
 /// The text of a PEM file in UTF-8. What is around its blocks need not be text.
-fn pem_text(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let bytes = std::fs::read(path).map_err(|error| failed(path, error))?;
+fn pem_text(path: &Path, held: &InMemory) -> Result<Vec<u8>, TlsError> {
+    let bytes = match held.0.iter().find(|(name, _)| name == path) {
+        Some((_, bytes)) => bytes.clone(),
+        None => std::fs::read(path).map_err(|error| failed(path, error))?,
+    };
     Ok(text::encoding::read_within(&bytes[..], bytes.len() as u64)
         .map_or(bytes, String::into_bytes))
 }
 
 /// The certificates of a PEM file; an error if there is none.
-pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let text = pem_text(path)?;
+pub fn certificates(
+    path: &Path,
+    held: &InMemory,
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let text = pem_text(path, held)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
     let found = found.map_err(|_| failed(path, "its PEM text is damaged or cut off"))?;
     if found.is_empty() {
@@ -50,8 +66,8 @@ pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsErro
 }
 
 /// The private key of a PEM file.
-pub fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let text = pem_text(path)?;
+pub fn key(path: &Path, held: &InMemory) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let text = pem_text(path, held)?;
     // The label of PKCS #8, or the header of OpenSSL's older format.
     let is_marked = |mark: &[u8]| text.windows(mark.len()).any(|part| part == mark);
     let why = match is_marked(b"BEGIN ENCRYPTED") || is_marked(b"Proc-Type: 4,ENCRYPTED") {
@@ -92,7 +108,7 @@ mod tests {
         for saved in [pem.into(), utf16, latin1] {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, saved).unwrap();
-            assert_eq!(certificates(file.path()).unwrap()[0][..], [1, 2, 3]);
+            assert_eq!(certificates(file.path(), &InMemory::default()).unwrap()[0][..], [1, 2, 3]);
         }
     }
 }

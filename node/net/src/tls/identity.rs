@@ -19,10 +19,11 @@ use super::{TlsError, files, names};
 pub fn load(
     cert: &Path,
     key: &Path,
+    held: &files::InMemory,
     provider: &CryptoProvider,
 ) -> Result<Arc<SingleCertAndKey>, TlsError> {
     let unusable = |why: String| TlsError::Certificate { path: cert.to_owned(), why };
-    let (chain, secret) = (files::certificates(cert)?, files::key(key)?);
+    let (chain, secret) = (files::certificates(cert, held)?, files::key(key, held)?);
     let signing = match P521Key::read(&secret) {
         Some(signing) => Arc::new(signing),
         None => provider.key_provider.load_private_key(secret).map_err(|_| {

@@ -38,6 +38,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::connection::{Connection, Socket};
 use super::go_tls_errors::with_go_text;
 use super::sniff;
+pub use files::InMemory;
 use missing_certificate::MissingCertificate;
 pub use self_signed::create as create_self_signed;
 pub use validity::Validity;
@@ -52,6 +53,8 @@ pub struct TlsOptions {
     pub client_key_file: Option<PathBuf>,
     pub trusted_ca_file: Option<PathBuf>,
     pub crl_file: Option<PathBuf>,
+    /// Those of the files above that are not on the disk.
+    pub in_memory: InMemory,
     pub client_cert_auth: bool,
     /// Common names that may connect; empty: any.
     pub allowed_common_names: Vec<String>,
@@ -118,12 +121,22 @@ struct Live {
 }
 
 /// The common name of the first certificate in a file, if it has one.
-pub fn common_name(path: &Path) -> Result<Option<String>, TlsError> {
+pub fn common_name(path: &Path, held: &InMemory) -> Result<Option<String>, TlsError> {
     let unusable = |why: String| TlsError::Certificate { path: path.to_owned(), why };
-    let certificates = files::certificates(path)?;
+    let certificates = files::certificates(path, held)?;
     let first = certificates.first().ok_or_else(|| unusable("it is empty".to_owned()))?;
     let names = names::Names::read(first).map_err(|why| unusable(why.to_string()))?;
     Ok(names.common_name)
+}
+
+/// Whether the first certificate of a PEM text may stand for a client.
+pub fn is_for_clients(pem: &[u8]) -> bool {
+    let Ok((_, pem)) = x509_parser::pem::parse_x509_pem(pem) else { return false };
+    pem.parse_x509().is_ok_and(|certificate| match certificate.extended_key_usage() {
+        Ok(Some(usage)) => usage.value.client_auth || usage.value.any,
+        Ok(None) => true,
+        Err(_) => false,
+    })
 }
 
 impl TlsOptions {

@@ -65,14 +65,17 @@ impl Tls {
     /// The certificates in the file of the client certificate, its own first.
     pub fn own_certificates(&self) -> Result<Vec<Validity>, TlsError> {
         let Some(path) = &self.options.client_cert_file else { return Ok(Vec::new()) };
-        let chain: Result<_, _> = files::certificates(path)?.iter().map(Validity::read).collect();
+        let chain: Result<_, _> = files::certificates(path, &self.options.in_memory)?
+            .iter()
+            .map(Validity::read)
+            .collect();
         chain.map_err(|why| TlsError::Certificate { path: path.clone(), why })
     }
 
     /// The authorities that are trusted: those of the file, or else those of the system.
     pub fn authorities(&self) -> Result<Vec<Validity>, TlsError> {
         let trusted = match &self.options.trusted_ca_file {
-            Some(path) => files::certificates(path)?,
+            Some(path) => files::certificates(path, &self.options.in_memory)?,
             None => rustls_native_certs::load_native_certs().certs,
         };
         Ok(trusted.iter().filter_map(|der| Validity::read(der).ok()).collect())

@@ -193,7 +193,7 @@ fn own_tls(config: &Config) -> Result<Option<Arc<Tls>>, ProxyError> {
 /// Refuses a certificate with a common name: members would treat every client as that user.
 fn refuse_common_name(member: &TlsOptions) -> Result<(), ProxyError> {
     let Some(path) = &member.cert_file else { return Ok(()) };
-    match common_name(path)?.filter(|name| !name.is_empty()) {
+    match common_name(path, &Default::default())?.filter(|name| !name.is_empty()) {
         None => Ok(()),
         Some(name) => Err(ProxyError::NamedCertificate { name, path: path.clone() }),
     }

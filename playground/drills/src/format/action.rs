@@ -168,6 +168,7 @@ impl Action {
     pub fn capability(&self) -> Option<&'static str> {
         match self {
             Self::Act { action: NodeAction::Pause | NodeAction::Resume, .. } => Some("proc.pause"),
+            Self::Act { action: NodeAction::Restart, .. } => None,
             Self::Act { .. } => Some("proc.kill"),
             Self::Link { .. } | Self::Partition { .. } | Self::Isolate(_) | Self::Bridge { .. } => {
                 Some("link")

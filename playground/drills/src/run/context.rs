@@ -1,12 +1,13 @@
 //! The context of the steps of a drill: the cluster, connections to its members, its state at the
 //! beginning, and the nodes that steps have named. No lock is held across an await.
 
+use super::Supervisor;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use playground::{Client, logs};
+use playground::logs;
 use protocol::selector::{Eligible, Selector};
 use protocol::{ClusterView, NodeState, NodeView};
 use rand::rngs::StdRng;
@@ -31,7 +32,7 @@ pub struct InitialState {
 
 /// The context of a drill.
 pub struct Context {
-    pub client: Client,
+    pub client: Arc<dyn Supervisor>,
     pub drill: Drill,
     pub beginning: InitialState,
     /// The nodes behind the names that steps have assigned.
@@ -46,7 +47,7 @@ pub struct Context {
 
 impl Context {
     /// Records the state of a cluster that is ready.
-    pub fn new(client: Client, drill: Drill, view: &ClusterView, seed: u64) -> Self {
+    pub fn new(client: Arc<dyn Supervisor>, drill: Drill, view: &ClusterView, seed: u64) -> Self {
         let size = |node: &NodeView| (node.name.clone(), logs::size(Path::new(&node.log_path)));
         let id = |node: &NodeView| Some((node.name.clone(), node.member_id?));
         let beginning = InitialState {
@@ -75,8 +76,8 @@ impl Context {
         if let Some(target) = self.targets.lock().get(&node.name) {
             return Ok(target.clone());
         }
-        let target = Target::new(&node.name, &node.client_url, self.client.session())
-            .map_err(|it| it.to_string())?;
+        let target =
+            self.client.target(&node.name, &node.client_url).map_err(|it| it.to_string())?;
         self.targets.lock().insert(node.name.clone(), target.clone());
         Ok(target)
     }
@@ -94,7 +95,7 @@ impl Context {
 
     /// The current state of the cluster.
     pub async fn view(&self) -> Result<ClusterView, String> {
-        self.client.view().await.map_err(|error| error.to_string())
+        self.client.view().await
     }
 
     /// Replaces names such as `{victim}` by their nodes.
@@ -113,7 +114,7 @@ impl Context {
     ) -> Result<Vec<String>, String> {
         let text = self.substitute(text);
         let select = |text: &str, eligible| {
-            let selector = text.parse::<Selector>().map_err(|error| error.0)?;
+            let selector = Selector::parse_for(text, &view.nodes).map_err(|error| error.0)?;
             selector.resolve(view, eligible).map_err(|refusal| refusal.text)
         };
         if text == "random" {

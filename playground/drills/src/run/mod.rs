@@ -31,11 +31,13 @@ mod perform;
 mod progress;
 pub mod rollback;
 pub mod run_lock;
+mod supervisor;
 
 use context::Context;
 use member_api::DRILL_PREFIX;
 use observer::Observations;
 use run_lock::RunRecord;
+pub use supervisor::Supervisor;
 
 use crate::applications::Application;
 use crate::applications::run::Setup;
@@ -59,6 +61,8 @@ pub struct RunOptions {
     pub version: String,
     /// A running cluster; `None` for a temporary one.
     pub cluster: Option<String>,
+    /// Set if that is a remote cluster, and its name that of a context.
+    pub remote: Option<Arc<dyn Supervisor>>,
     /// The programs of the temporary cluster.
     pub engine: EngineChoice,
     pub seed: u64,
@@ -230,35 +234,26 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         drill: drill.id.clone(),
         nodes: drill.cluster.nodes,
         temporary,
+        is_remote: options.remote.is_some(),
     };
     // Checked first, because a killed drill also explains an unhealthy cluster.
     run_lock::check(&options.home, &state.cluster).map_err(broken)?;
-    let client = if temporary {
-        *state.mark.lock() = Some(run_lock::set(&options.home, &mark).map_err(broken)?);
-        let request = UpRequest {
-            name: state.cluster.clone(),
-            nodes: Some(drill.cluster.nodes),
-            ephemeral: true,
-            settings: drill.cluster.settings,
-            engine: options.engine.clone(),
-            ..UpRequest::default()
-        };
-        let up = launch::up(&options.home, &request, &options.program, None).await;
-        up.map_err(broken)?.client
-    } else {
-        Client::connect(&options.home, &state.cluster).await.map_err(broken)?
-    };
     if temporary {
-        launch::wait_ready(&client).await.map_err(broken)?;
+        *state.mark.lock() = Some(run_lock::set(&options.home, &mark).map_err(broken)?);
+        create(state).await.map_err(broken)?;
     }
-    let view = client.view().await.map_err(broken)?;
+    let client: Arc<dyn Supervisor> = match options.remote.clone() {
+        Some(remote) => remote,
+        None => Arc::new(Client::connect(&options.home, &state.cluster).await.map_err(broken)?),
+    };
+    let view = client.view().await.map_err(CannotRun::Broken)?;
     fit(drill, &view, temporary)?;
     if !temporary {
         mark.nodes = view.nodes.len();
         *state.mark.lock() = Some(run_lock::set(&options.home, &mark).map_err(broken)?);
     }
-    let observing = Client::connect(&options.home, &state.cluster).await.map_err(broken)?;
-    let context = Arc::new(Context::new(client, drill.clone(), &view, options.seed));
+
+    let context = Arc::new(Context::new(client.clone(), drill.clone(), &view, options.seed));
     let targets = targets(&context, options, &view).map_err(CannotRun::Broken)?;
     let load = workload::WorkloadOptions {
         prefix: format!("{DRILL_PREFIX}load/{:x}/", rand::random::<u32>()),
@@ -277,7 +272,7 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         let _ = context.uses.set(Application::start(kind, setup));
     }
     let (origin, seen) = (Instant::now(), Arc::new(Mutex::new(Observations::default())));
-    let observer = tokio::spawn(observer::run(Arc::new(observing), origin, seen.clone()));
+    let observer = tokio::spawn(observer::run(client, origin, seen.clone()));
     Ok(RunningLoad {
         monitor: workload.monitor(),
         workload: Some(workload),
@@ -291,6 +286,21 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
     })
 }
 
+/// Starts the temporary cluster.
+async fn create(state: &RunState) -> Result<(), PlaygroundError> {
+    let (options, cluster) = (&state.options, &state.drill.cluster);
+    let request = UpRequest {
+        name: state.cluster.clone(),
+        nodes: Some(cluster.nodes),
+        ephemeral: true,
+        settings: cluster.settings,
+        engine: options.engine.clone(),
+        ..UpRequest::default()
+    };
+    let up = launch::up(&options.home, &request, &options.program, None).await?;
+    launch::wait_ready(&up.client).await.map(drop)
+}
+
 /// The targets of the load: the nodes, or proxies in front of them.
 fn targets(
     context: &Context,
@@ -298,8 +308,7 @@ fn targets(
     view: &ClusterView,
 ) -> Result<Vec<Target>, String> {
     let target = |node: &NodeView| match options.detours.get(&node.name) {
-        Some(url) => Target::new(&node.name, url, context.client.session())
-            .map_err(|error| error.to_string()),
+        Some(url) => context.client.target(&node.name, url).map_err(|error| error.to_string()),
         None => context.target(node),
     };
     view.nodes.iter().map(target).collect()
@@ -321,7 +330,8 @@ fn version_of(view: &ClusterView, own: &str) -> String {
 fn skipped(drill: &Drill, view: &ClusterView, temporary: bool) -> Option<String> {
     let elsewhere = || {
         let why = placement::unsuitable(drill, view).filter(|_| !temporary)?;
-        Some(format!("{why}: run it without --cluster"))
+        let flag = if placement::is_remote(view) { "--context" } else { "--cluster" };
+        Some(format!("{why}: run it without {flag}"))
     };
     placement::unsupported(drill, view).or_else(elsewhere)
 }
@@ -357,7 +367,7 @@ async fn roll_back(state: &RunState) -> Result<String, String> {
             failed.push(format!("{}: {why}", undo.action));
         }
     }
-    let rest = rollback::everything(&context.client, context.beginning.nodes).await;
+    let rest = rollback::everything(&*context.client, context.beginning.nodes).await;
     match (failed.is_empty(), rest) {
         (true, rest) => rest,
         // The general rollback may have succeeded where a step of the drill failed.
@@ -373,7 +383,7 @@ async fn delete_traces(state: &RunState) -> Result<(), String> {
     }
     let context = state.load.lock().as_ref().map(|load| load.context.clone());
     let Some(context) = context else { return Ok(()) };
-    let deleted = rollback::delete_traces(&context.client).await;
+    let deleted = rollback::delete_traces(&*context.client).await;
     deleted.map(drop).map_err(|why| format!("the keys of the drill could not be deleted: {why}"))
 }
 

@@ -1,13 +1,15 @@
 //! Records leaders, events and log lines during a drill. The amount that is kept is bounded.
 
+use super::Supervisor;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use playground::Client;
+
 use playground::logs::Follower;
-use protocol::{ClusterEvent, log_line, timeline::FeedLine};
+use protocol::timeline::FeedLine;
+use protocol::{ClusterEvent, log_line};
 use tokio::time::Instant;
 
 use super::leaders::Leaders;
@@ -37,17 +39,14 @@ pub struct Observations {
 }
 
 /// Records until the task is aborted. `origin` is the start of the load.
-pub async fn run(client: Arc<Client>, origin: Instant, seen: Arc<Mutex<Observations>>) {
+pub async fn run(client: Arc<dyn Supervisor>, origin: Instant, seen: Arc<Mutex<Observations>>) {
     let Ok(view) = client.view().await else { return };
-    let Ok(mut events) = client.subscribe(view.event_seq).await else { return };
+    let mut events = client.events(view.event_seq).await;
     let mut followers: BTreeMap<String, Follower> = BTreeMap::new();
     let mut ticks = tokio::time::interval(PAUSE);
     loop {
         tokio::select! {
-            event = events.recv() => match event {
-                Some(event) => note(&seen, origin, event),
-                None => return,
-            },
+            Some(event) = async { events.as_mut()?.recv().await } => note(&seen, origin, event),
             _ = ticks.tick() => {
                 let Ok(view) = client.view().await else { return };
                 let at_ms = millis(origin);

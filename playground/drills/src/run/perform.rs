@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use client::Wire;
 use protocol::selector::Eligible;
-use protocol::{ClusterView, NodeAction, NodeView, Request, Role};
+use protocol::{ClusterView, NodeView, Request, Role};
 use tokio::time::Instant;
 
 use super::context::Context;
@@ -68,7 +68,7 @@ pub async fn action(
     };
     match action {
         Action::Act { action, nodes } => {
-            let names = resolved(nodes, eligible(*action))?;
+            let names = resolved(nodes, Eligible::for_action(*action))?;
             requested(context, Request::Act { action: *action, selector: names.join(",") }).await
         }
         Action::Pick(nodes) => Ok(resolved(nodes, Eligible::Any)?.join(", ")),
@@ -214,7 +214,7 @@ fn another_member(
 }
 
 pub async fn requested(context: &Context, request: Request) -> Result<String, String> {
-    let said = context.client.perform(request).await.map_err(|error| error.to_string())?;
+    let said = context.client.perform(request).await?;
     Ok(said.join("; "))
 }
 
@@ -235,14 +235,5 @@ async fn wait(
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
-    }
-}
-
-fn eligible(action: NodeAction) -> Eligible {
-    match action {
-        NodeAction::Kill | NodeAction::Stop | NodeAction::Pause => Eligible::Live,
-        NodeAction::Start => Eligible::Dead,
-        NodeAction::Resume => Eligible::Paused,
-        NodeAction::Restart | NodeAction::Wipe => Eligible::Any,
     }
 }

@@ -3,9 +3,9 @@
 //! A drill may be interrupted at any moment. So the rollback depends only on the current state of the
 //! cluster, not on the steps that were carried out. It continues after errors and reports all of them.
 
+use super::Supervisor;
 use std::time::Duration;
 
-use playground::Client;
 use protocol::{ClusterView, LinkFault, LinkView, NodeAction, NodeFault, NodeState, Request};
 use tokio::time::Instant;
 
@@ -17,7 +17,7 @@ use crate::workload::Target;
 const TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Restores the cluster and returns what had to be done.
-pub async fn everything(client: &Client, nodes: usize) -> Result<String, String> {
+pub async fn everything(client: &dyn Supervisor, nodes: usize) -> Result<String, String> {
     let mut done = Vec::new();
     let mut failed = Vec::new();
     let mut note = |result: Result<Vec<String>, String>| match result {
@@ -40,50 +40,42 @@ pub async fn everything(client: &Client, nodes: usize) -> Result<String, String>
 }
 
 /// Deletes all keys of drills; the text says how many there were.
-pub async fn delete_traces(client: &Client) -> Result<Option<String>, String> {
-    let target = leader_target(client, &view(client).await?).ok_or("no leader")?;
+pub async fn delete_traces(client: &dyn Supervisor) -> Result<Option<String>, String> {
+    let target = leader_target(client, &client.view().await?).ok_or("no leader")?;
     let deleted = member_api::delete_traces(target.channel).await?;
     Ok((deleted > 0).then(|| format!("deleted {} of the drill", counted(deleted, "key"))))
 }
 
-async fn view(client: &Client) -> Result<ClusterView, String> {
-    client.view().await.map_err(|error| error.to_string())
-}
-
-async fn asked(client: &Client, request: Request) -> Result<Vec<String>, String> {
-    client.perform(request).await.map_err(|error| error.to_string())
-}
-
-async fn links(client: &Client) -> Result<Vec<String>, String> {
+async fn links(client: &dyn Supervisor) -> Result<Vec<String>, String> {
     let broken = |it: &LinkView| it.fault != LinkFault::Ok;
-    match view(client).await?.links.iter().any(broken) {
-        true => asked(client, Request::Heal).await,
+    match client.view().await?.links.iter().any(broken) {
+        true => client.perform(Request::Heal).await,
         false => Ok(Vec::new()),
     }
 }
 
-async fn faults(client: &Client) -> Result<Vec<String>, String> {
-    let now = view(client).await?;
+async fn faults(client: &dyn Supervisor) -> Result<Vec<String>, String> {
+    let now = client.view().await?;
     let faulty = now.nodes.iter().filter(|node| !node.faults.is_empty());
     let names: Vec<String> = faulty.map(|node| node.name.clone()).collect();
     if names.is_empty() {
         return Ok(Vec::new());
     }
     let request = Request::Fault { selector: names.join(","), fault: NodeFault::None };
-    asked(client, request).await
+    client.perform(request).await
 }
 
-async fn resume(client: &Client) -> Result<Vec<String>, String> {
-    let paused = named(&view(client).await?, |state| state == NodeState::Paused);
+async fn resume(client: &dyn Supervisor) -> Result<Vec<String>, String> {
+    let paused = named(&client.view().await?, |state| state == NodeState::Paused);
     if paused.is_empty() {
         return Ok(Vec::new());
     }
-    asked(client, Request::Act { action: NodeAction::Resume, selector: paused.join(",") }).await
+    client.perform(Request::Act { action: NodeAction::Resume, selector: paused.join(",") }).await
 }
 
 /// Replaces nodes that were started with another cluster token and could not join.
-async fn unknown_members(client: &Client) -> Result<Vec<String>, String> {
-    let now = view(client).await?;
+async fn unknown_members(client: &dyn Supervisor) -> Result<Vec<String>, String> {
+    let now = client.view().await?;
     let out = now.nodes.iter().filter(|node| {
         let member = now.leader().and_then(|leader| leader.cluster_id);
         node.token.is_some() && (node.cluster_id.is_none() || node.cluster_id != member)
@@ -91,32 +83,32 @@ async fn unknown_members(client: &Client) -> Result<Vec<String>, String> {
     let names: Vec<String> = out.map(|node| node.name.clone()).collect();
     match names.is_empty() {
         true => Ok(Vec::new()),
-        false => asked(client, Request::Replace { selector: names.join(",") }).await,
+        false => client.perform(Request::Replace { selector: names.join(",") }).await,
     }
 }
 
 /// Starts all nodes that are down, and replaces those that cannot start.
-async fn start(client: &Client) -> Result<Vec<String>, String> {
-    let dead = named(&view(client).await?, |state| !state.is_live());
+async fn start(client: &dyn Supervisor) -> Result<Vec<String>, String> {
+    let dead = named(&client.view().await?, |state| !state.is_live());
     let mut said = Vec::new();
     let (mut gone, mut comes) = (Vec::new(), Vec::new());
     for node in dead {
         let is_removed =
-            view(client).await?.node(&node).is_some_and(|it| it.state == NodeState::Removed);
+            client.view().await?.node(&node).is_some_and(|it| it.state == NodeState::Removed);
         if is_removed { gone.push(node) } else { comes.push(node) }
     }
     if !comes.is_empty() {
         let request = Request::Act { action: NodeAction::Start, selector: comes.join(",") };
-        match asked(client, request).await {
+        match client.perform(request).await {
             Ok(done) => said.extend(done),
             // One of them has lost its data, or was removed while it was down.
-            Err(_) => gone.extend(named(&view(client).await?, |state| !state.is_live())),
+            Err(_) => gone.extend(named(&client.view().await?, |state| !state.is_live())),
         }
     }
     gone.sort();
     gone.dedup();
     for node in gone {
-        said.extend(asked(client, Request::Replace { selector: node }).await?);
+        said.extend(client.perform(Request::Replace { selector: node }).await?);
     }
     Ok(said)
 }
@@ -126,15 +118,15 @@ fn named(view: &ClusterView, wanted: impl Fn(NodeState) -> bool) -> Vec<String> 
     nodes.map(|node| node.name.clone()).collect()
 }
 
-fn leader_target(client: &Client, view: &ClusterView) -> Option<Target> {
+fn leader_target(client: &dyn Supervisor, view: &ClusterView) -> Option<Target> {
     let node = view.running_leader()?;
-    Target::new(&node.name, &node.client_url, client.session()).ok()
+    client.target(&node.name, &node.client_url).ok()
 }
 
-async fn alarms(client: &Client) -> Result<Vec<String>, String> {
+async fn alarms(client: &dyn Supervisor) -> Result<Vec<String>, String> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let answer = match leader_target(client, &view(client).await?) {
+        let answer = match leader_target(client, &client.view().await?) {
             Some(target) => member_api::disarm(target.channel).await.map_err(String::from),
             None => Err("there is no leader".into()),
         };
@@ -148,13 +140,14 @@ async fn alarms(client: &Client) -> Result<Vec<String>, String> {
 }
 
 /// Removes members without a node, then adds or removes nodes to reach the former number.
-async fn members(client: &Client, nodes: usize) -> Result<Vec<String>, String> {
+async fn members(client: &dyn Supervisor, nodes: usize) -> Result<Vec<String>, String> {
     let mut said = Vec::new();
-    let now = view(client).await?;
+    let now = client.view().await?;
     if let Some(target) = leader_target(client, &now) {
         for member in member_api::members(target.channel.clone()).await? {
             let url = member.peer_ur_ls.first().cloned().unwrap_or_default();
-            if !now.nodes.iter().any(|node| node.peer_url == url) {
+            // On a remote cluster no drill adds a member, so this one is somebody else's.
+            if !now.nodes.iter().any(|node| node.peer_url == url || node.host.is_some()) {
                 member_api::member_remove(target.channel.clone(), &url).await?;
                 said.push(format!("removed member {url}"));
             }
@@ -165,14 +158,14 @@ async fn members(client: &Client, nodes: usize) -> Result<Vec<String>, String> {
         count if count < nodes => Request::Grow { nodes: Some(nodes) },
         _ => return Ok(said),
     };
-    said.extend(asked(client, request).await?);
+    said.extend(client.perform(request).await?);
     Ok(said)
 }
 
-async fn healthy(client: &Client, nodes: usize) -> Result<(), String> {
+async fn healthy(client: &dyn Supervisor, nodes: usize) -> Result<(), String> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let now = view(client).await?;
+        let now = client.view().await?;
         if now.is_whole() && now.voters == nodes {
             return Ok(());
         }

@@ -22,6 +22,9 @@ pub struct RunRecord {
     pub nodes: usize,
     /// Whether the cluster was created for the drill and is to be deleted.
     pub temporary: bool,
+    /// Whether the cluster is that of a context.
+    #[serde(default)]
+    pub is_remote: bool,
 }
 
 /// The lock of a running drill. The record stays unless [`RunLock::clear`] is called.
@@ -125,7 +128,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path());
         assert_eq!(found(&home), (Vec::new(), Vec::new()));
-        let mark = RunRecord { cluster: "a".into(), drill: "x".into(), nodes: 3, temporary: false };
+        let mark = RunRecord {
+            cluster: "a".into(),
+            drill: "x".into(),
+            nodes: 3,
+            temporary: false,
+            is_remote: false,
+        };
         let held = set(&home, &mark).unwrap();
         assert_eq!(found(&home), (Vec::new(), vec![mark.clone()]));
         assert!(set(&home, &mark).unwrap_err().to_string().contains("is running on cluster a"));

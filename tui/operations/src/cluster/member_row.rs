@@ -33,8 +33,10 @@ pub struct MemberRow {
     pub rtt_us: u64,
     pub failure: Option<Failure>,
     pub endpoint: Option<String>,
-    /// Its process, in a local cluster.
+    /// Its process, if that says more than its answers do: it is local, or it does not run.
     pub node: Option<NodeView>,
+    /// Its process, wherever it is.
+    pub process: Option<NodeView>,
     /// Committed entries that the member has yet to apply.
     pub lag: Option<u64>,
     /// Whether it answers, but is partitioned from the other members.
@@ -54,6 +56,11 @@ impl MemberRow {
 
     fn is_foreign(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::OtherCluster)
+    }
+
+    /// Whether the route to it is down, so that nothing is known about it.
+    pub fn has_no_route(&self) -> bool {
+        self.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::Route)
     }
 
     fn is_denied(&self) -> bool {
@@ -104,6 +111,7 @@ impl MemberRow {
             (Some(node), _) => node.state.as_str(),
             (None, Reach::Answers) => "up",
             (None, Reach::Slow) => "slow",
+            (None, Reach::Silent) if self.has_no_route() => "route down",
             (None, Reach::Silent) if self.is_denied() => "no access",
             (None, Reach::Silent) if self.is_foreign() => "not seen",
             (None, Reach::Silent) => "unreachable",
@@ -126,6 +134,7 @@ impl MemberRow {
             failure: None,
             endpoint: None,
             node: None,
+            process: None,
             lag: None,
             cut_off: false,
             named: false,
@@ -155,6 +164,11 @@ impl MemberRow {
     }
 }
 
+/// A remote process that runs may serve others, although it is silent here.
+fn is_telling(node: &NodeView) -> bool {
+    node.host.is_none() || !matches!(node.state, NodeState::Running | NodeState::Unknown)
+}
+
 impl Cluster {
     /// The rows of the member table, by name.
     pub fn rows(&self) -> Vec<MemberRow> {
@@ -181,7 +195,7 @@ impl Cluster {
         let mut rows: Vec<MemberRow> = self.members.iter().map(|m| self.member_row(m)).collect();
         for node in self.nodes() {
             let shown =
-                rows.iter().any(|row| row.node.as_ref().is_some_and(|it| it.name == node.name));
+                rows.iter().any(|row| row.process.as_ref().is_some_and(|it| it.name == node.name));
             if !shown {
                 rows.push(self.node_row(node));
             }
@@ -203,14 +217,15 @@ impl Cluster {
                 best = Some(endpoint);
             }
         }
+        let telling = node.filter(|node| is_telling(node));
         let mut row =
-            best.map_or_else(|| MemberRow::empty(""), |best| MemberRow::of_endpoint(best, node));
+            best.map_or_else(|| MemberRow::empty(""), |best| MemberRow::of_endpoint(best, telling));
         let name = node.map_or(member.name.as_str(), |node| node.name.as_str());
         row.name = if name.is_empty() { "(not started)" } else { name }.to_owned();
         row.id = Some(member.id);
         row.voter = !member.learner;
         row.named = !member.name.is_empty();
-        row.node = node.cloned();
+        (row.node, row.process) = (telling.cloned(), node.cloned());
         row
     }
 
@@ -234,13 +249,15 @@ impl Cluster {
     /// The row of a node without a member entry.
     fn node_row(&self, node: &NodeView) -> MemberRow {
         let endpoint = self.endpoints.iter().find(|e| e.url == node.client_url);
-        let mut row = endpoint
-            .map_or_else(|| MemberRow::empty(""), |it| MemberRow::of_endpoint(it, Some(node)));
+        let telling = Some(node).filter(|node| is_telling(node));
+        let mut row =
+            endpoint.map_or_else(|| MemberRow::empty(""), |it| MemberRow::of_endpoint(it, telling));
         row.name.clone_from(&node.name);
         row.id = node.member_id.or(row.id);
         // Until the first member list arrives, the nodes are taken for the voters.
         row.voter = self.members.is_empty() && node.state != NodeState::Removed;
-        row.node = Some(node.clone());
+        (row.node, row.process) = (telling.cloned(), Some(node.clone()));
+        row.named = true;
         row
     }
 }

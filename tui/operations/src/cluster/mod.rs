@@ -5,11 +5,13 @@
 //! demand, so that they cannot contradict each other. [`updates`] is the only writer.
 
 mod growth;
+mod hosts_view;
 pub mod member_row;
 mod poll_result;
 pub mod quorum;
 mod revision_times;
 pub mod samples;
+pub mod saved_plan;
 mod updates;
 
 use crate::certificates::Certificate;
@@ -20,6 +22,7 @@ use client::members::{Alarm, Member, MemberStatus};
 use client::{Failure, FailureKind};
 use growth::Growth;
 use health::{Facts, Health, Seen, State, Voter};
+use hosts::Site;
 use member_row::{MemberRow, Reach};
 use protocol::{ClusterView, LinkView, NodeView};
 use quorum::Voters;
@@ -27,7 +30,9 @@ use revision_times::RevisionTimes;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+pub use hosts_view::{as_listed, on_host};
 pub use poll_result::PollResult;
+use saved_plan::SavedPlan;
 pub use updates::Polling;
 
 /// Consecutive timeouts after which a member counts as down: a single answer may be late.
@@ -126,8 +131,12 @@ pub struct Cluster {
     pub alarms_asked: Option<Result<(), Failure>>,
     /// Empty until they were read, and without TLS.
     pub certificates: Vec<Certificate>,
-    /// The supervisor's view of a local cluster; empty for a remote one.
+    /// The supervisor's view; empty for a remote cluster whose hosts are not known.
     pub view: ClusterView,
+    /// Where and how the members run, as far as they can be controlled.
+    pub sites: Vec<Site>,
+    /// The plans that have begun and not ended.
+    pub saved_plans: Vec<SavedPlan>,
     /// Whether the supervisor has ended.
     pub supervisor_gone: bool,
     /// The round in which a linearizable read was last answered. Rounds are a second apart.
@@ -344,7 +353,11 @@ impl Cluster {
             let Some(failure) = row.failure.as_ref().filter(|_| row.node.is_none()) else {
                 continue;
             };
-            if is_leaderless && row.status.is_some() && row.reach == Reach::Silent {
+            if is_leaderless
+                && row.status.is_some()
+                && row.reach == Reach::Silent
+                && !row.has_no_route()
+            {
                 voter.seen = Seen::Lost;
             } else if voter.seen == Seen::Lost && !has_quorum && !is_failing {
                 voter.seen = Seen::Unseen(failure.text.clone());
@@ -355,7 +368,7 @@ impl Cluster {
     /// Whether no member has answered yet while processes run.
     fn is_starting(&self) -> bool {
         self.endpoints.iter().all(|endpoint| endpoint.status.is_none())
-            && self.nodes().iter().any(|node| node.state.is_live())
+            && self.nodes().iter().any(|node| node.host.is_none() && node.state.is_live())
     }
 
     /// Whether every voter with a known endpoint has been polled once.
@@ -381,6 +394,49 @@ impl Cluster {
             .into_iter()
             .find(|row| row.id == Some(id))
             .map_or_else(|| format!("member {id:x}"), |row| row.name)
+    }
+
+    /// Whether a read has just proved a quorum, or enough voters serve under a leader.
+    pub fn has_quorum(&self) -> bool {
+        !matches!(self.health().state, State::NoLeader | State::NoQuorum | State::Unknown)
+    }
+
+    /// Whether what is seen calls for a recovery, if it lasts.
+    pub fn has_lost_quorum(&self) -> bool {
+        let is_led = |status: &MemberStatus| status.leader != 0;
+        match self.health().state {
+            State::NoQuorum => true,
+            // An etcd that starts without a quorum does not answer.
+            State::Unknown if self.answers().next().is_none() => {
+                let is_silent = |it: &EndpointState| {
+                    it.failure.as_ref().is_some_and(|it| {
+                        it.kind.is_about_connection() || it.kind == FailureKind::Timeout
+                    })
+                };
+                self.endpoints.iter().all(is_silent)
+                    && self.sites.iter().any(|site| site.known().is_ok())
+            }
+            State::NoLeader | State::Unknown => {
+                !self.answers().any(is_led)
+                    && self.endpoints.iter().any(|it| it.answers() && it.has_no_leader())
+            }
+            _ => false,
+        }
+    }
+
+    /// The member with this id, as the subject of an action.
+    pub fn target(&self, id: u64) -> quorum::Target {
+        let leader = self.leader().map(|(leader, _)| leader);
+        let row = self.rows().into_iter().find(|row| row.id == Some(id));
+        quorum::Target {
+            voter: row.as_ref().is_some_and(|row| row.voter),
+            healthy: row.is_some_and(|row| row.serves(leader.is_some())),
+            leader: leader == Some(id),
+        }
+    }
+
+    pub fn site(&self, name: &str) -> Option<&Site> {
+        self.sites.iter().find(|site| site.name == name)
     }
 
     /// The row of the member table with this name.

@@ -255,6 +255,26 @@ fn arrow(before: Voters, after: Voters) -> String {
     format!("{voters}, {} healthy → {} healthy", before.healthy, after.healthy)
 }
 
+/// The effect of one action on several members: at the same time, or in turn for a restart.
+pub fn of_several(voters: Voters, targets: &[Target], action: NodeAction) -> Consequence {
+    let of_one = |target: &Target| consequence(voters, *target, MemberAction::Node(action));
+    let lost = targets.iter().filter(|target| target.voter && target.healthy).count();
+    let is_loss = matches!(action, NodeAction::Kill | NodeAction::Stop | NodeAction::Pause);
+    let worst = targets.iter().map(of_one).max_by_key(|effect| effect.severity);
+    if let Some(effect) = worst.filter(|_| lost < 2 || !is_loss || !voters.has_quorum()) {
+        return effect;
+    }
+    let after = Voters { healthy: voters.healthy.saturating_sub(lost), ..voters };
+    match after.has_quorum() {
+        true => {
+            Consequence::new(Severity::Narrow, format!("{}: writes continue", arrow(voters, after)))
+        }
+        false => {
+            Consequence::new(Severity::Outage, format!("{}: writes stop", arrow(voters, after)))
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -122,6 +122,7 @@ impl Cluster {
         let is_ours = |url: &str| {
             self.given.iter().any(|given| normal_url(given) == url)
                 || self.nodes().iter().any(|node| node.client_url == url)
+                || self.is_recovering()
         };
         let mut failures = self
             .endpoints
@@ -136,8 +137,22 @@ impl Cluster {
 
     /// Forgets all that was observed of the members, and says why.
     pub fn begin_anew(&mut self, why: &str) -> Vec<Polling> {
-        let Self { given, now, view, supervisor_gone, events, .. } = std::mem::take(self);
-        *self = Self { given, now, view, supervisor_gone, events, ..Self::default() };
+        if self.is_recovering() {
+            // The new cluster may answer at any of them.
+            self.given = self.endpoints.iter().map(|endpoint| endpoint.url.clone()).collect();
+        }
+        let Self { given, now, view, sites, saved_plans, supervisor_gone, events, .. } =
+            std::mem::take(self);
+        *self = Self {
+            given,
+            now,
+            view,
+            sites,
+            saved_plans,
+            supervisor_gone,
+            events,
+            ..Self::default()
+        };
         self.note(now, Level::Warn, why);
         self.sync_endpoints()
     }
@@ -175,6 +190,8 @@ impl Cluster {
         let name = row.name.clone();
         if answers {
             self.note(self.now, Level::Good, format!("{name} answers again"));
+        } else if let Some(failure) = row.failure.as_ref().filter(|_| row.has_no_route()) {
+            self.note(self.now, Level::Warn, format!("{name} cannot be seen: {failure}"));
         } else if row.node.as_ref().is_none_or(|node| node.state.is_live()) {
             let why = row.failure.as_ref().map_or("no answer", |failure| failure.text.as_str());
             let text = format!("{name} stopped answering: {why}");
@@ -299,7 +316,7 @@ impl Cluster {
     /// Takes the supervisor's view of the cluster.
     pub fn on_view(&mut self, now: Now, mut view: ClusterView) -> Vec<Polling> {
         self.now = now;
-        for node in &mut view.nodes {
+        for node in view.nodes.iter_mut().filter(|node| !node.client_url.is_empty()) {
             node.client_url = normal_url(&node.client_url);
         }
         let states = |view: &ClusterView| -> Vec<NodeState> {
@@ -355,7 +372,8 @@ impl Cluster {
     pub fn sync_endpoints(&mut self) -> Vec<Polling> {
         let mut wanted: Vec<String> = Vec::new();
         let given = self.given.iter().map(|url| normal_url(url));
-        let nodes = self.view.nodes.iter().map(|node| node.client_url.clone());
+        let is_wanted = |node: &&NodeView| node.host.is_none() || self.members.is_empty();
+        let nodes = self.view.nodes.iter().filter(is_wanted).map(|node| node.client_url.clone());
         for url in given.chain(nodes).filter(|url| !url.is_empty()) {
             if !wanted.contains(&url) {
                 wanted.push(url);
@@ -428,7 +446,8 @@ impl Cluster {
     /// The status of the node at this URL, as the supervisor knows it.
     fn reported_status(&self, url: &str) -> Option<MemberStatus> {
         let leader = self.view.leader().and_then(|node| node.member_id).unwrap_or(0);
-        let node = self.nodes().iter().find(|node| node.client_url == url)?;
+        let node =
+            self.nodes().iter().find(|node| node.host.is_none() && node.client_url == url)?;
         status_of(node, leader)
     }
 

@@ -9,6 +9,15 @@ use client::{Failure, FailureKind};
 impl EditContext {
     /// Carries out a maintenance request, and writes an entry if it changes the cluster.
     pub async fn maintain(self, request: Maintenance) -> Result<Answer, Failure> {
+        match request {
+            Maintenance::Host(name, task) => {
+                return self.on_host(name, task).await.map(Answer::Host);
+            }
+            Maintenance::Snapshot { endpoint } => {
+                return self.snapshot(&endpoint).await.map(Answer::Saved);
+            }
+            _ => {}
+        }
         let changes = request.writes() && !matches!(request, Maintenance::TestWrite { .. });
         let command = request.etcdctl();
         let text = command.strip_prefix("etcdctl ").unwrap_or(&command).to_owned();

@@ -10,6 +10,7 @@ mod comparison;
 mod etcdctl;
 mod key_change;
 mod maintenance;
+mod means;
 
 mod plan;
 mod put_back;
@@ -27,6 +28,7 @@ use client::pool::OPERATIONS_MOST;
 use client::{Credentials, Failure, Pool, members};
 use futures::future::BoxFuture;
 use key_change::{KeyChange, conflicts};
+pub use means::{Means, SaveSnapshot};
 use plan::Planner;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{ResponseHeader, StatusRequest, TxnRequest, TxnResponse};
@@ -56,6 +58,7 @@ pub struct EditContext {
     /// The name of the cluster in the journal.
     pub cluster: String,
     pub others: Option<ReachOther>,
+    pub means: Means,
 }
 
 /// Finds the endpoints and the user of another cluster by its name. The second argument says whether

@@ -22,7 +22,13 @@ fn session() -> Session {
     let pool = Arc::new(Pool::new(Credentials::default()));
     pool.set_endpoints(&[url]);
     let journal = Some(Journal::new(directory.path()));
-    let context = EditContext { pool, journal, cluster: "test".to_owned(), others: None };
+    let context = EditContext {
+        pool,
+        journal,
+        cluster: "test".to_owned(),
+        others: None,
+        means: Default::default(),
+    };
     Session { context, _directory: directory }
 }
 

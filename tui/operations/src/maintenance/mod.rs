@@ -36,6 +36,16 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
             return members::status(pool, &endpoint).await.1.map(Answer::Status);
         }
         Maintenance::Alarms => return members::alarms(pool).await.map(Answer::Alarms),
+        Maintenance::Listens { url } => return listens(pool, &url).await.map(Answer::Listens),
+        Maintenance::StartTime { endpoint } => {
+            let page = client::metrics::read(pool, &endpoint).await;
+            return Ok(Answer::StartTime(
+                page.ok().and_then(|it| it.started).map(|it| (it * 1e3) as u64),
+            ));
+        }
+        Maintenance::Host(..) | Maintenance::Snapshot { .. } => {
+            return Err(Failure::local("this session cannot do that"));
+        }
         Maintenance::History => {
             let (compacted, keys) = history(pool).await?;
             return Ok(Answer::History { compacted, keys });
@@ -66,6 +76,15 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         }
     }
     Ok(Answer::Done)
+}
+
+/// A handshake that fails has met a server, too.
+async fn listens(pool: &Pool, url: &str) -> Result<bool, Failure> {
+    match pool.credentials().connector.presented(url).await {
+        Err(failure) if failure.kind == FailureKind::Route => Err(failure),
+        Err(failure) => Ok(failure.kind == FailureKind::Tls),
+        Ok(_) => Ok(true),
+    }
 }
 
 /// The revision to which history was removed, and the number of keys. etcd names the revision that it has compacted to only to a watch that

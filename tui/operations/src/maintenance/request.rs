@@ -3,6 +3,7 @@
 //! Each can be repeated: a step whose request was lost finds out what has happened by asking again.
 
 use client::members::{Alarm, MemberStatus};
+use hosts::{Outcome, Task};
 
 /// The answer to a [`Maintenance`] request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,6 +12,13 @@ pub enum Answer {
     Done,
     Status(MemberStatus),
     Alarms(Vec<Alarm>),
+    Host(Outcome),
+    /// Whether something accepts connections at the URL.
+    Listens(bool),
+    /// When the member's process has started, if it tells.
+    StartTime(Option<u64>),
+    /// A snapshot was saved and verified, as this sentence says.
+    Saved(String),
     /// The oldest revision that can be read, and the number of keys now.
     History {
         compacted: i64,
@@ -52,6 +60,18 @@ pub enum Maintenance {
         target: u64,
     },
     Disarm(Alarm),
+    /// Do something to the member with this name, on its host.
+    Host(String, Task),
+    Listens {
+        url: String,
+    },
+    StartTime {
+        endpoint: String,
+    },
+    /// Save a snapshot on this machine, and read it back.
+    Snapshot {
+        endpoint: String,
+    },
     /// Change the members of the cluster.
     Members(MemberChange),
     /// Read through a member, as the user of this session.
@@ -113,7 +133,11 @@ impl Maintenance {
             | Self::Alarms
             | Self::History
             | Self::HashKv { .. }
+            | Self::Listens { .. }
+            | Self::StartTime { .. }
+            | Self::Snapshot { .. }
             | Self::TestRead { .. } => false,
+            Self::Host(_, task) => task.writes(),
             Self::Compact { .. }
             | Self::Defragment { .. }
             | Self::MoveLeader { .. }
@@ -138,6 +162,14 @@ impl Maintenance {
                 format!("etcdctl {} move-leader {target:x}", at(endpoint))
             }
             Self::Members(change) => change.etcdctl(),
+            Self::Host(name, task) => format!("# {}", task.title(name)),
+            Self::Listens { url } => format!("curl {}", text::shell::quote(url)),
+            Self::StartTime { endpoint } => {
+                format!("curl {}/metrics", text::shell::quote(endpoint))
+            }
+            Self::Snapshot { endpoint } => {
+                format!("etcdctl {} snapshot save before-upgrade.db", at(endpoint))
+            }
             Self::Disarm(_) => "etcdctl alarm disarm".to_owned(),
             Self::TestRead { endpoint } => format!("etcdctl {} get /etcd-tui/probe", at(endpoint)),
             Self::TestWrite { endpoint } => {

@@ -3,10 +3,15 @@
 //! Pure. A [`Runner`] gets what was polled and the answers to its requests, and says what to ask next.
 
 pub mod members;
+mod on_host;
+mod recover;
+mod roll;
 mod runner;
+mod sequence;
 mod space;
 mod step;
 
+use crate::cluster::saved_plan::{Choices, SavedPlan};
 pub use runner::{Order, Row, Runner, State};
 pub use space::hashes::{MemberHash, Sameness, sameness};
 pub use step::{Check, Plan, Situation, Step};
@@ -26,6 +31,12 @@ pub enum PlanKind {
     CompareHashes,
     /// Change the members of a remote cluster.
     Members(MemberPlan),
+    /// Restart one member after the other.
+    RollingRestart,
+    /// The same, each with another program.
+    Upgrade,
+    /// Get a quorum back.
+    Recover,
 }
 
 /// What to change, and the id of the member if it is about one that exists.
@@ -40,11 +51,25 @@ pub enum MemberPlan {
 }
 
 impl PlanKind {
+    /// The kind whose [`Self::build`] goes on with a saved plan.
+    pub fn of(saved: &SavedPlan) -> Self {
+        match &saved.choices {
+            Choices::Replace(replacement) => Self::Members(MemberPlan::Replace(replacement.old.id)),
+            Choices::Roll(rolling) if rolling.program.is_some() => Self::Upgrade,
+            Choices::Roll(_) => Self::RollingRestart,
+            Choices::Recover(_) => Self::Recover,
+        }
+    }
+
     /// The plan for the cluster as it is now.
     pub fn build(&self, seen: &Situation<'_>) -> Box<dyn Plan> {
         match self {
             Self::CompareHashes => Box::new(space::CompareHashes),
             Self::Members(kind) => Box::new(members::ChangeMembers::new(seen, kind)),
+            Self::RollingRestart | Self::Upgrade => {
+                Box::new(roll::Roll::new(seen, *self == Self::Upgrade))
+            }
+            Self::Recover => Box::new(recover::Recover::new(seen)),
             _ => Box::new(space::Space::new(seen, self.clone())),
         }
     }

@@ -1,11 +1,12 @@
 //! Runs the steps of a plan, one after the other.
 //!
 //! Pure: events go in, orders come out. The condition of a step is checked right before it
-//! starts, and a step that would stop writes is started by its own key only. One that cannot be undone
-//! is confirmed first.
+//! starts. One that cannot be undone is confirmed first, and any other that would stop writes is started
+//! by its own key only.
 
-use super::step::{Check, Context, Event, Next, Step};
+use super::step::{Check, Context, Event, Next, Plan, Step};
 use crate::cluster::quorum::Severity;
+use crate::cluster::saved_plan::{Ending, SavedPlan};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::Situation;
 use crate::time::Now;
@@ -73,6 +74,46 @@ impl Runner {
         Self { rows, run: None }
     }
 
+    /// The steps of a plan. Those that an earlier session has ended stay so.
+    pub fn of(plan: &dyn Plan, seen: &Situation<'_>) -> Self {
+        let mut runner = Self::new(plan.steps(seen));
+        let saved =
+            seen.cluster.saved_plans.iter().find(|it| Some(&it.choices) == plan.choices().as_ref());
+        for (row, ending) in runner.rows.iter_mut().zip(saved.iter().flat_map(|saved| &saved.steps))
+        {
+            row.state = match ending.clone() {
+                Some(Ending::Done(text)) => State::Done(text),
+                Some(Ending::LeftOut(text)) => State::Skipped(text),
+                None => State::Waiting,
+            };
+        }
+        runner
+    }
+
+    /// What is to be saved before the next request; `None` if it is saved, or nothing has been changed.
+    pub fn unsaved(&self, plan: &dyn Plan, seen: &Situation<'_>) -> Option<SavedPlan> {
+        let choices = plan.choices()?;
+        let ending = |row: &Row| match row.state.clone() {
+            State::Done(text) => Some(Ending::Done(text)),
+            State::Skipped(text) => Some(Ending::LeftOut(text)),
+            _ => None,
+        };
+        let steps: Vec<Option<Ending>> = self.rows.iter().map(ending).collect();
+        let is_news = match seen.cluster.saved_plans.iter().find(|it| it.choices.is_like(&choices))
+        {
+            Some(saved) => saved.choices != choices || saved.steps != steps,
+            None => steps.contains(&None),
+        };
+        let has_begun =
+            self.rows.iter().any(|row| row.state != State::Waiting && row.step.writes());
+        (is_news && has_begun).then(|| SavedPlan {
+            title: plan.title(seen),
+            unix_ms: seen.now.unix_ms,
+            choices,
+            steps,
+        })
+    }
+
     pub fn running(&self) -> Option<usize> {
         self.run.as_ref().map(|run| run.index)
     }
@@ -106,17 +147,13 @@ impl Runner {
         if let Some(refusal) = seen.write_refusal.filter(|_| row.step.writes()) {
             return Err(refusal.to_owned());
         }
-        match row.step.check(seen) {
+        row.state = match row.step.check(seen) {
             Check::Blocked(why) => {
                 row.state = State::Failed(why.clone());
                 return Err(why);
             }
-            Check::Done(why) => {
-                row.state = State::Done(why);
-                if all {
-                    return self.go_on(seen, out, index + 1);
-                }
-            }
+            Check::Done(why) => State::Done(why),
+            Check::LeftOut(why) => State::Skipped(why),
             Check::Ready(_) => {
                 if let Some(warning) = row.step.warning(seen).filter(|_| !row.is_confirmed) {
                     out.push(Order::Confirm { index, all, warning });
@@ -125,7 +162,11 @@ impl Runner {
                 row.state = State::Running(seen.now, String::new());
                 self.run = Some(Run { index, awaiting: false, all, stopping: false });
                 self.event(seen, out, Event::Started);
+                return Ok(());
             }
+        };
+        if all {
+            return self.go_on(seen, out, index + 1);
         }
         Ok(())
     }
@@ -147,7 +188,10 @@ impl Runner {
         let next = (index..self.rows.len()).find(|index| is_left(&self.rows[*index]));
         let Some(next) = next else { return Ok(()) };
         match self.rows[next].step.check(seen) {
-            Check::Ready(effect) if effect.severity >= Severity::Outage => {
+            Check::Ready(effect)
+                if effect.severity >= Severity::Outage
+                    && self.rows[next].step.warning(seen).is_none() =>
+            {
                 Err(format!("enter runs step {}: {}", next + 1, effect.sentence))
             }
             _ => self.start(seen, out, next, true),

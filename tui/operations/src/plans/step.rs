@@ -6,6 +6,7 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::quorum::Consequence;
+use crate::cluster::saved_plan::Choices;
 use crate::level::Level;
 use crate::maintenance::{Answer, Maintenance};
 use crate::time::Now;
@@ -26,13 +27,18 @@ pub struct Situation<'a> {
 }
 
 /// An operation of several steps.
-pub trait Plan: Debug {
+pub trait Plan: Debug + Send + Sync {
     fn title(&self, seen: &Situation<'_>) -> String;
 
     /// Why the plan is useful now and what it has achieved; one paragraph each.
     fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)>;
 
     fn steps(&self, seen: &Situation<'_>) -> Vec<Box<dyn Step>>;
+
+    /// What a later session needs to go on; `None` if the cluster itself tells it all.
+    fn choices(&self) -> Option<Choices> {
+        None
+    }
 
     /// A request whose answer the plan needs to decide what its steps do.
     fn survey(&self) -> Option<Maintenance> {
@@ -64,6 +70,8 @@ pub enum Check {
     Ready(Consequence),
     /// There is nothing to do, because of this.
     Done(String),
+    /// It cannot be done here, because of this. The steps after it can.
+    LeftOut(String),
     /// It cannot, because of this, with what to do about it.
     Blocked(String),
 }
@@ -104,7 +112,7 @@ pub struct Context<'a> {
     pub awaiting: bool,
 }
 
-pub trait Step: Debug {
+pub trait Step: Debug + Send + Sync {
     /// What it does, such as `defragment n2`.
     fn title(&self, seen: &Situation<'_>) -> String;
 
@@ -118,6 +126,11 @@ pub trait Step: Debug {
 
     /// The commands that do the same, for a shell.
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String>;
+
+    /// Whether it waits for the user to run these commands.
+    fn needs_user(&self, _seen: &Situation<'_>) -> bool {
+        false
+    }
 
     /// Reacts to an event.
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next;

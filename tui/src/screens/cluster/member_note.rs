@@ -38,7 +38,10 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
         return Some(silent(row));
     }
     let is_alone = row.cut_off || row.leaderless();
-    let text = "it answers, but has no contact with the leader: check its network";
+    let text = match shared.offers_recovery() {
+        true => "it answers, but too few others do: `:recover` gets a quorum back",
+        false => "it answers, but has no contact with the leader: check its network",
+    };
     is_alone.then(|| (Tone::Warn, text.to_owned()))
 }
 
@@ -60,6 +63,9 @@ fn sentence(shared: &Shared, row: &MemberRow) -> (Tone, String) {
 fn silent(row: &MemberRow) -> (Tone, String) {
     let state = row.node.as_ref().map(|node| node.state);
     let lost = match state {
+        Some(NodeState::Removed) if row.process.as_ref().is_some_and(|it| it.host.is_some()) => {
+            "it is no member any more: R replaces it"
+        }
         Some(NodeState::Paused) => "it is paused: p resumes it",
         Some(NodeState::Starting) => "it is starting",
         Some(state) if !state.is_live() => "its process does not run: s starts it",
@@ -77,6 +83,9 @@ fn unseen(row: &MemberRow) -> (Tone, String) {
     let text = match (row.seen(true), &row.failure) {
         (Seen::Unseen(why), Some(failure)) if failure.kind.is_about_rights() => {
             return (Tone::Dim, format!("this user may not ask for its state ({why})"));
+        }
+        (Seen::Unseen(why), _) if row.has_no_route() => {
+            format!("it cannot be seen, and may well serve: {why}")
         }
         (Seen::Unseen(why), _) => match row.status {
             Some(_) => format!("it does not answer from here any more ({why})"),
@@ -128,7 +137,13 @@ fn identity(row: &MemberRow, status: &MemberStatus) -> String {
     };
     let at = row.endpoint.as_deref().unwrap_or_default();
     let in_use = text::size(status.db_in_use);
-    format!("{role}; {in_use} in use; {}", text::escape(at.as_bytes()))
+    let host = row.process.as_ref().and_then(|node| Some((node.host.as_ref()?, &node.why)));
+    let host = host.map(|(host, why)| match why {
+        Some(why) => format!("; no control: {why}"),
+        None if host.runs.is_empty() => String::new(),
+        None => format!("; {} on {}", host.runs, host.name),
+    });
+    format!("{role}; {in_use} in use; {}{}", text::escape(at.as_bytes()), host.unwrap_or_default())
 }
 
 #[cfg(test)]

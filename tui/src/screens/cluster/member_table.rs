@@ -30,7 +30,7 @@ impl MemberLine {
     }
 
     fn pid(&self) -> Option<i64> {
-        self.row.node.as_ref()?.pid.map(i64::from)
+        self.row.process.as_ref()?.pid.map(i64::from)
     }
 }
 
@@ -74,14 +74,16 @@ impl Row for MemberLine {
             Some(it.row.node.as_ref()?.uptime_seconds? as i64 * 1_000)
         })
         .priority(4),
-        Column::<Self>::number("RESTARTS", |it| Some(it.row.node.as_ref()?.restarts.into()))
-            .priority(8),
+        Column::<Self>::number("RESTARTS", |it| {
+            Some(it.row.node.as_ref().filter(|node| node.host.is_none())?.restarts.into())
+        })
+        .priority(8),
         Column::<Self>::text("VERSION", |it| it.status().map_or("", |it| &it.version).into())
             .priority(8),
     ];
 
     fn id(&self) -> Self::Id {
-        (self.row.name.clone(), self.row.id.filter(|_| self.row.node.is_none()))
+        (self.row.name.clone(), self.row.id.filter(|_| self.row.process.is_none()))
     }
 
     fn note(&self) -> Option<String> {

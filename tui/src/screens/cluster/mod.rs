@@ -57,7 +57,7 @@ impl ClusterScreen {
             (None, Some(action), [name]) => {
                 out.run(Command::Operate(Operation::Member(action, (*name).to_owned())));
             }
-            (None, Some(MemberAction::Node(action)), _) if shared.session.local => {
+            (None, Some(MemberAction::Node(action)), _) if shared.session.has_processes() => {
                 if let Some(entry) = typed(shared, action.as_str(), &names.join(",")) {
                     out.run(entry.command);
                 }
@@ -147,6 +147,22 @@ impl Screen for ClusterScreen {
                 Action::MemberLogs,
                 Action::FreeSpace,
             ],
+            (false, false) if shared.session.has_hosts => vec![
+                Action::Explain,
+                Action::Kill,
+                Action::Stop,
+                Action::Start,
+                Action::Restart,
+                Action::Replace,
+                Action::MemberLogs,
+                Action::MoveLeader,
+                Action::AddMember,
+                Action::Backup,
+                Action::FreeSpace,
+            ],
+            (false, true) if shared.session.has_hosts => {
+                vec![Action::Explain, Action::MemberLogs, Action::Backup, Action::FreeSpace]
+            }
             (false, false) => vec![
                 Action::Explain,
                 Action::MoveLeader,
@@ -175,7 +191,8 @@ impl Screen for ClusterScreen {
             | Action::DiskUsage
             | Action::FreeSpace => true,
             _ if is_for_remote_members(action) => !shared.session.local,
-            _ => shared.session.local,
+            Action::Load => shared.session.local,
+            _ => shared.session.has_processes(),
         }
     }
 
@@ -196,8 +213,8 @@ impl Screen for ClusterScreen {
                 }
                 return;
             }
-            Action::MemberLogs if shared.session.local => {
-                let node = self.current_member().and_then(|row| row.node);
+            Action::MemberLogs if shared.session.has_processes() => {
+                let node = self.current_member().and_then(|row| row.process);
                 out.run(Command::ShowLogs(node.map(|node| node.name)));
             }
             _ => {}

@@ -153,6 +153,16 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
             if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
         found.push((level.into(), format!("{sentence}: C shows it{more}")));
     }
+    if shared.offers_recovery() && !cluster.is_recovering() {
+        found.push((
+            Tone::Accent,
+            "`:recover` starts what is only stopped, or makes a new cluster from the best survivor"
+                .to_owned(),
+        ));
+    }
+    for plan in &cluster.saved_plans {
+        found.push((Tone::Accent, format!("{}: not finished, `:continue` opens it", plan.title)));
+    }
     if cluster.supervisor_gone {
         let up = advice::up(&shared.session.title);
         let text = format!("no node is running: leave (q), and {up} starts them again");

@@ -1,4 +1,4 @@
-//! The screen Logs: the log lines of a local cluster's nodes.
+//! The screen Logs: the log lines of the members.
 
 mod state;
 mod view;
@@ -67,12 +67,12 @@ impl Screen for LogsScreen {
     }
 
     fn about(&self) -> &'static str {
-        "the logs (local clusters)"
+        "the logs of the members"
     }
 
     fn absence(&self, shared: &Shared) -> Option<String> {
-        let up = advice::first_up();
-        (!shared.session.local).then(|| format!("only local clusters have logs here ({up})"))
+        let why = "the logs are on the members' hosts: connect with --ssh or --kube";
+        (!shared.session.has_processes()).then(|| why.to_owned())
     }
 
     fn draw(&self, shared: &Shared, canvas: &mut Canvas<'_>) {
@@ -144,7 +144,7 @@ impl Screen for LogsScreen {
     }
 
     fn entries(&self, shared: &Shared) -> Vec<Entry> {
-        if !shared.session.local {
+        if !shared.session.has_processes() {
             return Vec::new();
         }
         let all = Entry::new("logs all", "the logs of all nodes, merged", Command::ShowLogs(None));

@@ -48,6 +48,7 @@ fn page(node: usize, seconds: u64, slow: Option<(u64, f64)>) -> MetricsPage {
         database: Some(26_345_472.0),
         in_use: Some(24_000_000.0),
         memory: Some(88_000_000.0),
+        started: None,
         watchers: Some(12.0),
         received: Some(done * 640.0),
         sent: Some(done * 90.0),

@@ -20,7 +20,7 @@ use crate::widgets::theme::Tone;
 use client::Failure;
 use operations::cluster::quorum::Severity;
 use operations::maintenance::Answer;
-use operations::plans::{Order, Plan, PlanKind, Row, Runner, Situation, State};
+use operations::plans::{MemberPlan, Order, Plan, PlanKind, Row, Runner, Situation, State};
 use operations::time::Now;
 
 /// How long a step must have been shown, without a key, before a key starts it. Keys that were typed
@@ -37,7 +37,10 @@ struct OpenPlan {
     kind: PlanKind,
     plan: Box<dyn Plan>,
     runner: Runner,
+    /// Whether the user has changed its setting.
+    is_set: bool,
     list: List,
+
     /// The request for what the plan needs to know.
     surveying: Option<RequestId>,
     /// The latest request of a step.
@@ -84,11 +87,21 @@ impl PlanScreen {
             // Nothing can be done before it is chosen.
             out.run(Command::Act(Action::Edit));
         }
-        let runner = Runner::new(plan.steps(&shared.situation()));
+        let runner = Runner::of(&*plan, &shared.situation());
         let offered = (None, shared.now);
-        let list = List::default();
-        self.open =
-            Some(OpenPlan { kind, plan, runner, list, ran: None, offered, surveying, asked: None });
+        let mut list = List::default();
+        list.cursor = runner.next().unwrap_or(0);
+        self.open = Some(OpenPlan {
+            kind,
+            plan,
+            runner,
+            is_set: false,
+            list,
+            ran: None,
+            offered,
+            surveying,
+            asked: None,
+        });
     }
 }
 
@@ -116,6 +129,9 @@ impl OpenPlan {
     ) -> T {
         let mut orders = Vec::new();
         let outcome = act(&mut self.runner, &shared.situation(), &mut orders);
+        if let Some(progress) = self.runner.unsaved(&*self.plan, &shared.situation()) {
+            out.send(Effect::SavePlan(Box::new(progress)));
+        }
         for order in orders {
             match order {
                 Order::Ask(request) => {
@@ -223,6 +239,17 @@ impl OpenPlan {
 
     /// What the cluster needs may have changed since the plan was opened.
     fn refresh(&mut self, shared: &Shared) {
+        let is_for_hosts = matches!(
+            self.kind,
+            PlanKind::Members(MemberPlan::Replace(_))
+                | PlanKind::Recover
+                | PlanKind::RollingRestart
+        );
+        if is_for_hosts && self.is_untouched() && !self.is_set {
+            // The hosts may have answered only now.
+            self.plan = self.kind.build(&shared.situation());
+            self.runner = Runner::of(&*self.plan, &shared.situation());
+        }
         let steps = self.plan.steps(&shared.situation());
         if self.is_untouched() && steps.len() != self.runner.rows.len() {
             self.runner = Runner::new(steps);
@@ -360,8 +387,8 @@ impl Screen for PlanScreen {
     ) -> Result<(), String> {
         let Some(open) = &mut self.open else { return Ok(()) };
         open.plan.set(&shared.situation(), text)?;
-        open.runner = Runner::new(open.plan.steps(&shared.situation()));
-        open.list.cursor = 0;
+        (open.runner, open.is_set) = (Runner::of(&*open.plan, &shared.situation()), true);
+        open.list.cursor = open.runner.next().unwrap_or(0);
         Ok(())
     }
 

@@ -14,6 +14,8 @@ use unicode_width::UnicodeWidthStr;
 
 /// Rows of the list that stay visible, whatever else there is to say.
 const STEPS_LEAST: usize = 3;
+/// The same for the lines about one step.
+const DETAILS_LEAST: usize = 10;
 
 pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     let body = layout::frame(shared.size).body;
@@ -26,8 +28,14 @@ pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     let facts = open.plan.facts(&shared.situation()).into_iter();
     let facts: Vec<Piece> = facts.map(|(level, text)| (level.into(), text)).collect();
     let facts = paragraphs(&facts, width);
-    let details = paragraphs(&details(open, shared), width);
+    let mut details = paragraphs(&details(open, shared), width);
     let height = usize::from(inner.height);
+    // A long script does not push the steps out of view.
+    let room = height.saturating_sub(facts.len() + rows.len() + 2).max(DETAILS_LEAST);
+    if details.len() > room {
+        details.truncate(room - 1);
+        details.push((Tone::Dim, "… c copies all commands".to_owned()));
+    }
     // Each part is followed by an empty line if there is room.
     let spaced = |lines: usize| lines + usize::from(lines > 0 && height > 16);
     let steps = rows.len().min(height.saturating_sub(details.len() + 1).max(STEPS_LEAST));
@@ -118,7 +126,10 @@ fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
         lines.push((Tone::Warn, refusal.to_owned()));
     }
     let commands = row.step.etcdctl(&shared.situation());
-    lines.extend(commands.into_iter().map(|command| (Tone::Dim, format!("$ {command}"))));
+    let prompt = |command: &str| if command.starts_with(['#', ' ']) { "" } else { "$ " };
+    lines.extend(
+        commands.iter().map(|command| (Tone::Dim, format!("{}{command}", prompt(command)))),
+    );
     lines
 }
 
@@ -134,7 +145,7 @@ fn outlook(row: &Row, shared: &Shared) -> (Tone, String) {
             (tone, effect.sentence)
         }
         Check::Done(why) => (Tone::Dim, why),
-        Check::Blocked(why) => (Tone::Warn, why),
+        Check::Blocked(why) | Check::LeftOut(why) => (Tone::Warn, why),
     }
 }
 

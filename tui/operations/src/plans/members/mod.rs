@@ -4,15 +4,23 @@
 //! A new member joins as a learner, which does not vote, and is promoted when it has the data. A dead
 //! one is removed before: etcd refuses new members while a voter is not connected.
 
+mod hand_over;
+mod rebuild;
 pub mod start_command;
 mod steps;
 mod test_read;
 
+use super::on_host::work_directory;
 use super::step::{Plan, Step};
+use crate::cluster::as_listed;
+use crate::cluster::saved_plan::{Choices, Replacement};
 use crate::level::Level;
 use crate::plans::{MemberPlan, Situation};
 use client::members::Member;
-use steps::{AddLearner, Promote, Remove, StartProcess, UpdatePeerUrls};
+pub(super) use hand_over::HandOver;
+use rebuild::{Join, MoveAside, Verify};
+
+use steps::{AddLearner, Asked, Promote, Remove, StartProcess, UpdatePeerUrls};
 use test_read::TestRead;
 
 /// A plan for one member.
@@ -22,6 +30,8 @@ pub struct ChangeMembers {
     /// The member that exists, as it was when the plan was opened.
     old: Option<Member>,
     new: Newcomer,
+    /// Set if this program can replace it on its host.
+    on_host: Option<Replacement>,
 }
 
 /// The member to add.
@@ -34,6 +44,11 @@ pub struct Newcomer {
 }
 
 impl Newcomer {
+    /// The member that takes the place of this one, on the same machine.
+    pub fn instead_of(old: Member) -> Self {
+        Self { name: old.name.clone(), peer_urls: old.peer_urls.clone(), replaces: Some(old) }
+    }
+
     /// The new member, if it is in the member list.
     pub fn find<'a>(&self, seen: &'a Situation<'_>) -> Option<&'a Member> {
         let old = self.replaces.as_ref().map(|old| old.id);
@@ -72,10 +87,56 @@ fn peer_urls(text: &str) -> Result<Vec<String>, String> {
     }
 }
 
+/// The replacement of a member on its host: the one that was interrupted, or a new one.
+fn replacement(seen: &Situation<'_>, id: u64) -> Option<Replacement> {
+    let cluster = seen.cluster;
+    let site = cluster.sites.iter().find(|site| site.member.id == id);
+    let saved = cluster.saved_plans.iter().find_map(|plan| match &plan.choices {
+        Choices::Replace(it)
+            if it.old.id == id || site.is_some_and(|site| site.name == it.name) =>
+        {
+            // A voter in its place that this plan has not started is somebody else's work.
+            let is_ours = it.old.id == id
+                || site.is_some_and(|it| it.member.is_learner)
+                || plan.steps.iter().flatten().count() > JOIN_STEP;
+            is_ours.then(|| it.clone())
+        }
+        _ => None,
+    });
+    saved.or_else(|| {
+        let site = site.filter(|site| site.rebuild_refusal().is_none())?;
+        let (name, old, work) = (site.name.clone(), site.member.clone(), work_directory(seen.now));
+        Some(Replacement { name, old, cluster: cluster.answers().next()?.cluster_id, work })
+    })
+}
+
+/// The index of the step that starts the new member.
+const JOIN_STEP: usize = 5;
+
+/// The steps that put a new member in the place of one that is no member any more. They leave the host
+/// to the user unless `is_controlled`.
+pub(super) fn rebuild(replacement: &Replacement, is_controlled: bool) -> Vec<Box<dyn Step>> {
+    let new = || Newcomer::instead_of(as_listed(&replacement.old));
+    let mut steps: Vec<Box<dyn Step>> = match is_controlled {
+        true => vec![
+            Box::new(MoveAside(replacement.clone(), new())),
+            Box::new(AddLearner(new(), Asked::Open)),
+            Box::new(Join::new(replacement.clone(), new())),
+        ],
+        false => vec![Box::new(AddLearner(new(), Asked::Open)), Box::new(StartProcess(new()))],
+    };
+    steps.push(Box::new(Promote::new(new())));
+    steps.push(Box::new(TestRead(new())));
+    steps
+}
+
 impl ChangeMembers {
     pub fn new(seen: &Situation<'_>, kind: &MemberPlan) -> Self {
         let member = |id| seen.cluster.members.iter().find(|member| member.id == id).cloned();
+        let on_host =
+            if let MemberPlan::Replace(id) = kind { replacement(seen, *id) } else { None };
         let old = match kind {
+            _ if on_host.is_some() => on_host.as_ref().map(|it| as_listed(&it.old)),
             MemberPlan::Add => None,
             MemberPlan::Replace(id)
             | MemberPlan::Remove(id)
@@ -89,7 +150,7 @@ impl ChangeMembers {
             peer_urls: old.peer_urls.clone(),
             replaces,
         });
-        Self { kind: kind.clone(), old, new }
+        Self { kind: kind.clone(), old, new, on_host }
     }
 
     fn old_name(&self) -> String {
@@ -126,6 +187,16 @@ impl Plan for ChangeMembers {
                  all data from the leader."
             );
             facts.push((Level::Text, text));
+            let site = seen
+                .cluster
+                .sites
+                .iter()
+                .find(|it| Some(it.member.id) == self.old.as_ref().map(|old| old.id));
+            let why =
+                site.and_then(hosts::Site::rebuild_refusal).filter(|_| self.on_host.is_none());
+            facts.extend(
+                why.map(|why| (Level::Warn, format!("You start the new member yourself: {why}."))),
+            );
         }
         facts
     }
@@ -133,26 +204,43 @@ impl Plan for ChangeMembers {
     fn steps(&self, _seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
         let old = self.old.clone().unwrap_or_default();
         let new = || self.new.clone();
+        if let Some(replacement) = &self.on_host {
+            let hand_over = HandOver { name: replacement.name.clone(), id: old.id };
+            let first: [Box<dyn Step>; 3] = [
+                Box::new(Verify(replacement.clone())),
+                Box::new(hand_over),
+                Box::new(Remove(old, Asked::Open)),
+            ];
+            return first.into_iter().chain(rebuild(replacement, true)).collect();
+        }
         match self.kind {
             MemberPlan::Add => vec![
-                Box::new(AddLearner(new())),
+                Box::new(AddLearner(new(), Asked::Open)),
                 Box::new(StartProcess(new())),
                 Box::new(Promote::new(new())),
                 Box::new(TestRead(new())),
             ],
             MemberPlan::Replace(_) => vec![
-                Box::new(Remove(old)),
-                Box::new(AddLearner(new())),
+                Box::new(Remove(old, Asked::Open)),
+                Box::new(AddLearner(new(), Asked::Open)),
                 Box::new(StartProcess(new())),
                 Box::new(Promote::new(new())),
                 Box::new(TestRead(new())),
             ],
-            MemberPlan::Remove(_) => vec![Box::new(Remove(old))],
+            MemberPlan::Remove(_) => vec![Box::new(Remove(old, Asked::Open))],
             MemberPlan::Promote(_) => vec![Box::new(Promote::new(new()))],
             MemberPlan::Move(_) => {
-                vec![Box::new(UpdatePeerUrls { member: old, urls: self.new.peer_urls.clone() })]
+                vec![Box::new(UpdatePeerUrls {
+                    member: old,
+                    urls: self.new.peer_urls.clone(),
+                    asked: Asked::Open,
+                })]
             }
         }
+    }
+
+    fn choices(&self) -> Option<Choices> {
+        self.on_host.clone().map(Choices::Replace)
     }
 
     fn setting(&self, _seen: &Situation<'_>) -> Option<(&'static str, String)> {
@@ -190,6 +278,8 @@ impl Plan for ChangeMembers {
             let other = self::name(other);
             return Err(format!("{other} has this name or URL already: choose another"));
         }
+        // Another name or address is another machine, or needs other flags.
+        self.on_host.take_if(|it| (name, &urls) != (&it.old.name, &it.old.peer_urls));
         (self.new.name, self.new.peer_urls) = (name.to_owned(), urls);
         Ok(())
     }

@@ -56,16 +56,9 @@ fn quota_flag(seen: &Situation<'_>) -> Option<String> {
     is_set.then(|| format!("--quota-backend-bytes {quota}"))
 }
 
-/// The command, once the new member has a name. Each member stands in `--initial-cluster`.
-pub fn of(new: &Newcomer, seen: &Situation<'_>) -> Option<String> {
-    let members = &seen.cluster.members;
-    let name = &new.name;
-    let peer_urls = new.peer_urls.join(",");
-    let listen_urls: Vec<String> = new.peer_urls.iter().map(|url| listen_url(url)).collect();
-    if name.is_empty() || peer_urls.is_empty() {
-        return None;
-    }
-    let client_url = client_url(new, members)?;
+/// The value of `--initial-cluster`, in which each member stands.
+pub fn initial_cluster(new: &Newcomer, seen: &Situation<'_>) -> String {
+    let (members, name) = (&seen.cluster.members, &new.name);
     let old = new.replaces.as_ref().map(|old| old.id);
     let others = members.iter().filter(|it| Some(it.id) != old && it.peer_urls != new.peer_urls);
     // Members of one name would be taken for one. A member that joins knows the others by their URLs, so
@@ -81,9 +74,22 @@ pub fn of(new: &Newcomer, seen: &Situation<'_>) -> Option<String> {
         };
         cluster.extend(other.peer_urls.iter().map(|url| format!("{name}={url}")));
     }
+    cluster.extend(new.peer_urls.iter().map(|url| format!("{name}={url}")));
+    cluster.join(",")
+}
+
+/// The command, once the new member has a name.
+pub fn of(new: &Newcomer, seen: &Situation<'_>) -> Option<String> {
+    let members = &seen.cluster.members;
+    let name = &new.name;
+    let peer_urls = new.peer_urls.join(",");
+    let listen_urls: Vec<String> = new.peer_urls.iter().map(|url| listen_url(url)).collect();
+    if name.is_empty() || peer_urls.is_empty() {
+        return None;
+    }
+    let client_url = client_url(new, members)?;
     // Not the directory of the old member, whose data must not be used again.
     let id = new.find(seen).map_or_else(|| "new".to_owned(), |member| format!("{:x}", member.id));
-    cluster.extend(new.peer_urls.iter().map(|url| format!("{name}={url}")));
     let mut words = vec![
         format!("etcd --name {}", quoted(name)),
         format!("--data-dir {}", quoted(&format!("{name}-{id}.etcd"))),
@@ -91,7 +97,7 @@ pub fn of(new: &Newcomer, seen: &Situation<'_>) -> Option<String> {
         format!("--initial-advertise-peer-urls {}", quoted(&peer_urls)),
         format!("--listen-client-urls {}", quoted(&listen_url(&client_url))),
         format!("--advertise-client-urls {}", quoted(&client_url)),
-        format!("--initial-cluster {}", quoted(&cluster.join(","))),
+        format!("--initial-cluster {}", quoted(&initial_cluster(new, seen))),
         "--initial-cluster-state existing".to_owned(),
     ];
     words.extend(quota_flag(seen));

@@ -2,7 +2,7 @@
 //! be lost.
 
 use super::{Newcomer, name, start_command};
-use crate::cluster::quorum::{self, Consequence, Severity, Target};
+use crate::cluster::quorum::{self, Consequence, Severity};
 use crate::maintenance::{Maintenance, MemberChange};
 use crate::plans::Situation;
 use crate::plans::step::{Check, Context, Event, Next, Step};
@@ -11,6 +11,10 @@ use client::{Failure, FailureKind};
 
 /// Time after which a request without an answer is sent again, if it had no effect.
 const REPEAT_MS: u64 = 10_000;
+/// How long etcd may refuse a change because a voter has connected only a moment ago.
+const SETTLES_WITHIN_MS: u64 = 30_000;
+
+const TOO_EARLY: &str = "etcd wants all voters to be connected for 5 s";
 
 /// An error of etcd, with what to do about it.
 fn advise(failure: &Failure) -> String {
@@ -33,41 +37,63 @@ fn advise(failure: &Failure) -> String {
     format!("{}; {advice}", failure.text)
 }
 
-/// The next move after an event of a step that is one request. `is_done` tells from the member list
-/// whether it has been carried out, and the result.
-fn one_request(
-    context: &Context<'_>,
-    event: Event,
-    request: Maintenance,
-    is_done: impl Fn(&Situation<'_>) -> Option<String>,
-) -> Next {
-    if let Some(result) = is_done(context.seen) {
-        return Next::Done(result);
-    }
-    let ask = |text: &str| Next::Ask(request, text.to_owned());
-    match event {
-        Event::Started => ask("asking the leader"),
-        Event::Answered(Err(failure)) if !failure.kind.is_temporary() => {
-            Next::Failed(advise(&failure))
+/// The state of a step that is one request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Asked {
+    /// Its outcome is not known.
+    #[default]
+    Open,
+    /// Refused for a moment.
+    TooEarly,
+    Accepted,
+}
+
+impl Asked {
+    /// The next move after an event. `is_done` tells from the member list whether the request has been
+    /// carried out, and the result.
+    fn next(
+        &mut self,
+        context: &Context<'_>,
+        event: Event,
+        request: Maintenance,
+        is_done: impl Fn(&Situation<'_>) -> Option<String>,
+    ) -> Next {
+        if let Some(result) = is_done(context.seen) {
+            return Next::Done(result);
         }
-        Event::Polled if !context.awaiting && context.running_ms > REPEAT_MS => ask("asking again"),
+        let ask = |text: &str| (Self::Open, Next::Ask(request, text.to_owned()));
         // The next member list shows it, also if the answer was lost.
-        Event::Answered(_) | Event::Polled => Next::Wait("waiting for the member list".to_owned()),
+        let wait = |state| (state, Next::Wait("waiting for the member list".to_owned()));
+        let may_settle = context.running_ms < SETTLES_WITHIN_MS && is_whole(context.seen);
+        let next;
+        (*self, next) = match (event, *self) {
+            (Event::Started, _) => ask("asking the leader"),
+            (Event::Answered(Ok(_)), _) => wait(Self::Accepted),
+            (Event::Answered(Err(failure)), _)
+                if failure.kind == FailureKind::Unhealthy && may_settle =>
+            {
+                (Self::TooEarly, Next::Wait(TOO_EARLY.to_owned()))
+            }
+            (Event::Answered(Err(failure)), _) if !failure.kind.is_temporary() => {
+                (Self::Open, Next::Failed(advise(&failure)))
+            }
+            (Event::Polled, Self::TooEarly) => ask(TOO_EARLY),
+            (Event::Polled, Self::Open) if !context.awaiting && context.running_ms > REPEAT_MS => {
+                ask("asking again")
+            }
+            (_, state) => wait(state),
+        };
+        next
     }
+}
+
+fn is_whole(seen: &Situation<'_>) -> bool {
+    let voters = seen.cluster.voters();
+    voters.healthy == voters.total
 }
 
 fn listed<'a>(seen: &Situation<'a>, id: u64) -> Option<&'a Member> {
     seen.cluster.members.iter().find(|member| member.id == id)
-}
-
-fn target(seen: &Situation<'_>, id: u64) -> Target {
-    let leader = seen.cluster.leader().map(|(leader, _)| leader);
-    let row = seen.cluster.rows().into_iter().find(|row| row.id == Some(id));
-    Target {
-        voter: row.as_ref().is_some_and(|row| row.voter),
-        healthy: row.is_some_and(|row| row.serves(leader.is_some())),
-        leader: leader == Some(id),
-    }
 }
 
 fn check(effect: Consequence) -> Check {
@@ -79,7 +105,7 @@ fn check(effect: Consequence) -> Check {
 
 /// Removes a member.
 #[derive(Debug)]
-pub struct Remove(pub Member);
+pub struct Remove(pub Member, pub Asked);
 
 impl Remove {
     fn request(&self) -> Maintenance {
@@ -95,13 +121,16 @@ impl Step for Remove {
     fn check(&self, seen: &Situation<'_>) -> Check {
         match listed(seen, self.0.id) {
             None => Check::Done(format!("{} is no longer a member", name(&self.0))),
-            Some(_) => check(quorum::removal(seen.cluster.voters(), target(seen, self.0.id))),
+            Some(_) => {
+                check(quorum::removal(seen.cluster.voters(), seen.cluster.target(self.0.id)))
+            }
         }
     }
 
     fn warning(&self, seen: &Situation<'_>) -> Option<String> {
         let name = name(&self.0);
-        target(seen, self.0.id)
+        seen.cluster
+            .target(self.0.id)
             .healthy
             .then(|| format!("{name} is healthy, and cannot come back with its data."))
     }
@@ -112,7 +141,7 @@ impl Step for Remove {
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         let request = self.request();
-        one_request(context, event, request, |seen| {
+        self.1.next(context, event, request, |seen| {
             listed(seen, self.0.id).is_none().then(|| "removed".to_owned())
         })
     }
@@ -120,7 +149,7 @@ impl Step for Remove {
 
 /// Adds the new member, which does not vote yet.
 #[derive(Debug)]
-pub struct AddLearner(pub Newcomer);
+pub struct AddLearner(pub Newcomer, pub Asked);
 
 impl AddLearner {
     fn request(&self) -> Maintenance {
@@ -152,9 +181,8 @@ impl Step for AddLearner {
     }
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
-        one_request(context, event, self.request(), |seen| {
-            self.0.find(seen).map(|_| "added".to_owned())
-        })
+        let request = self.request();
+        self.1.next(context, event, request, |seen| self.0.find(seen).map(|_| "added".to_owned()))
     }
 }
 
@@ -163,6 +191,10 @@ impl Step for AddLearner {
 pub struct StartProcess(pub Newcomer);
 
 impl Step for StartProcess {
+    fn needs_user(&self, _seen: &Situation<'_>) -> bool {
+        true
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("start {} on its machine", self.0.label())
     }
@@ -288,6 +320,7 @@ impl Step for Promote {
 pub struct UpdatePeerUrls {
     pub member: Member,
     pub urls: Vec<String>,
+    pub asked: Asked,
 }
 
 impl UpdatePeerUrls {
@@ -313,7 +346,7 @@ impl Step for UpdatePeerUrls {
         if self.is_done(seen) {
             return Check::Done("the others know them".to_owned());
         }
-        let effect = quorum::relocation(seen.cluster.voters(), target(seen, self.member.id));
+        let effect = quorum::relocation(seen.cluster.voters(), seen.cluster.target(self.member.id));
         Check::Ready(effect)
     }
 
@@ -322,9 +355,9 @@ impl Step for UpdatePeerUrls {
     }
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
-        one_request(context, event, self.request(), |seen| {
-            self.is_done(seen).then(|| "the others know them".to_owned())
-        })
+        let (request, is_done) = (self.request(), self.is_done(context.seen));
+        self.asked
+            .next(context, event, request, |_| is_done.then(|| "the others know them".to_owned()))
     }
 }
 

@@ -152,7 +152,7 @@ impl Plan for Space {
             PlanKind::Compact(_) => return vec![Box::new(compact)],
             PlanKind::Defragment(id) => return vec![Box::new(Defragment::new(id))],
             PlanKind::Disarm => return vec![Box::new(Disarm), Box::new(TestWrites::default())],
-            PlanKind::FreeSpace | PlanKind::CompareHashes | PlanKind::Members(_) => {}
+            _ => {}
         }
         let mut rows = seen.cluster.rows();
         rows.sort_by_key(|row| row.role == Role::Leader);

@@ -1,0 +1,283 @@
+//! The commands that carry out a task, for each way in which a member runs.
+//!
+//! Pure. Each is a line of shell with the functions of `functions.sh`.
+//!
+//! Invariant: whatever comes from a cluster, a host or a user is quoted as one word.
+
+mod data;
+#[cfg(test)]
+mod tests;
+
+use protocol::NodeAction;
+use text::shell::quote;
+
+use crate::site::parked;
+use crate::{Launch, Process, Runs, Site, Task};
+pub use data::{copied_wal, new_cluster};
+
+const MASK: &str = "(hidden)";
+
+/// The commands of a task as they are shown and kept in the journal: without the values of secrets.
+pub fn commands(site: &Site, task: &Task) -> Vec<String> {
+    let lines = script(&masked(site), task);
+    let place = site.ssh.as_ref().map(|host| format!("# on {host}"));
+    place.filter(|_| !lines.is_empty()).into_iter().chain(lines).collect()
+}
+
+fn masked(site: &Site) -> Site {
+    let is_secret = |name: &str| {
+        let name = name.to_uppercase();
+        ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|part| name.contains(part))
+            && !name.ends_with("CLUSTER_TOKEN")
+            && !name.ends_with("CLUSTER-TOKEN")
+            || name.ends_with("KEY")
+            || name.ends_with("_PROXY")
+    };
+    let hide = |text: &str, separator: char| match text.split_once(separator) {
+        Some((name, _)) if is_secret(name) => format!("{name}{separator}{MASK}"),
+        _ => text.to_owned(),
+    };
+    let mut site = site.clone();
+    let Launch { variables, arguments, config, .. } = &mut site.launch;
+    variables.iter_mut().filter(|(name, _)| is_secret(name)).for_each(|it| it.1 = MASK.to_owned());
+    arguments.iter_mut().for_each(|word| *word = hide(word, '='));
+    *config = config.as_ref().map(|text| text.lines().map(|line| hide(line, ':') + "\n").collect());
+    site
+}
+
+pub fn script(site: &Site, task: &Task) -> Vec<String> {
+    let Some(runs) = &site.runs else { return Vec::new() };
+    match task {
+        Task::Act(action) => act(site, runs, *action),
+        Task::Verify { .. } | Task::CheckProgram(_) | Task::ReadLog => Vec::new(),
+        Task::MoveAside { work, .. } => [stop(site, runs), data::move_aside(site, work)].concat(),
+        Task::Join { work, initial_cluster, .. } => data::join(site, runs, work, initial_cluster),
+        Task::Upgrade(program) => upgrade(site, runs, program),
+        Task::Prepare { work, snapshot } => data::prepare(site, work, snapshot.is_some()),
+        Task::Copy { work } => data::copy(site, work),
+        Task::NewCluster { work, is_from_snapshot } => {
+            new_cluster(site, runs, work, *is_from_snapshot, None)
+        }
+    }
+}
+
+fn words<'a>(words: impl IntoIterator<Item = &'a String>) -> String {
+    words.into_iter().map(quote).collect::<Vec<_>>().join(" ")
+}
+
+/// The pid of its process and its start time, as arguments.
+fn identity(site: &Site) -> Option<(u32, String)> {
+    let Process { pid, started, .. } = site.process.as_ref()?;
+    Some(((*pid)?, format!("{} {}", (*pid)?, quote(started))))
+}
+
+fn signal(site: &Site, name: &str) -> Vec<String> {
+    let lines = identity(site)
+        .map(|(pid, it)| [format!("same_process {it}"), format!("kill -{name} {pid}")]);
+    lines.into_iter().flatten().collect()
+}
+
+fn await_end(site: &Site) -> Vec<String> {
+    identity(site).map(|(_, it)| format!("await_end {it}")).into_iter().collect()
+}
+
+fn act(site: &Site, runs: &Runs, action: NodeAction) -> Vec<String> {
+    use NodeAction::{Kill, Pause, Restart, Resume, Start, Stop, Wipe};
+    match (runs, action) {
+        (Runs::Supervised { cluster }, _) => {
+            vec![format!(
+                "etcd-tui {} {} --cluster {}",
+                action.as_str(),
+                quote(&site.name),
+                quote(cluster)
+            )]
+        }
+        (Runs::Pod { kubectl, name, .. }, _) => {
+            let now = if action == Kill { " --now" } else { "" };
+            vec![format!(
+                "kubectl {} delete {}{now}",
+                words(kubectl),
+                quote(&format!("pod/{name}"))
+            )]
+        }
+        (Runs::K3s, Restart) => vec!["systemctl restart k3s.service".to_owned()],
+        (Runs::Rke2, _) => {
+            identity(site).map(|(_, it)| format!("terminate {it}")).into_iter().collect()
+        }
+        (Runs::Container { engine, name, .. }, Kill | Pause | Resume) => {
+            let verb = if action == Resume { "unpause" } else { action.as_str() };
+            vec![format!("{} {verb} {}", quote(engine), quote(name))]
+        }
+        // What would start it again is told not to.
+        (_, Kill) => [signal(site, "KILL"), hold(runs), await_end(site)].concat(),
+        (_, Pause) => signal(site, "STOP"),
+        (_, Resume) => signal(site, "CONT"),
+        (_, Stop) => stop(site, runs),
+        (_, Start) => start(site, runs),
+        (_, Restart) => [stop(site, runs), start(site, runs)].concat(),
+        (_, Wipe) => [hold(runs), data::move_aside(site, "etcd-tui-wiped")].concat(),
+    }
+}
+
+/// Tells what runs the member to stop it, and not to start it again.
+fn hold(runs: &Runs) -> Vec<String> {
+    vec![match runs {
+        Runs::Systemd { unit } => format!("systemctl stop {}", quote(unit)),
+        Runs::StaticPod { manifest, .. } => {
+            format!("[ ! -e {0} ] || mv {0} {1}", quote(manifest), quote(&parked(manifest)))
+        }
+        Runs::Container { engine, name, .. } => format!("{} stop {}", quote(engine), quote(name)),
+        _ => return Vec::new(),
+    }]
+}
+
+fn stop(site: &Site, runs: &Runs) -> Vec<String> {
+    let is_paused = site.process.as_ref().is_some_and(|process| process.is_paused);
+    let resume = if is_paused { act(site, runs, NodeAction::Resume) } else { Vec::new() };
+    match (runs, identity(site)) {
+        (Runs::Commands { .. }, None) => Vec::new(),
+        (Runs::Commands { stop: None, .. }, Some((_, it))) => vec![format!("terminate {it}")],
+        (Runs::Commands { stop: Some(own), .. }, _) => {
+            [resume, run_own(site, own), await_end(site)].concat()
+        }
+        _ => [resume, hold(runs), await_end(site)].concat(),
+    }
+}
+
+fn start(site: &Site, runs: &Runs) -> Vec<String> {
+    match runs {
+        // A unit of `Type=notify` would block until there is a quorum.
+        Runs::Systemd { unit } => vec![
+            format!("systemctl reset-failed {} 2>/dev/null || true", quote(unit)),
+            format!("systemctl start --no-block {}", quote(unit)),
+        ],
+        Runs::K3s => vec!["systemctl start --no-block k3s.service".to_owned()],
+        Runs::StaticPod { manifest, .. } => {
+            vec![format!("[ -e {0} ] || mv {1} {0}", quote(manifest), quote(&parked(manifest)))]
+        }
+        Runs::Container { engine, name, .. } => {
+            vec![format!("{} start {}", quote(engine), quote(name))]
+        }
+        Runs::Commands { start: Some(own), .. } => run_own(site, own),
+        Runs::Commands { .. } => {
+            vec![format!("detach {} {}", log_file(site), command_line(&site.launch))]
+        }
+        Runs::Pod { .. } | Runs::Rke2 | Runs::Supervised { .. } => Vec::new(),
+    }
+}
+
+/// User, directory and command, as `detach` takes them.
+fn command_line(launch: &Launch) -> String {
+    let variables = launch.variables.iter().map(|(name, value)| format!("{name}={value}"));
+    let mut all = vec![launch.user.clone(), launch.directory.clone(), "env".into(), "-i".into()];
+    all.extend(variables.filter(|it| !it.starts_with('-')).chain([launch.program.clone()]));
+    words(all.iter().chain(&launch.arguments))
+}
+
+fn log_file(site: &Site) -> String {
+    let in_home = || {
+        format!(
+            "\"${{HOME:-.}}\"/{}",
+            quote(&text::file_name(format!("etcd-{}", site.name).as_bytes(), "log"))
+        )
+    };
+    site.launch.log.as_ref().map_or_else(in_home, quote)
+}
+
+/// A command of the user's. It gets the name in a variable, so no quoting of the user's can run it.
+fn own(site: &Site, command: &str) -> (String, String) {
+    let name =
+        if site.launch.program.is_empty() { site.member.name.clone() } else { site.launch.name() };
+    (format!("export MEMBER={}", quote(&name)), quote(&command.replace("{name}", "\"$MEMBER\"")))
+}
+
+fn run_own(site: &Site, command: &str) -> Vec<String> {
+    let (name, command) = own(site, command);
+    vec![name, format!("run_own {} {command}", log_file(site))]
+}
+
+fn upgrade(site: &Site, runs: &Runs, program: &str) -> Vec<String> {
+    match runs {
+        Runs::Supervised { .. } => Vec::new(),
+        Runs::Commands { start: None, .. } => {
+            let launch = Launch { program: program.to_owned(), ..site.launch.clone() };
+            [stop(site, runs), start(&Site { launch, ..site.clone() }, runs)].concat()
+        }
+        Runs::StaticPod { manifest, image, .. } => {
+            let set =
+                format!("set_image {}", words(&[parked(manifest), image.clone(), program.into()]));
+            [stop(site, runs), vec![set], start(site, runs)].concat()
+        }
+        _ => {
+            let install =
+                format!("install_over {} {}", quote(program), quote(&site.launch.program));
+            [vec![install], stop(site, runs), start(site, runs)].concat()
+        }
+    }
+}
+
+/// The script that prints the last lines of a member's log, and with `follows` all later ones.
+pub fn log_script(
+    site: &Site,
+    own_command: Option<&str>,
+    lines: usize,
+    follows: bool,
+) -> Result<String, String> {
+    let flag = if follows { " -f" } else { "" };
+    let tail = |file: &str| format!("tail -n {lines}{} {file}", if follows { " -F" } else { "" });
+    let journal =
+        |unit: &str| format!("journalctl -u {} -o cat --no-pager -n {lines}{flag}", quote(unit));
+    let command = match (site.known()?, own_command) {
+        (_, Some(command)) => {
+            let (name, command) = own(site, command);
+            // It does not end by itself.
+            let limit = if follows { "" } else { "timeout 2 " };
+            return Ok(format!("{name}\nfollow {limit}sh -c {command} || [ $? = 124 ]"));
+        }
+        (Runs::Pod { kubectl, name, container, .. }, _) => {
+            let pod = quote(&format!("pod/{name}"));
+            format!(
+                "kubectl {} logs {pod} -c {} --tail={lines}{flag}",
+                words(kubectl),
+                quote(container)
+            )
+        }
+        (Runs::Container { engine, name, .. }, _) => {
+            format!("{} logs --tail {lines}{flag} {}", quote(engine), quote(name))
+        }
+        (Runs::StaticPod { .. } | Runs::Rke2, _) => {
+            tail("\"$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)\"")
+        }
+        (Runs::K3s, _) => journal("k3s.service"),
+        (runs, _) => match (log_output(&site.launch), runs) {
+            (Some(file), _) => tail(&quote(&file)),
+            (None, Runs::Systemd { unit }) => journal(unit),
+            (None, _) => {
+                return Err(format!(
+                    "{} logs to no file: --logs-command says how to read its log",
+                    site.name
+                ));
+            }
+        },
+    };
+    Ok(format!("follow {command}"))
+}
+
+/// The file that a member logs to.
+fn log_output(launch: &Launch) -> Option<String> {
+    let is_file =
+        |it: &String| !["default", "stderr", "stdout", "systemd/journal"].contains(&it.as_str());
+    let named = launch.urls("log-outputs").into_iter().find(is_file);
+    named.and_then(|file| launch.on_host(&file)).or_else(|| launch.log.clone())
+}
+
+/// The script that prints the version of `program`, and the settings of the member that it refuses.
+pub fn check_script(site: &Site, program: &str) -> String {
+    let running = site.process.as_ref().and_then(|process| process.pid);
+    let old = running.map_or_else(|| site.launch.program.clone(), |pid| format!("/proc/{pid}/exe"));
+    let (old, new) = (quote(&old), quote(program));
+    format!(
+        "[ -x {new} ] || fail there is no program {new}\nenv -i {new} --version\nremoved_flags {old} {new} {}",
+        words(&site.launch.settings())
+    )
+}

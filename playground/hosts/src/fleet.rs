@@ -1,0 +1,310 @@
+//! Keeps the site of each member up to date: finds its host, and looks at it every few seconds.
+//!
+//! Invariant: a host that does not answer delays no other, and a look never replaces a later one.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::inspect::{Candidate, host_of, inspect, is_loopback};
+use crate::ssh::{self, Destination};
+use crate::{
+    ControlSettings, Error, Launch, Member, Memory, Process, Ran, Reach, Runs, Site, Task,
+};
+
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+
+/// Runs the members of a cluster, or knows what does.
+pub trait Control: Send + Sync {
+    /// As last seen, also those that are no members any more.
+    fn sites(&self) -> Vec<Site>;
+
+    /// Takes the member list.
+    fn expect(self: Arc<Self>, members: Vec<Member>);
+
+    /// Carries out a task for the member with this name.
+    fn perform(self: Arc<Self>, name: String, task: Task) -> BoxFuture<'static, Ran>;
+}
+
+/// The members of a remote cluster on their hosts.
+#[derive(Debug)]
+pub struct Fleet {
+    reach: Arc<Reach>,
+    pub(crate) settings: ControlSettings,
+    memory: Option<Memory>,
+    sites: watch::Sender<Vec<Site>>,
+    /// For each site that is being watched, when its latest look began.
+    looked: Mutex<HashMap<String, Instant>>,
+    look_now: watch::Sender<()>,
+}
+
+impl Fleet {
+    /// `known` are the sites of an earlier session. No host is looked at before [`Self::watch`].
+    pub fn new(
+        reach: Arc<Reach>,
+        settings: ControlSettings,
+        memory: Option<Memory>,
+        known: Vec<Site>,
+    ) -> Arc<Self> {
+        let (sites, look_now) = (watch::Sender::new(known), watch::Sender::new(()));
+        Arc::new(Self { reach, settings, memory, sites, looked: Mutex::default(), look_now })
+    }
+
+    /// Changes whenever a site does.
+    pub fn changes(&self) -> watch::Receiver<Vec<Site>> {
+        self.sites.subscribe()
+    }
+
+    /// Looks at all hosts now, because a member has stopped or begun to answer.
+    pub fn look_again(&self) {
+        self.look_now.send_replace(());
+    }
+
+    /// Takes a member list; a member keeps the site of the one that had its peer URL.
+    pub fn take_members(&self, members: Vec<Member>) {
+        let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+        self.update(|sites| {
+            sites.iter_mut().for_each(|site| site.is_listed = false);
+            for mut member in members {
+                let free = |it: &Site| !it.is_listed;
+                let at = (sites
+                    .iter()
+                    .position(|it| free(it) && member.id != 0 && it.member.id == member.id))
+                .or_else(|| {
+                    sites.iter().position(|it| free(it) && it.member.peer_urls == member.peer_urls)
+                });
+                match at.map(|at| &mut sites[at]) {
+                    Some(site) => {
+                        if member.name.is_empty() {
+                            member.name.clone_from(&site.member.name);
+                            member.client_urls.clone_from(&site.member.client_urls);
+                        }
+                        (site.member, site.is_listed) = (member, true);
+                    }
+                    // It gets a site when it has a name.
+                    None if member.name.is_empty() => {}
+                    None => {
+                        let mut name = text::escape(member.name.as_bytes()).replace(',', "\\x2c");
+                        sites.retain(|it| it.name != name || ids.contains(&it.member.id));
+                        if sites.iter().any(|it| it.name == name) {
+                            name = format!("{name}-{:x}", member.id);
+                        }
+                        sites.push(Site { name, member, is_listed: true, ..Site::default() });
+                    }
+                }
+            }
+            sites.sort_by_key(|site| text::natural(&site.name));
+        });
+    }
+
+    /// For a cluster in which no member answers: takes the members from the flags of one.
+    pub async fn seed(self: &Arc<Self>, endpoints: &[String]) {
+        if let Ok(access) = self.reach.discover(endpoints, &[], false).await {
+            self.clone().expect(access.members);
+        }
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Vec<Site>)) {
+        self.sites.send_if_modified(|sites| {
+            let before = sites.clone();
+            change(sites);
+            let stored = |sites: &[Site]| serde_json::to_string(sites).ok();
+            if let Some(memory) = self.memory.as_ref().filter(|_| stored(sites) != stored(&before))
+            {
+                // Without it, less is known next time. That must not stop a rescue now.
+                let _ = memory.save(sites);
+            }
+            *sites != before
+        });
+    }
+
+    /// Looks at the host of each member from now on, as long as the fleet is used.
+    pub fn watch(self: &Arc<Self>) {
+        for name in
+            self.sites.borrow().iter().filter(|it| it.is_watched()).map(|it| it.name.clone())
+        {
+            if self.looked.lock().contains_key(&name) {
+                continue;
+            }
+            self.looked.lock().insert(name.clone(), Instant::now());
+            let (fleet, mut now) = (Arc::downgrade(self), self.look_now.subscribe());
+            tokio::spawn(async move {
+                while let Some(fleet) = fleet.upgrade() {
+                    // The site keeps the failure.
+                    if fleet.look(&name, false).await.is_err_and(|it| matches!(it, Error::Route(_)))
+                    {
+                        let _ = fleet.look(&name, true).await;
+                    }
+                    drop(fleet);
+                    let _ = tokio::time::timeout(LOOK_EVERY, now.changed()).await;
+                }
+            });
+        }
+    }
+
+    /// Looks at the hosts of these sites, too, although they are no members.
+    pub fn await_sites(&self, names: &[String]) {
+        self.update(|sites| {
+            sites.iter_mut().for_each(|site| site.is_awaited |= names.contains(&site.name))
+        });
+    }
+
+    /// Looks at the host of a member. `is_lost` searches for other ways to a host that was known.
+    pub async fn look(&self, name: &str, is_lost: bool) -> Result<Site, Error> {
+        let current = || {
+            let site = self.sites.borrow().iter().find(|site| site.name == name).cloned();
+            site.ok_or_else(|| Error::Refused(format!("there is no member {name}")))
+        };
+        let (began, before) = (Instant::now(), current()?);
+        let found =
+            self.find(&before, is_lost).await.and_then(|found| self.as_configured(name, found));
+        if found.is_err() && is_lost {
+            return found.and(Ok(before));
+        }
+        let mut looked = self.looked.lock();
+        let is_latest = looked.get(name).is_none_or(|latest| *latest <= began);
+        if is_latest {
+            looked.entry(name.to_owned()).and_modify(|latest| *latest = began);
+            self.update(|sites| {
+                sites
+                    .iter_mut()
+                    .filter(|site| site.name == name)
+                    .for_each(|site| take(site, found.clone()));
+            });
+        }
+        let mut site = current()?;
+        take(&mut site, found.clone());
+        site.ssh.iter().for_each(|host| self.reach.add_gateway(host));
+        found.map(|_| site)
+    }
+
+    fn as_configured(&self, name: &str, found: Found) -> Result<Found, Error> {
+        match self.settings.kind.filter(|kind| *kind != found.1.runs.kind()) {
+            Some(kind) => Err(Error::Refused(format!(
+                "the context says {kind}, and {name} runs as {}: change its [control]",
+                found.1.runs
+            ))),
+            None => Ok(found),
+        }
+    }
+
+    async fn find(&self, site: &Site, is_lost: bool) -> Result<Found, Error> {
+        if let Some(kube) = &self.reach.kube {
+            let pods = kube.pods_since(Instant::now()).await?;
+            return in_pods(site, &kube.flags, &pods).map(|found| (None, found));
+        }
+        let entries = &self.reach.entries;
+        if entries.is_empty() || (site.runs.is_some() && !is_lost) {
+            return self.on_host(site, site.ssh.clone(), site.runs.is_some()).await;
+        }
+        let mut named: Vec<Destination> = entries.iter().map(|it| Destination::named(it)).collect();
+        if !entries.contains(&site.member.name) && ssh::is_configured(&site.member.name).await {
+            named.push(Destination::named(&site.member.name));
+        }
+        let mut failure = None;
+        for host in named {
+            match self.on_host(site, Some(host), false).await {
+                Err(error) => failure = Some(error),
+                found => return found,
+            }
+        }
+        let address = site.member.peer_urls.first().and_then(|url| host_of(url));
+        let ways =
+            ssh::ways_to(&address.filter(|it| !is_loopback(it)).unwrap_or_default(), entries).await;
+        for (at, host) in ways.into_iter().enumerate() {
+            match self.on_host(site, Some(host), true).await {
+                Err(error @ Error::Route(_)) if at == 0 => failure = Some(error),
+                Err(Error::Route(_)) => {}
+                found => return found,
+            }
+        }
+        Err(failure.unwrap_or_else(|| Error::Refused(format!("{} has no host", site.name))))
+    }
+
+    async fn on_host(
+        &self,
+        site: &Site,
+        at: Option<Destination>,
+        is_its_host: bool,
+    ) -> Result<Found, Error> {
+        let host = inspect(at.as_ref(), &self.settings, Some(site)).await?;
+        let is_its_host = is_its_host || host.is_address_of(&site.member);
+        let ControlSettings { start, stop, .. } = self.settings.clone();
+        let place = at.as_ref().map_or_else(|| "this machine".to_owned(), ToString::to_string);
+        let found = match host.find(&site.member, is_its_host) {
+            Some(found) => found.clone(),
+            None if host.has_hidden => {
+                return Err(Error::Refused(format!(
+                    "the etcd on {place} cannot be looked into: that needs root, or sudo without a password"
+                )));
+            }
+            None if is_its_host && start.is_some() => Candidate {
+                runs: Runs::Commands { start, stop },
+                launch: site.launch.clone(),
+                process: None,
+                data: None,
+            },
+            None => {
+                return Err(Error::Refused(format!(
+                    "{place} has no process, unit, manifest or container of {}: --start-command says how it starts",
+                    site.name
+                )));
+            }
+        };
+        Ok((at, found))
+    }
+}
+
+type Found = (Option<Destination>, Candidate);
+
+fn take(site: &mut Site, found: Result<Found, Error>) {
+    let (ssh, found) = match found {
+        Ok(found) => found,
+        Err(error) => {
+            (site.seen, site.process, site.data) = (Some(Err(error.to_string())), None, None);
+            return;
+        }
+    };
+    if site.member.id == 0 {
+        site.member.id = found.ids().map_or(0, |ids| ids.member);
+        site.member.client_urls = found.launch.urls("advertise-client-urls");
+    }
+    let Candidate { runs, launch, process, data } = found;
+    *site =
+        Site { ssh, runs: Some(runs), launch, process, data, seen: Some(Ok(())), ..site.clone() };
+}
+
+fn in_pods(site: &Site, kubectl: &[String], pods: &[crate::kube::Pod]) -> Result<Candidate, Error> {
+    let urls = site.member.peer_urls.iter().chain(&site.member.client_urls);
+    let hosts: Vec<String> = urls.filter_map(|url| host_of(url)).collect();
+    let Some(pod) = pods.iter().find(|pod| hosts.iter().any(|host| pod.has(host))) else {
+        // Its pod is being created anew.
+        let runs =
+            site.runs.clone().ok_or_else(|| Error::Refused(format!("{} has no pod", site.name)))?;
+        return Ok(Candidate { runs, launch: Launch::default(), process: None, data: None });
+    };
+    let (name, container, obstacle) = (pod.name.clone(), pod.container(), pod.obstacle());
+    let runs = Runs::Pod { kubectl: kubectl.to_vec(), name, container, obstacle };
+    let process = pod.run().map(|started| Process { started, ..Process::default() });
+    Ok(Candidate { runs, launch: Launch::default(), process, data: None })
+}
+
+impl Control for Fleet {
+    fn sites(&self) -> Vec<Site> {
+        self.sites.borrow().clone()
+    }
+
+    fn expect(self: Arc<Self>, members: Vec<Member>) {
+        self.take_members(members);
+        self.watch();
+    }
+
+    fn perform(self: Arc<Self>, name: String, task: Task) -> BoxFuture<'static, Ran> {
+        Box::pin(async move { crate::perform::perform(&self, &name, &task).await })
+    }
+}

@@ -1,0 +1,260 @@
+# shellcheck shell=sh
+# The functions of all scripts that run on a member's host. They need a POSIX shell and Linux's /proc.
+set -eu
+# A script that has begun goes on when its connection ends.
+trap '' PIPE HUP
+PATH=$PATH:/usr/sbin:/sbin:/usr/local/bin
+
+fail() {
+    printf '%s\n' "$*" >&2
+    exit 1
+}
+
+# The start time of a process, which tells it from a later one with its pid. Nothing if it has ended.
+started() {
+    sed 's/.*) //' "/proc/$1/stat" 2>/dev/null | cut -d' ' -f1,20 | sed -n 's/^[^Z] //p'
+}
+
+same_process() {
+    [ "$(started "$1")" = "$2" ] || fail "process $1 has ended in the meantime"
+}
+
+# Waits up to $3 seconds until process $1 with the start time $2 has ended.
+has_ended() {
+    tenths=$(($3 * 10))
+    while [ "$(started "$1")" = "$2" ]; do
+        [ $((tenths -= 1)) -ge 0 ] || return 1
+        sleep 0.1
+    done
+}
+
+await_end() {
+    has_ended "$1" "$2" 90 || fail "process $1 still runs after 90 s"
+}
+
+# SIGTERM, and SIGKILL after 30 s.
+terminate() {
+    [ "$(started "$1")" = "$2" ] || return 0
+    kill -TERM "$1"
+    kill -CONT "$1" 2>/dev/null || true
+    has_ended "$1" "$2" 30 || kill -KILL "$1"
+    await_end "$1" "$2"
+}
+
+etcd_pids() {
+    grep -lsE '^(etcd($|[^cu])|k3s-server)' /proc/[0-9]*/comm | cut -d/ -f3
+}
+
+# Whether a member has the database or the log in this directory open. In a container, the same path is
+# another file, so the files are compared.
+is_used() {
+    for pid in $(etcd_pids); do
+        for open in "/proc/$pid/fd"/*; do
+            [ -f "$open" ] || continue
+            for file in "$1"/snap/db "$1"/wal/*.wal "$1"/*.wal; do
+                # shellcheck disable=SC3013 # dash and BusyBox have it.
+                if [ "$open" -ef "$file" ]; then return 0; fi
+            done
+        done
+    done
+    return 1
+}
+
+unused() {
+    if is_used "$1"; then fail "a process still uses $1"; fi
+}
+
+await_use() {
+    tenths=100
+    until is_used "$1"; do
+        [ $((tenths -= 1)) -ge 0 ] || fail "the member has not opened $1 within 10 s"
+        sleep 0.1
+    done
+}
+
+# Creates the data directory $1 for the user $2, if it is gone.
+data_directory() {
+    [ ! -d "$1" ] || return 0
+    mkdir -p "$1"
+    chmod 700 "$1"
+    [ "$(id -u)" != 0 ] || chown "$2" "$1"
+}
+
+# Creates the directory of a plan, and waits for a script of an earlier attempt that still works in it.
+work_in() {
+    [ -d "$1" ] || mkdir -m 700 "$1"
+    own_as "$(dirname "$1")" "$1"
+    exec 9>>"$1/lock"
+    if command -v flock >/dev/null; then flock 9; fi
+}
+
+# Gives $2 the owner of $1.
+own_as() {
+    [ "$(id -u)" != 0 ] || chown -hR "$(stat -Lc %u:%g "$1")" "$2"
+}
+
+# Moves $1 to $2, if it is there. Nothing is replaced.
+move_aside() {
+    [ -e "$1" ] || return 0
+    unused "$1"
+    if [ -e "$2" ]; then mv "$1" "$2.$$"; else mv "$1" "$2"; fi
+}
+
+# Starts a command in a session of its own: with the log $1, as the user $2, in the directory $3.
+detach() {
+    (
+        user=$2
+        cd "$3"
+        shift 3
+        if [ "$(id -u)" != 0 ] || [ "$user" = 0 ] || [ "$user" = root ]; then
+            exec setsid "$@"
+        elif group=$(id -g "$user" 2>/dev/null); then
+            exec setsid setpriv --reuid="$user" --regid="$group" --init-groups "$@"
+        fi
+        exec setsid setpriv --reuid="$user" --regid="$user" --clear-groups "$@"
+    ) >>"$1" 2>&1 </dev/null 9>&- &
+}
+
+# Runs a command of the user's, which may leave a process behind, or become one. $1 is the log.
+run_own() {
+    detach "$1" 0 . sh -c "$2"
+    if has_ended $! "$(started $! | grep . || echo none)" 5 && ! wait $!; then
+        fail "the command has failed: $(tail -n 1 "$1")"
+    fi
+}
+
+# Runs a member until it is ready, and stops it. The arguments are those of `detach`.
+until_ready() {
+    # shellcheck disable=SC2046 # The pid and the start time.
+    [ ! -s "$1.pid" ] || terminate $(cat "$1.pid")
+    : >"$1"
+    detach "$@"
+    pid=$!
+    start=$(started "$pid" | grep . || echo none)
+    echo "$pid $start" >"$1.pid"
+    looks=6000
+    until grep -q 'ready to serve client requests' "$1"; do
+        [ "$(started "$pid")" = "$start" ] || fail "it has ended, see $1: $(last_error "$1")"
+        if [ $((looks -= 1)) = 0 ]; then
+            terminate "$pid" "$start"
+            fail "it is not ready after 20 minutes, see $1: $(tail -n 1 "$1")"
+        fi
+        sleep 0.2
+    done
+    terminate "$pid" "$start"
+    rm "$1.pid"
+}
+
+# Runs a command with the log $1.
+quietly() {
+    log=$1
+    shift
+    "$@" >"$log" 2>&1 || fail "$(tail -n 1 "$log" | cut -c1-400)"
+}
+
+last_error() {
+    { grep -E '"(fatal|panic)"|^panic|^flag | C \| ' "$1" || tail -n 1 "$1"; } | head -n 1 | cut -c1-400
+}
+
+# Fails unless the file system of $1 has room for $2 KiB.
+has_room() {
+    free=$(df -Pk "$1" | tail -n 1 | tr -s ' ' | cut -d' ' -f4)
+    [ "$free" -gt "$2" ] || fail "$1 has $((free / 1024)) MiB free, and this needs $(($2 / 1024)) MiB"
+}
+
+# Puts the etcd $3 and the tool that restores its snapshots into $1, with the command $2 (cp or ln -s).
+take_programs() {
+    [ ! -x "$1/etcdutl" ] || return 0
+    minor=$("$3" --version | sed -n '1s/.* \([0-9]*\.[0-9]*\)\..*/\1/p')
+    [ -n "$minor" ] || fail "$3 cannot be run: start the member, or install the same etcd on its host"
+    beside=$(dirname "$3")
+    for tool in "$beside/etcdutl" "$(dirname "$(readlink -f "$3")")/etcdutl" \
+        "$(command -v etcdutl)" "$beside/etcdctl" "$(command -v etcdctl)"; do
+        if ETCDCTL_API=3 "$tool" version 2>/dev/null | head -n 1 | grep -qF " $minor." &&
+            ETCDCTL_API=3 "$tool" snapshot restore --help 2>&1 | grep -q -- --data-dir; then
+            rm -f "$1/etcd"
+            $2 "$3" "$1/etcd"
+            $2 "$tool" "$1/etcdutl"
+            return 0
+        fi
+    done
+    fail "there is no etcdutl $minor beside $3 or in \$PATH: install it"
+}
+
+# The flags that raise the revision, if the tool $1 has them.
+raising() {
+    if ETCDCTL_API=3 "$1" snapshot restore --help 2>&1 | grep -q -- --bump-revision; then
+        echo --bump-revision=1000000000 --mark-compacted
+    fi
+}
+
+# Puts the program $1 in the place of $2, which is kept beside it. Its tools go with it.
+install_over() {
+    for name in etcdutl etcdctl ""; do
+        new=$1 old=$2
+        [ -z "$name" ] || new=$(dirname "$1")/$name old=$(dirname "$2")/$name
+        if [ -x "$new" ] && [ -e "$old" ] && ! cmp -s "$new" "$old"; then
+            cp -P "$old" "$old.before-upgrade.$$" && mv "$old.before-upgrade.$$" "$old.before-upgrade"
+            cp "$new" "$old.$$" && chmod 755 "$old.$$" && mv "$old.$$" "$old"
+        fi
+    done
+}
+
+# In the manifest $1, puts the line "- $3" in the place of the flag $2.
+set_flag() {
+    while IFS= read -r line || [ -n "$line" ]; do
+        case $line in
+        *"- --$2="* | *"- \"--$2="*) ;;
+        *"- --name="*) printf '%s\n%s- %s\n' "$line" "${line%%-*}" "$3" ;;
+        *) printf '%s\n' "$line" ;;
+        esac
+    done <"$1" | rewrite "$1"
+}
+
+# In the manifest $1, replaces the image $2 by $3.
+set_image() {
+    while IFS= read -r line || [ -n "$line" ]; do
+        case $line in
+        *"image: "*"$2"*) printf '%s%s%s\n' "${line%%"$2"*}" "$3" "${line#*"$2"}" ;;
+        *) printf '%s\n' "$line" ;;
+        esac
+    done <"$1" | rewrite "$1"
+}
+
+rewrite() {
+    cp -p "$1" "$1.new"
+    cat >"$1.new"
+    mv "$1.new" "$1"
+}
+
+# Runs the command of etcd-tui after $1, also if the program $1 has the name etcd.
+as_etcd_tui() {
+    links=$(mktemp -d)
+    ln -s "$1" "$links/etcd-tui"
+    shift
+    status=0
+    "$links/etcd-tui" "$@" || status=$?
+    rm -r "$links"
+    return "$status"
+}
+
+# Prints those of the flags after $2 that the program $1 accepts and the program $2 does not.
+removed_flags() {
+    old=$1 new=$2
+    shift 2
+    for flag; do
+        if ! env -i "$new" --version "$flag" >/dev/null 2>&1 &&
+            env -i "$old" --version "$flag" >/dev/null 2>&1; then
+            printf 'removed %s\n' "${flag%%=*}"
+        fi
+    done
+}
+
+# Runs a command until it ends, or until our input does.
+follow() {
+    exec 3<&0
+    "$@" 2>&1 </dev/null &
+    pid=$!
+    { cat >/dev/null && kill "$pid"; } <&3 >/dev/null 2>&1 &
+    wait "$pid"
+}

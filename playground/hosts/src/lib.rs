@@ -1,0 +1,54 @@
+//! Reaches and controls members on other machines, through the user's own `ssh` and `kubectl`.
+//!
+//! ```text
+//! Reach     the route to the members' ports, and the shells of their hosts
+//!   Fleet   finds the Site of each member: its host, how it runs, its flags, its data
+//!     Task  what is done to one member; `commands` turns it into a script
+//! ```
+//!
+//! # Invariants
+//! - No child process outlives the program ([`child`]).
+//! - A script gets every name, path and URL as one quoted word.
+//! - A signal or a move follows a fresh look at the host, which must show this member's id.
+//! - Data is moved aside, never deleted.
+
+mod access;
+mod child;
+mod commands;
+mod fleet;
+mod inspect;
+mod kube;
+mod launch;
+mod logs;
+mod memory;
+mod perform;
+mod reach;
+mod shell;
+mod site;
+mod ssh;
+mod task;
+
+pub use access::{Access, Source};
+pub use commands::commands;
+pub use fleet::{Control, Fleet};
+pub use launch::Launch;
+pub use logs::Mirror;
+pub use memory::Memory;
+pub use perform::check_program_here;
+pub use reach::{Reach, Way};
+pub use site::{ControlKind, ControlSettings, Ids, Member, Process, Runs, Site};
+pub use task::{LogEnd, Outcome, Ran, Task};
+
+/// Why something could not be done on a host.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// ssh or kubectl did not get through, in their own words. A script that had begun goes on.
+    #[error("{0}")]
+    Route(String),
+    /// A command has failed, in its own words.
+    #[error("{0}")]
+    Failed(String),
+    /// Nothing was tried, because of this.
+    #[error("{0}")]
+    Refused(String),
+}

@@ -1,0 +1,86 @@
+//! What is remembered of a cluster between sessions, as a JSON file that only this user can read.
+//!
+//! A member that is down cannot say how it ran, and a cluster without a quorum may not say who its
+//! members are.
+//!
+//! Invariant: a file is replaced whole, and one of a later format is neither read nor replaced.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use protocol::LaterFormat;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+const FORMAT: u32 = 1;
+/// Longer names are cut, and told apart by a hash.
+const NAME_BYTES_MAX: usize = 80;
+
+#[derive(Serialize, Deserialize)]
+struct File<T> {
+    format: u32,
+    content: T,
+}
+
+#[derive(Clone, Debug)]
+pub struct Memory {
+    file: PathBuf,
+}
+
+impl Memory {
+    /// The file for `what` is known of the cluster with this title. Creates nothing.
+    pub fn new(state_directory: &Path, what: &str, title: &str) -> Self {
+        let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '-' };
+        let name: String = title.chars().map(plain).take(NAME_BYTES_MAX).collect();
+        let mut hash = flate2::Crc::new();
+        hash.update(title.as_bytes());
+        Self { file: state_directory.join(what).join(format!("{name}-{:08x}.json", hash.sum())) }
+    }
+
+    /// The default if there is no file, or a damaged one: all of it can be found again.
+    pub fn load<T: DeserializeOwned + Default>(&self) -> Result<T, LaterFormat> {
+        let bytes = fs::read(&self.file).unwrap_or_default();
+        let Ok(File { format, content }) = serde_json::from_slice(&bytes) else {
+            return Ok(T::default());
+        };
+        LaterFormat::check(&self.file, format, FORMAT)?;
+        Ok(serde_json::from_value(content).unwrap_or_default())
+    }
+
+    pub fn save<T: Serialize>(&self, content: &T) -> io::Result<()> {
+        self.load::<()>().map_err(io::Error::other)?;
+        let directory = self.file.parent().unwrap_or(Path::new("."));
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+        let mut new = tempfile::NamedTempFile::new_in(directory)?;
+        new.write_all(&serde_json::to_vec_pretty(&File { format: FORMAT, content })?)?;
+        new.as_file().sync_all()?;
+        new.persist(&self.file)?;
+        fs::File::open(directory)?.sync_all()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn titles_that_look_alike_have_files_of_their_own() {
+        let directory = tempfile::tempdir().unwrap();
+        let memory = |title| Memory::new(directory.path(), "hosts", title);
+        memory("ssh://a.b").save(&1).unwrap();
+        assert_eq!((memory("ssh://a.b").load(), memory("ssh://a-b").load()), (Ok(1), Ok(0)));
+    }
+
+    #[test]
+    fn a_later_format_is_left_untouched() {
+        let directory = tempfile::tempdir().unwrap();
+        let memory = Memory::new(directory.path(), "hosts", "prod");
+        memory.save(&1).unwrap();
+        let later = r#"{"format": 2, "content": 7}"#;
+        fs::write(&memory.file, later).unwrap();
+        assert!(memory.load::<u32>().is_err() && memory.save(&1).is_err());
+        assert_eq!(fs::read_to_string(&memory.file).unwrap(), later);
+    }
+}

@@ -1,0 +1,223 @@
+//! Carries out a task: looks at the host, verifies whose process and data are there, runs the script.
+//!
+//! Invariant: nothing is signalled or moved that shows the id of another member.
+
+use std::io::Read as _;
+
+use protocol::NodeAction;
+use text::shell::quote;
+
+use crate::commands::{self, copied_wal, script};
+use crate::shell::Shell;
+use crate::{Control as _, Error, Fleet, Ids, LogEnd, Outcome, Ran, Runs, Site, Task};
+
+/// The flags that a minor version of etcd has removed, for images, which cannot be asked.
+const REMOVED: [((u32, u32), &[&str]); 2] = [
+    ((3, 6), &["--enable-v2", "--experimental-enable-v2v3", "--proxy"]),
+    ((3, 7), &["--experimental-", "--discovery-fallback", "--discovery-proxy"]),
+];
+
+pub async fn perform(fleet: &Fleet, name: &str, task: &Task) -> Ran {
+    let mut commands = Vec::new();
+    let outcome = async {
+        let site = fleet.look(name, false).await?;
+        if is_done(&site, task) {
+            return Ok(Outcome::Done);
+        }
+        let listed: Vec<u64> =
+            fleet.sites().iter().filter(|it| it.is_listed).map(|it| it.member.id).collect();
+        refusal(&site, task, &listed).map_or(Ok(()), |why| Err(Error::Refused(why)))?;
+        commands = commands::commands(&site, task);
+        let outcome = run(&site, task).await;
+        if task.writes() {
+            // The site keeps the failure.
+            let _ = fleet.look(name, false).await;
+        }
+        outcome
+    };
+    let outcome = outcome.await;
+    Ran { commands, outcome }
+}
+
+/// Whose process it is, and whose data.
+fn owners(site: &Site) -> impl Iterator<Item = Ids> {
+    site.process.as_ref().and_then(|process| process.ids).into_iter().chain(site.data)
+}
+
+fn is_done(site: &Site, task: &Task) -> bool {
+    match task {
+        Task::Act(NodeAction::Start) => site.process.is_some(),
+        Task::Join { member, .. } => {
+            site.process.is_some() && owners(site).any(|it| it.member == *member)
+        }
+        _ => false,
+    }
+}
+
+/// Why a task is not carried out. `listed` are the ids of the present members.
+pub(crate) fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
+    let name = &site.name;
+    let foreign = |is_own: &dyn Fn(Ids) -> bool| {
+        let Ids { member, cluster, .. } = owners(site).find(|ids| !is_own(*ids))?;
+        let (host, directory) = (site.host(), site.launch.data_dir().unwrap_or_default());
+        Some(format!(
+            "{directory} on {host} belongs to member {member:x} of cluster {cluster:x}, not to {name}: nothing was touched"
+        ))
+    };
+    let not_its_own = || foreign(&|ids| ids.member == site.member.id);
+    let runs = || site.process.as_ref().map(|_| format!("{name} still runs: stop it first"));
+    match task {
+        Task::Act(action @ NodeAction::Start) => site.refusal(*action),
+        Task::Act(action @ NodeAction::Wipe) => {
+            site.refusal(*action).or_else(runs).or_else(not_its_own)
+        }
+        Task::Act(action @ (NodeAction::Stop | NodeAction::Restart)) => {
+            site.refusal(*action).or_else(not_its_own)
+        }
+        Task::Act(action) => site
+            .refusal(*action)
+            .or_else(not_its_own)
+            .or_else(|| site.process.is_none().then(|| format!("{name} is not running"))),
+        // After the loss of its disk, a member may have started under the id that it had first.
+        Task::Verify { cluster } => site.rebuild_refusal().or_else(|| {
+            foreign(&|ids| {
+                ids.member == site.member.id
+                    || ids.cluster == *cluster && !listed.contains(&ids.member)
+            })
+        }),
+        Task::MoveAside { cluster, member, .. } => site.rebuild_refusal().or_else(|| {
+            foreign(&|ids| {
+                ids.member == *member || ids.cluster == *cluster && !listed.contains(&ids.member)
+            })
+        }),
+        Task::Join { member, .. } => {
+            site.rebuild_refusal().or_else(|| foreign(&|ids| ids.member == *member)).or_else(runs)
+        }
+        Task::CheckProgram(_) | Task::Upgrade(_) => site.upgrade_refusal().or_else(not_its_own),
+        Task::ReadLog if site.data.is_none() => {
+            Some(format!("{name} has no log in its data directory"))
+        }
+        Task::ReadLog => not_its_own(),
+        Task::Prepare { .. } => site.rebuild_refusal().or_else(not_its_own),
+        Task::Copy { .. } => site.rebuild_refusal().or_else(runs).or_else(not_its_own),
+        // The script knows whether the data in place is the new one already.
+        Task::NewCluster { .. } => site.rebuild_refusal(),
+    }
+}
+
+async fn run(site: &Site, task: &Task) -> Result<Outcome, Error> {
+    let shell = Shell::at(site.ssh.as_ref())?;
+    let is_ours = site.data.is_some_and(|ids| ids.is_ours);
+    let lines = match (task, &site.runs) {
+        (Task::CheckProgram(image), Some(Runs::StaticPod { .. })) => {
+            return check_image(site, image);
+        }
+        (Task::CheckProgram(program), _) => return check_program(&shell, site, program).await,
+        (Task::ReadLog, _) if is_ours => return read_our_log(&shell, site).await,
+        (Task::ReadLog, _) => return read_log(&shell, site).await,
+        (Task::Prepare { snapshot, .. }, _) => {
+            let output =
+                shell.run_with(&script(site, task).join("\n"), snapshot.as_deref()).await?;
+            return Ok(Outcome::Prepared { raises_revision: output.ends_with(b"raises\n") });
+        }
+        (Task::NewCluster { work, is_from_snapshot: false }, Some(runs)) if !is_ours => {
+            let (before, wal_dir) = copied_wal(site, work);
+            let patch = summary(&shell, &before.join("\n"), wal_dir).await?.commit_record();
+            commands::new_cluster(site, runs, work, false, patch.as_ref())
+        }
+        _ => script(site, task),
+    };
+    if !lines.is_empty() {
+        shell.run(&lines.join("\n")).await?;
+    }
+    Ok(Outcome::Done)
+}
+
+/// Checks a program for a node of a local cluster.
+pub async fn check_program_here(site: &Site, program: &str) -> Result<Outcome, Error> {
+    check_program(&Shell::Here, site, program).await
+}
+
+async fn check_program(shell: &Shell, site: &Site, program: &str) -> Result<Outcome, Error> {
+    if !program.starts_with('/') {
+        return Err(Error::Refused(format!(
+            "{program} is not the full path of a program on {}",
+            site.host()
+        )));
+    }
+    let output = shell.run(&commands::check_script(site, program)).await?;
+    let output = String::from_utf8_lossy(&output);
+    let all = |start: &'static str| {
+        output.lines().filter_map(move |it| it.strip_prefix(start)).map(text::printable)
+    };
+    let not_etcd =
+        || Error::Refused(format!("{program} is not etcd: its --version says otherwise"));
+    let version = all("etcd Version: ").next().ok_or_else(not_etcd)?;
+    Ok(Outcome::Program { version, removed: all("removed ").collect() })
+}
+
+fn check_image(site: &Site, image: &str) -> Result<Outcome, Error> {
+    let tag = image.split('@').next().and_then(|it| it.rsplit_once(':')).map_or("", |(_, tag)| tag);
+    let version = tag.trim_start_matches('v').split('-').next().unwrap_or_default();
+    let numbers: Vec<u32> = version.split('.').map_while(|it| it.parse().ok()).collect();
+    let is_plain = image.chars().all(|c| c.is_ascii_alphanumeric() || "./:@-_".contains(c));
+    let (&[major, minor, _], true) = (&numbers[..], is_plain) else {
+        return Err(Error::Refused(format!(
+            "{} runs from an image: name one with its version, like etcd:3.7.4-0",
+            site.name
+        )));
+    };
+    let gone: Vec<&str> =
+        REMOVED.iter().filter(|it| it.0 <= (major, minor)).flat_map(|it| it.1).copied().collect();
+    let flags =
+        site.launch.settings().into_iter().filter_map(|it| Some(it.split_once('=')?.0.to_owned()));
+    let removed = flags.filter(|flag| gone.iter().any(|start| flag.starts_with(start))).collect();
+    Ok(Outcome::Program { version: version.to_owned(), removed })
+}
+
+/// Reads the last two segments of etcd's log. They are never written to the disk of this machine.
+async fn summary(shell: &Shell, before: &str, wal_dir: &str) -> Result<etcd_log::Summary, Error> {
+    let names = shell.run(&format!("{before}\nls {wal_dir} 2>/dev/null || true")).await?;
+    let names = String::from_utf8_lossy(&names).into_owned();
+    let mut names: Vec<&str> =
+        names.lines().filter(|it| etcd_log::SegmentName::parse(it).is_some()).collect();
+    names.sort_unstable();
+    let mut reader = etcd_log::Reader::default();
+    for name in &names[names.len().saturating_sub(2)..] {
+        let packed = shell.run(&format!("{before}\ngzip -1c <{wal_dir}/{name}")).await?;
+        let name = (*name).to_owned();
+        let read = tokio::task::spawn_blocking(move || {
+            // A segment has 64 MB, and one entry more.
+            let segment = flate2::read::GzDecoder::new(&packed[..]).take(1 << 30);
+            reader.read_segment(&name, segment, drop).map(|()| reader).map_err(|it| it.to_string())
+        });
+        reader = read.await.unwrap_or_else(|it| Err(it.to_string())).map_err(Error::Failed)?;
+    }
+    Ok(reader.finish())
+}
+
+async fn read_log(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
+    let log = summary(shell, "", &quote(&site.launch.wal_dir().unwrap_or_default())).await?;
+    match (&log.damage, log.tip()) {
+        (Some(damage), _) if !log.is_usable() => Err(Error::Failed(damage.to_string())),
+        (_, Some(tip)) => Ok(Outcome::Log(LogEnd { tip, commit: log.hard_state.commit })),
+        (_, None) => Err(Error::Failed("its log has no entry".to_owned())),
+    }
+}
+
+async fn read_our_log(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
+    let (program, directory) =
+        (quote(&site.launch.program), quote(&site.launch.data_dir().unwrap_or_default()));
+    // Its exit code tells of the directory, and the report has that, too.
+    let output =
+        shell.run(&format!("as_etcd_tui {program} doctor --json {directory} || true")).await?;
+    let report: serde_json::Value = serde_json::from_slice(&output).unwrap_or_default();
+    match ["last_term", "last_index", "commit"]
+        .map(|field| report["directories"][0][field].as_u64())
+    {
+        [Some(term), Some(index), Some(commit)] => {
+            Ok(Outcome::Log(LogEnd { tip: etcd_log::Tip::new(term, index), commit }))
+        }
+        _ => Err(Error::Failed(format!("`etcd-tui doctor {directory}` cannot read its log"))),
+    }
+}

@@ -1,0 +1,129 @@
+//! The route to a cluster's members.
+//!
+//! Invariant: a failure of ssh or kubectl is never passed on as a failure of a member.
+
+use std::io;
+use std::sync::Arc;
+
+use net::{DialError, DialStep, Route, Routing, Socket, SocketAddress, Url};
+use parking_lot::Mutex;
+
+use crate::Error;
+use crate::kube::Kube;
+use crate::ssh::{Destination, Master, NoTunnel};
+
+/// How the user has said that the members are reached.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Way {
+    /// They run on this machine.
+    Here,
+    /// Through the first of these hosts that answers.
+    Ssh(Vec<String>),
+    /// `CONTEXT[/NAMESPACE]`, and the labels of the pods.
+    Kube(String, Option<String>),
+}
+
+#[derive(Debug)]
+pub struct Reach {
+    /// The hosts that the user has named.
+    pub(crate) entries: Vec<String>,
+    /// Those, and the members' hosts that ssh reaches without them.
+    gateways: Mutex<Vec<Destination>>,
+    pub(crate) kube: Option<Arc<Kube>>,
+}
+
+impl Reach {
+    /// `known` are the sites of an earlier session: their hosts stand in for a host that is gone. With
+    /// `may_ask`, ssh can use the terminal if it does not get through without.
+    pub async fn open(way: &Way, known: &[crate::Site], may_ask: bool) -> Result<Arc<Self>, Error> {
+        let (entries, kube) = match way {
+            Way::Here => (Vec::new(), None),
+            Way::Ssh(hosts) => (hosts.clone(), None),
+            Way::Kube(place, labels) => {
+                (Vec::new(), Some(Arc::new(Kube::open(place, labels.as_deref()).await?)))
+            }
+        };
+        let gateways = Mutex::new(entries.iter().map(|host| Destination::named(host)).collect());
+        let reach = Self { entries, gateways, kube };
+        known.iter().filter_map(|site| site.ssh.as_ref()).for_each(|host| reach.add_gateway(host));
+        if let Some(first) = reach.entries.first()
+            && let Err(error) = reach.gateway().await
+        {
+            let first = Master::of(&Destination::named(first))?;
+            if may_ask { first.open_asking().await? } else { return Err(error) }
+        }
+        Ok(Arc::new(reach))
+    }
+
+    /// The route for a client; `None` if the members are reached directly.
+    pub fn route(self: &Arc<Self>) -> Option<Arc<dyn Route>> {
+        (self.kube.is_some() || !self.entries.is_empty()).then(|| self.clone() as Arc<dyn Route>)
+    }
+
+    pub(crate) fn add_gateway(&self, host: &Destination) {
+        let mut gateways = self.gateways.lock();
+        if host.via.is_none() && !gateways.is_empty() && !gateways.contains(host) {
+            gateways.push(host.clone());
+        }
+    }
+
+    /// The first host that answers, or why the first one does not.
+    async fn gateway(&self) -> Result<Arc<Master>, Error> {
+        let mut failure = None;
+        let gateways = self.gateways.lock().clone();
+        for gateway in gateways {
+            let master = Master::of(&gateway)?;
+            match master.trouble().await {
+                None => return Ok(master),
+                Some(error) => drop(failure.get_or_insert(error)),
+            }
+        }
+        Err(failure.unwrap_or_else(|| Error::Route("no host is named".to_owned())))
+    }
+
+    async fn tunnel(&self, url: &Url) -> Result<Socket, NoTunnel> {
+        let port = match &url.address {
+            SocketAddress::Tcp(address) => {
+                address.rsplit(':').next().and_then(|it| it.parse().ok())
+            }
+            SocketAddress::Unix(_) => None,
+        };
+        let no_port = || NoTunnel::Route(Error::Route("it carries no Unix sockets".to_owned()));
+        let port = port.ok_or_else(no_port)?;
+        let Some(kube) = self.kube.clone() else {
+            let master = self.gateway().await.map_err(NoTunnel::Route)?;
+            return master.tunnel(url.host(), port).await.map(Socket::Unix);
+        };
+        // A forward that is slow to start is there for the next attempt.
+        let opened = tokio::spawn(kube.tunnel(url.host().to_owned(), port)).await;
+        let stream = opened.map_err(|error| NoTunnel::Route(Error::Route(error.to_string())))??;
+        // It only delays small requests if it fails.
+        let _ = stream.set_nodelay(true);
+        Ok(Socket::Tcp(stream))
+    }
+}
+
+impl Route for Reach {
+    fn open(self: Arc<Self>, url: Url) -> Routing<Result<Socket, DialError>> {
+        Box::pin(async move {
+            self.tunnel(&url).await.map_err(|why| match why {
+                NoTunnel::Route(why) => {
+                    DialError { step: DialStep::Route, cause: io::Error::other(why) }
+                }
+                NoTunnel::Target(why) => {
+                    DialError { step: DialStep::Connect, cause: io::Error::other(why) }
+                }
+            })
+        })
+    }
+
+    fn trouble(self: Arc<Self>) -> Routing<Option<String>> {
+        Box::pin(async move {
+            let trouble = match &self.kube {
+                Some(kube) => kube.pods().await.err(),
+                None => self.gateway().await.err(),
+            };
+            trouble.map(|why| why.to_string())
+        })
+    }
+}

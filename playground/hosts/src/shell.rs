@@ -1,0 +1,127 @@
+//! Runs scripts on a host, or on this machine.
+//!
+//! The command line is always the same. The script comes as one line of base64 on standard input, so no
+//! login shell reads it, and one that is cut off does not run. A script that has begun runs to its end
+//! without us.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::Child;
+
+use crate::ssh::{Destination, Master};
+use crate::{Error, child};
+
+const READ_AND_RUN: &str = r#"read -r s && eval "$(printf %s "$s" | base64 -d)""#;
+/// The functions that scripts use.
+const FUNCTIONS: &str = include_str!("functions.sh");
+/// ssh's exit code for its own failures.
+const SSH_FAILED: i32 = 255;
+
+#[derive(Clone, Debug)]
+pub enum Shell {
+    /// With the rights of this user.
+    Here,
+    /// As root, if sudo needs no password.
+    Ssh(Arc<Master>),
+}
+
+impl Shell {
+    pub fn at(destination: Option<&Destination>) -> Result<Self, Error> {
+        destination.map_or(Ok(Self::Here), |it| Master::of(it).map(Self::Ssh))
+    }
+
+    /// Starts a script. The rest of its standard input is the caller's.
+    pub async fn spawn(&self, script: &str) -> Result<Child, Error> {
+        let mut command = match self {
+            Self::Here => {
+                let mut shell = child::command("/bin/sh")?;
+                shell.args(["-c", READ_AND_RUN]);
+                shell
+            }
+            Self::Ssh(master) => {
+                master.open().await?;
+                let choose = r#"[ "$(id -u)" = 0 ] || sudo -n true </dev/null 2>/dev/null && [ "$(id -u)" -gt 0 ] && exec sudo -n sh -c "$0"; exec sh -c "$0""#;
+                master.session(&format!("sh -c '{choose}' '{READ_AND_RUN}'"))?
+            }
+        };
+        let started = command.stdin(Stdio::piped()).spawn();
+        let mut child = started.map_err(|error| child::not_run("a shell", &error))?;
+        let line = STANDARD.encode(format!("{FUNCTIONS}\n{script}\n")) + "\n";
+        if let Some(input) = &mut child.stdin {
+            // If it has ended already, its exit code says why.
+            let _ = input.write_all(line.as_bytes()).await;
+        }
+        Ok(child)
+    }
+
+    /// Runs a script, and returns its output.
+    pub async fn run(&self, script: &str) -> Result<Vec<u8>, Error> {
+        self.run_with(script, None).await
+    }
+
+    /// The same, with a file of this machine as its input.
+    pub async fn run_with(&self, script: &str, file: Option<&Path>) -> Result<Vec<u8>, Error> {
+        let unreadable =
+            |file: &Path, error| Error::Refused(format!("cannot read {}: {error}", file.display()));
+        let file = match file {
+            Some(path) => {
+                Some(tokio::fs::File::open(path).await.map_err(|it| unreadable(path, it))?)
+            }
+            None => None,
+        };
+        // What a login script prints comes before the zero.
+        let mut child = self.spawn(&format!("printf '\\0'\n{script}")).await?;
+        let input = child.stdin.take();
+        let feed = async {
+            if let (Some(mut file), Some(mut input)) = (file, input) {
+                // The script checks what has arrived.
+                let _ = tokio::io::copy(&mut file, &mut input).await;
+            }
+        };
+        let (output, ()) = tokio::join!(child.wait_with_output(), feed);
+        let mut output = output.map_err(|error| child::not_run("a shell", &error))?;
+        match self {
+            _ if output.status.success() => {
+                let start = output.stdout.iter().position(|byte| *byte == 0);
+                Ok(output.stdout.split_off(start.map_or(0, |at| at + 1)))
+            }
+            Self::Ssh(master) if output.status.code().is_none_or(|code| code == SSH_FAILED) => {
+                let said = format!("ssh {}: {}", master.destination, child::last_words(&output));
+                Err(master.trouble().await.unwrap_or(Error::Route(said)))
+            }
+            _ => Err(Error::Failed(child::last_words(&output))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_script_ends_at_its_first_failure_and_says_why() {
+        let failed = Shell::Here.run("fail 'no such thing'; echo went on").await;
+        assert_eq!(failed, Err(Error::Failed("no such thing".into())));
+        assert!(Shell::Here.run("false; echo went on").await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_file_follows_the_script_on_its_input() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let bytes: Vec<u8> = (0..300_000u32).map(|it| it as u8).collect();
+        std::fs::write(file.path(), &bytes).unwrap();
+        assert_eq!(Shell::Here.run_with("cat", Some(file.path())).await.unwrap(), bytes);
+    }
+
+    #[tokio::test]
+    async fn a_process_with_another_start_time_is_not_the_same() {
+        let pid = std::process::id();
+        assert!(Shell::Here.run(&format!("same_process {pid} \"$(started {pid})\"")).await.is_ok());
+        assert!(Shell::Here.run(&format!("same_process {pid} 1")).await.is_err());
+    }
+}

@@ -1,0 +1,113 @@
+//! The user's `ssh`, with its configuration, agent, jump hosts and host keys.
+//!
+//! Invariant: of what a cluster says, only plain host names and addresses become arguments of ssh.
+
+mod master;
+mod mux;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::child;
+pub use master::{Master, NoTunnel};
+
+/// How ssh reaches a host.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Destination {
+    /// `[USER@]HOST`, whose section of the user's configuration applies.
+    pub host: String,
+    /// Another address, which is reached with the settings of `host`.
+    pub address: Option<String>,
+    pub port: Option<u16>,
+    /// The host through whose connection it is reached.
+    pub via: Option<String>,
+}
+
+impl fmt::Display for Destination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.address.as_ref().unwrap_or(&self.host))
+    }
+}
+
+/// Whether ssh and its `ProxyCommand` can take this for nothing but a host.
+fn is_plain_host(text: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c))
+}
+
+impl Destination {
+    pub fn named(host: &str) -> Self {
+        Self { host: host.to_owned(), address: None, port: None, via: None }
+    }
+
+    fn arguments(&self) -> Vec<String> {
+        let address = self.address.iter().map(|address| format!("-oHostName={address}"));
+        let port = self.port.iter().map(|port| format!("-p{port}"));
+        address.chain(port).chain(["--".to_owned(), self.host.clone()]).collect()
+    }
+}
+
+/// The settings with which ssh would connect to `host`.
+async fn settings(host: &str) -> BTreeMap<String, String> {
+    let Ok(mut ssh) = child::command("ssh") else { return BTreeMap::new() };
+    let output = ssh.args(["-G", "--", host]).output().await.map(|it| it.stdout);
+    let text = String::from_utf8_lossy(&output.unwrap_or_default()).into_owned();
+    let mut settings = BTreeMap::<String, String>::new();
+    for (name, value) in text.lines().filter_map(|line| line.split_once(' ')) {
+        settings.entry(name.to_owned()).or_default().push_str(value);
+    }
+    settings
+}
+
+/// Whether the user's configuration has a section that tells how to reach `host`.
+pub async fn is_configured(host: &str) -> bool {
+    if !is_plain_host(host) {
+        return false;
+    }
+    let (own, usual) = (settings(host).await, settings("unconfigured.invalid").await);
+    let differs = |name: &str| own.get(name) != usual.get(name);
+    own.get("hostname").is_some_and(|name| !name.eq_ignore_ascii_case(host))
+        || ["proxyjump", "proxycommand", "port", "user", "identityfile"].into_iter().any(differs)
+}
+
+/// The ways to the host with this address, the most promising first: as the user's configuration says,
+/// in the same way as a host that the user has named, or through that host.
+pub async fn ways_to(address: &str, entries: &[String]) -> Vec<Destination> {
+    if !is_plain_host(address) {
+        return Vec::new();
+    }
+    let mut ways = Vec::new();
+    if is_configured(address).await {
+        ways.push(Destination::named(address));
+    }
+    for entry in entries {
+        let settings = settings(entry).await;
+        let like = Destination { address: Some(address.to_owned()), ..Destination::named(entry) };
+        let through = Destination { via: Some(entry.clone()), ..like.clone() };
+        let has_jump = ["proxyjump", "proxycommand"].iter().any(|it| settings.contains_key(*it));
+        ways.extend(has_jump.then(|| like.clone()));
+        ways.push(through.clone());
+        if settings.get("port").is_some_and(|port| port != "22") {
+            ways.push(Destination { port: Some(22), ..through });
+        }
+        ways.extend((!has_jump).then_some(like));
+    }
+    ways
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_from_the_cluster_is_no_option_and_no_command() {
+        for host in ["10.0.0.1", "etcd-1.example.org", "fd00::1"] {
+            assert!(is_plain_host(host), "{host}");
+        }
+        for host in ["-oProxyCommand=x", "a;b", "$(x)", "a b", "a%h", "a'b", "root@a", ""] {
+            assert!(!is_plain_host(host), "{host}");
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! What can be done to one member on its host, and what comes of it.
+//!
+//! Each task can be repeated, also while an earlier attempt still runs. `work` names the directory of
+//! a plan, inside the member's data directory, which keeps the old data.
+
+use std::path::PathBuf;
+
+use protocol::NodeAction;
+
+use crate::Error;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Task {
+    /// `Wipe` moves the data aside.
+    Act(NodeAction),
+    /// Checks that it can be given other data, and that its process and its directory are its own.
+    Verify { cluster: u64 },
+    /// Stops it, and moves the data of this former member aside.
+    MoveAside { work: String, cluster: u64, member: u64 },
+    /// Starts it as the new member `member` of a cluster with these peers.
+    Join { work: String, member: u64, initial_cluster: String },
+    /// Finds the version of a program or an image, and the settings that it does not have.
+    CheckProgram(String),
+    /// Restarts it with this program or image.
+    Upgrade(String),
+    /// Reads where its log ends.
+    ReadLog,
+    /// Gets the programs and the room for a new cluster. A snapshot is sent and restored.
+    Prepare { work: String, snapshot: Option<PathBuf> },
+    /// Copies its data, while it is stopped.
+    Copy { work: String },
+    /// Makes it the only member of a new cluster, with the data of the copy or of the snapshot.
+    NewCluster { work: String, is_from_snapshot: bool },
+}
+
+impl Task {
+    /// Whether it changes the host.
+    pub fn writes(&self) -> bool {
+        !matches!(self, Self::Verify { .. } | Self::CheckProgram(_) | Self::ReadLog)
+    }
+
+    /// What it does to the member with this name, for the journal.
+    pub fn title(&self, name: &str) -> String {
+        match self {
+            Self::Act(action) => format!("{} {name}", action.as_str()),
+            Self::Verify { .. } => format!("verify {name}"),
+            Self::MoveAside { .. } => format!("stop {name} and move its data aside"),
+            Self::Join { .. } => format!("start {name} as a new member"),
+            Self::CheckProgram(program) => format!("check {program} for {name}"),
+            Self::Upgrade(program) => format!("restart {name} with {program}"),
+            Self::ReadLog => format!("read the log of {name}"),
+            Self::Prepare { .. } => format!("prepare {name} for a new cluster"),
+            Self::Copy { .. } => format!("copy the data of {name}"),
+            Self::NewCluster { .. } => format!("make a new cluster of {name}"),
+        }
+    }
+}
+
+/// The last entry of a member's log, and the last one that it knows to be committed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogEnd {
+    pub tip: etcd_log::Tip,
+    pub commit: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Done,
+    Log(LogEnd),
+    Program {
+        version: String,
+        removed: Vec<String>,
+    },
+    /// Whether the member's tools can raise the revision.
+    Prepared {
+        raises_revision: bool,
+    },
+}
+
+/// A task that was tried.
+#[derive(Clone, Debug)]
+pub struct Ran {
+    /// What was run for it.
+    pub commands: Vec<String>,
+    pub outcome: Result<Outcome, Error>,
+}

@@ -1,0 +1,66 @@
+//! The remote cluster of a drill.
+//!
+//! Invariant: a context that is saved as read-only is refused, whatever the flags say.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Failure, Wire};
+use drills::run::Supervisor;
+use futures::future::BoxFuture;
+use operations::remote::Remote;
+use playground::PlaygroundError;
+use protocol::{ClusterEvent, ClusterView, Request};
+use tokio::sync::mpsc;
+
+use crate::commands::target::Found;
+use crate::contexts::{Connection, Contexts};
+
+/// A drill measures elections, which take a second or two.
+const POLL_EVERY: Duration = Duration::from_millis(200);
+
+struct Staging(Arc<Remote>);
+
+impl std::fmt::Debug for Staging {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0.context.cluster)
+    }
+}
+
+pub async fn open(name: &str, write: bool) -> anyhow::Result<Arc<dyn Supervisor>> {
+    let refusal = match (Contexts::open()?.load(name)?.write, write) {
+        (false, _) => format!(
+            "{name} is saved as read-only: drills run only on a context that was added with --write"
+        ),
+        (true, false) => format!("drills kill and replace members of {name}: --write allows it"),
+        (true, true) => {
+            let remote =
+                Found::from(Connection::of_context(name).await?).controlled(POLL_EVERY).await?;
+            remote.mirror_logs();
+            return Ok(Arc::new(Staging(remote)));
+        }
+    };
+    Err(PlaygroundError::Usage(refusal).into())
+}
+
+impl Supervisor for Staging {
+    fn view(&self) -> BoxFuture<'_, Result<ClusterView, String>> {
+        Box::pin(std::future::ready(Ok(self.0.view())))
+    }
+
+    fn perform(&self, request: Request) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        // As with a supervisor, a request goes on if the drill is interrupted.
+        let remote = self.0.clone();
+        let done =
+            tokio::spawn(async move { remote.perform(request).await.map_err(|why| why.text) });
+        Box::pin(async { done.await.unwrap_or_else(|error| Err(error.to_string())) })
+    }
+
+    fn events(&self, _since: u64) -> BoxFuture<'_, Option<mpsc::Receiver<ClusterEvent>>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    fn wire(&self, url: &str) -> Result<Wire, Failure> {
+        self.0.context.pool.own_wire(url)
+    }
+}

@@ -1,0 +1,102 @@
+//! `rolling-restart`, `upgrade` and `recover`: the plans that work on every member's process.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use operations::plans::PlanKind;
+
+use super::plan::{self, PlanFlags};
+use super::target::{Found, Target};
+
+pub const GOES_ON: &str =
+    "the step that had begun runs to its end; the same command goes on from there";
+
+#[derive(Debug, Args)]
+#[command(after_help = plan::EXIT_CODES)]
+pub struct Rolling {
+    /// Saved context, local cluster, or client URLs
+    #[arg(value_name = "CLUSTER")]
+    pub name: Option<String>,
+    /// Begin at the first step, also if this plan was interrupted in the last 24 hours
+    #[arg(long)]
+    pub anew: bool,
+    #[command(flatten)]
+    pub flags: PlanFlags,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+#[derive(Debug, Args)]
+pub struct Upgrade {
+    /// The new etcd: its path on the hosts, an image for static pods, or its version if you install
+    /// it yourself
+    #[arg(long, value_name = "PATH|IMAGE|VERSION")]
+    pub to: String,
+    #[command(flatten)]
+    pub plan: Rolling,
+}
+
+#[derive(Debug, Args)]
+pub struct Recover {
+    /// The first member of the new cluster [default: the one with the newest data]
+    #[arg(long, value_name = "MEMBER")]
+    pub from: Option<String>,
+    /// Take the data from this snapshot file, on this machine
+    #[arg(long, value_name = "FILE")]
+    pub snapshot: Option<PathBuf>,
+    #[command(flatten)]
+    pub plan: Rolling,
+}
+
+impl Rolling {
+    async fn find(&self) -> anyhow::Result<Found> {
+        let found = match self.target.local_name(self.name.as_deref())? {
+            Some(name) => self.target.local(name).await?,
+            None => self.target.find(self.name.as_deref()).await?,
+        };
+        found.permits(self.flags.permission)?;
+        Ok(found)
+    }
+
+    async fn run(
+        &self,
+        found: &Found,
+        kind: PlanKind,
+        setting: Option<&str>,
+    ) -> anyhow::Result<ExitCode> {
+        let plan = plan::open(found, &kind, setting, self.anew).await?;
+        plan::run(plan, &found.title, self.flags, GOES_ON).await
+    }
+}
+
+pub async fn rolling_restart(arguments: &Rolling) -> anyhow::Result<ExitCode> {
+    arguments.run(&arguments.find().await?, PlanKind::RollingRestart, None).await
+}
+
+pub async fn upgrade(arguments: &Upgrade) -> anyhow::Result<ExitCode> {
+    let (found, mut to) = (arguments.plan.find().await?, arguments.to.clone());
+    if found.view.is_some() {
+        to = std::path::absolute(&to)?.display().to_string();
+    }
+    arguments.plan.run(&found, PlanKind::Upgrade, Some(&to)).await
+}
+
+pub async fn recover(arguments: &Recover) -> anyhow::Result<ExitCode> {
+    let found = arguments.plan.find().await?;
+    if found.view.is_some() {
+        let name = &found.title;
+        bail!(
+            "{name} is a local cluster: {} starts its nodes, and `etcd-tui restore` takes a snapshot",
+            advice::start("all", name)
+        );
+    }
+    let file = arguments.snapshot.as_ref().map(|file| {
+        std::fs::canonicalize(file).with_context(|| format!("cannot read {}", file.display()))
+    });
+    let file = file.transpose()?.map(|file| file.display().to_string());
+    let setting: Vec<String> = file.into_iter().chain(arguments.from.clone()).collect();
+    let setting = Some(setting.join(" on ")).filter(|it| !it.is_empty());
+    arguments.plan.run(&found, PlanKind::Recover, setting.as_deref()).await
+}

@@ -1,0 +1,152 @@
+//! Members that are plain processes on this machine, and local clusters.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
+use crate::column;
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use crate::support::load::{self, Load};
+use crate::support::machine::{self, Machine};
+use crate::support::tools::{self, Engine};
+
+/// A cluster that is saved as the context `staging`.
+struct Staging {
+    machine: Machine,
+    cluster: Cluster,
+}
+
+impl Staging {
+    fn start(machine: Machine, engine: Engine, variables: &[(&str, &str)]) -> Self {
+        let mut cluster = Cluster::prepare(engine, 3, &[]);
+        cluster.environment = variables.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
+        (0..3).for_each(|index| cluster.spawn(index));
+        cluster.nodes.iter_mut().for_each(|node| node.wait_healthy());
+        machine.ok(&["context", "add", "staging", &cluster.endpoints().join(","), "--control=commands", "--write"]);
+        Self { machine, cluster }
+    }
+
+    fn run(&self, words: &str) -> (i32, String) {
+        let words: Vec<&str> = words.split(' ').chain(["--context=staging"]).collect();
+        self.machine.run(&words)
+    }
+
+    fn says(&self, status: i32, words: &str, text: &str) -> String {
+        let (actual, said) = self.run(words);
+        assert!(actual == status && said.contains(text), "{words}: {actual}: {said}");
+        said
+    }
+
+    fn column(&self, field: &str) -> Vec<String> {
+        column(&self.machine.ok(&["ps", "staging", "--json"]), field)
+    }
+}
+
+impl Drop for Staging {
+    /// Those that the program has started are no children of the test.
+    fn drop(&mut self) {
+        for node in &self.cluster.nodes {
+            let directory = node.directory.to_string_lossy().into_owned();
+            for entry in std::fs::read_dir("/proc").unwrap().flatten() {
+                let command = std::fs::read(entry.path().join("cmdline")).unwrap_or_default();
+                if let (true, Ok(pid)) = (String::from_utf8_lossy(&command).contains(&directory), entry.file_name().to_string_lossy().parse()) {
+                    machine::kill(pid);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn drills_run_on_a_staging_cluster_or_say_why_not() {
+    let staging = Staging::start(Machine::alone(), Engine::Ours, &[]);
+    let before = staging.column("member_id");
+    staging.says(2, "drill run kill-leader", "--write");
+    let said = staging.says(0, "drill run kill-leader replace-dead partition-leader --write --ci", "2 passed");
+    assert!(said.contains("only a local cluster has"), "{said}");
+    assert_eq!(staging.column("member_id").iter().filter(|id| before.contains(id)).count(), 2);
+    let url = &staging.cluster.endpoints()[0];
+    staging.machine.ok(&["context", "add", "prod", url, "--control=commands"]);
+    let refused = staging.machine.fails(2, &["drill", "run", "kill-leader", "--context=prod", "--write"]);
+    assert!(refused.contains("read-only"), "{refused}");
+}
+
+#[test]
+fn a_quorum_comes_back_by_a_start_or_from_a_snapshot() {
+    let mut staging = Staging::start(Machine::new(), Engine::Ours, &[]);
+    staging.cluster.client(0).put("kept", "1").unwrap();
+    let file = staging.machine.home.path().join("monday.db").display().to_string();
+    staging.says(0, &format!("snapshot save {file}"), "saved");
+    staging.cluster.client(0).put("lost", "1").unwrap();
+    staging.says(2, "kill n1", "--write");
+    staging.says(1, "kill n1,n2 --write", "writes stop; --force");
+    staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
+    let said = staging.says(0, "recover --write", "the quorum is back");
+    assert!(said.contains("stop all members: not needed"), "{said}");
+
+    staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
+    for node in &mut staging.cluster.nodes[..2] {
+        node.kill();
+        std::fs::remove_dir_all(&node.directory).unwrap();
+    }
+    staging.says(1, "recover --write", "n3 has the newest data");
+    staging.says(0, &format!("recover --write --force --snapshot {file} --from n2"), "add n3 to it: it serves");
+    let client = staging.cluster.client(2);
+    assert_eq!([client.get("kept", false), client.get("lost", false)], [Ok(Some("1".into())), Ok(None)]);
+    assert!(client.put("new", "").unwrap() > 1_000_000_000);
+    let kept = std::fs::read_dir(&staging.cluster.nodes[2].directory).unwrap().flatten();
+    assert_eq!(kept.filter(|it| it.path().join("member/wal").exists()).count(), 1, "the old data of n3");
+}
+
+#[test]
+fn an_upgrade_is_checked_first_and_loses_no_write() {
+    let programs = [Engine::Etcd34, Engine::Etcd35, Engine::Etcd37].map(Engine::program);
+    if !tools::has_etcd37() || !tools::are_there(programs.clone()) {
+        return;
+    }
+    let to = |at: usize| format!("upgrade --write --to {}", programs[at].as_ref().unwrap().display());
+    let with_removed_flag = Staging::start(Machine::new(), Engine::Etcd34, &[("ETCD_DEBUG", "false")]);
+    with_removed_flag.says(1, &to(1), "has --debug, which etcd 3.5.1 has removed");
+    drop(with_removed_flag);
+
+    let staging = Staging::start(Machine::new(), Engine::Etcd34, &[("GOGC", "77")]);
+    staging.says(1, &to(2), "upgrade to 3.5 first");
+    let load = Load::start(&staging.cluster.endpoints(), 1);
+    let said = staging.says(0, &to(1), "verified");
+    load::assert_kept(&staging.cluster.client(0), &load.stop());
+    assert_eq!(staging.column("version"), ["3.5.1"; 3], "{said}");
+    let variables = std::fs::read(format!("/proc/{}/environ", staging.column("pid")[0])).unwrap();
+    assert!(String::from_utf8_lossy(&variables).contains("GOGC=77"));
+}
+
+#[test]
+fn without_control_a_plan_prints_the_commands_and_notices_them() {
+    let (machine, mut cluster) = (Machine::new(), Cluster::start(Engine::Ours, 3, &[]));
+    let leader = cluster.nodes[cluster.leader()].name.clone();
+    let mut plan = machine.command(&["rolling-restart", &cluster.endpoints().join(","), "--write"]);
+    let mut plan = plan.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut order = Vec::new();
+    for line in BufReader::new(plan.stderr.take().unwrap()).lines().map(Result::unwrap) {
+        let Some(index) = (0..3).find(|it| line.contains(&format!("On the host of n{},", it + 1))) else { continue };
+        eventually("another leader", || (cluster.leader() != index).then_some(()).ok_or(line.clone()));
+        cluster.nodes[index].stop();
+        cluster.restart(index);
+        order.push(cluster.nodes[index].name.clone());
+    }
+    assert!(plan.wait().unwrap().success());
+    assert_eq!((order.len(), order.last()), (3, Some(&leader)));
+}
+
+#[test]
+fn an_upgrade_is_rehearsed_on_a_local_cluster() {
+    let programs = [Engine::Etcd34, Engine::Etcd35].map(Engine::program);
+    if !tools::are_there(programs.clone()) {
+        return;
+    }
+    let ([old, new], machine) = (programs.map(|it| it.unwrap().display().to_string()), Machine::new());
+    machine.ok(&["up", "-d", "--etcd-bin", &old]);
+    machine.ok(&["upgrade", "--to", &new]);
+    machine.ok(&["down"]);
+    machine.ok(&["up", "-d"]);
+    assert_eq!(column(&machine.ok(&["ps", "--json"]), "version"), ["3.5.1"; 3]);
+}

@@ -1,0 +1,117 @@
+//! A remote cluster in the supervisor's vocabulary: what its hosts show, and what its members answer.
+//!
+//! Invariant: a process is down only if its host says so. A host that does not answer says nothing.
+
+use hosts::{Runs, Site};
+use protocol::view::HostView;
+use protocol::{Capability, ClusterView, NodeAction, NodeState, NodeView, Role};
+
+use super::Cluster;
+use super::member_row::MemberRow;
+
+fn host_view(site: &Site) -> HostView {
+    let of_actions = NodeAction::ALL.map(|action| (action.as_str(), site.refusal(action)));
+    let refusals = of_actions.into_iter().chain([("replace", site.rebuild_refusal())]);
+    HostView {
+        name: site.host(),
+        runs: site.runs.as_ref().map(Runs::to_string).unwrap_or_default(),
+        refusals: refusals.filter_map(|(action, why)| Some((action.to_owned(), why?))).collect(),
+    }
+}
+
+fn node(site: &Site, row: Option<&MemberRow>) -> NodeView {
+    let answers = row.is_some_and(|row| row.status.is_some() && row.failure.is_none());
+    let state = match (site.known(), &site.process) {
+        (Ok(_), Some(process)) if process.is_paused => NodeState::Paused,
+        (Ok(_), Some(_)) => NodeState::Running,
+        _ if !site.is_listed => NodeState::Removed,
+        (Ok(_), None) => NodeState::Stopped,
+        (Err(_), _) if answers => NodeState::Running,
+        (Err(_), _) => NodeState::Unknown,
+    };
+    let serving = row.filter(|_| answers && state == NodeState::Running);
+    let status = serving.and_then(|row| row.status.as_ref());
+    let is_led = status.is_some_and(|status| status.leader != 0);
+    let advertised = site.member.client_urls.first().cloned();
+    NodeView {
+        pid: site.process.as_ref().and_then(|process| process.pid),
+        client_url: row.and_then(|row| row.endpoint.clone()).or(advertised).unwrap_or_default(),
+        peer_url: site.member.peer_urls.first().cloned().unwrap_or_default(),
+        member_id: Some(site.member.id).filter(|id| *id != 0),
+        term: status.map(|it| it.term),
+        applied_index: status.map(|it| it.applied_index),
+        commit_index: status.map(|it| it.commit_index),
+        db_size: status.map(|it| it.db_size),
+        db_size_in_use: status.map(|it| it.db_in_use),
+        revision: status.map(|it| it.revision),
+        version: status.map(|it| it.version.clone()),
+        cluster_id: status.map(|it| it.cluster_id),
+        cut_off: serving.is_some_and(|row| row.cut_off),
+        why: site.seen.clone().and_then(Result::err),
+        host: Some(host_view(site)),
+        ..NodeView::new(
+            &site.name,
+            state,
+            serving.filter(|_| is_led).map_or(Role::Unknown, |row| row.role),
+        )
+    }
+}
+
+/// A capability that needs these actions on every node.
+fn capability(nodes: &[NodeView], name: &str, actions: &[&str]) -> Capability {
+    let mut refusals =
+        nodes.iter().flat_map(|node| actions.iter().filter_map(|it| node.refusal(it)));
+    let reason = refusals.next().cloned().unwrap_or_default();
+    Capability { name: name.to_owned(), available: reason.is_empty(), reason }
+}
+
+impl Cluster {
+    /// The view of its sites. It has no health, so that whoever gets it goes by their own answers.
+    pub fn view_of_hosts(&self, title: &str) -> ClusterView {
+        let rows = self.rows();
+        // A member that was removed in this session stays, so that it can be replaced.
+        let is_shown = |site: &&Site| site.is_watched() || self.view.node(&site.name).is_some();
+        let of_site =
+            |site: &Site| node(site, rows.iter().find(|row| row.id == Some(site.member.id)));
+        let nodes: Vec<NodeView> = self.sites.iter().filter(is_shown).map(of_site).collect();
+        let is_ours = self.sites.iter().any(|site| site.data.is_some_and(|ids| ids.is_ours));
+        let capabilities = vec![
+            capability(&nodes, "proc.kill", &["kill", "stop", "start"]),
+            capability(&nodes, "proc.pause", &["pause", "resume"]),
+            capability(&nodes, "learner", &["replace"]),
+        ];
+        let engine = if is_ours { "builtin" } else { "etcd" }.to_owned();
+        ClusterView {
+            cluster: title.to_owned(),
+            engine,
+            nodes,
+            capabilities,
+            ..ClusterView::default()
+        }
+    }
+
+    /// The supervisor's view with the health that follows from the members' answers.
+    pub fn judged_view(&self) -> ClusterView {
+        let (health, voters) = (self.health(), self.voters());
+        let (serving, voters) = (voters.healthy, voters.total);
+        ClusterView {
+            health: health.state,
+            reason: health.reason,
+            voters,
+            serving,
+            ..self.view.clone()
+        }
+    }
+}
+
+/// A member as its host knows it.
+pub fn on_host(member: &client::members::Member) -> hosts::Member {
+    let client::members::Member { id, name, peer_urls, client_urls, learner } = member.clone();
+    hosts::Member { id, name, peer_urls, client_urls, is_learner: learner }
+}
+
+/// The reverse.
+pub fn as_listed(member: &hosts::Member) -> client::members::Member {
+    let hosts::Member { id, name, peer_urls, client_urls, is_learner } = member.clone();
+    client::members::Member { id, name, peer_urls, client_urls, learner: is_learner }
+}

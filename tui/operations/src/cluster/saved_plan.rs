@@ -1,0 +1,121 @@
+//! A plan that has begun and not ended, as it is kept on disk. With it, a later session goes on.
+//!
+//! Invariant: it is saved before each step begins, and a step can be repeated.
+
+use std::path::PathBuf;
+
+use hosts::Member;
+use serde::{Deserialize, Serialize};
+
+use super::Cluster;
+
+/// After this time, the cluster may have been mended in another way.
+pub const KEPT_FOR_MS: u64 = 24 * 60 * 60 * 1_000;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedPlan {
+    pub title: String,
+    pub unix_ms: u64,
+    pub choices: Choices,
+    /// How each step has ended, if it has.
+    pub steps: Vec<Option<Ending>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ending {
+    Done(String),
+    LeftOut(String),
+}
+
+/// All that the steps of a plan follow from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Choices {
+    Replace(Replacement),
+    Roll(Rolling),
+    Recover(Recovery),
+}
+
+/// A member that is replaced on its own host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replacement {
+    /// The name of its site.
+    pub name: String,
+    pub old: Member,
+    pub cluster: u64,
+    /// The directory of the plan on the host.
+    pub work: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rolling {
+    /// Name and id of each member, the leader last.
+    pub order: Vec<(String, u64)>,
+    /// The program or the image of an upgrade; empty until the user has named it.
+    pub program: Option<String>,
+    /// Its version, once it was checked.
+    pub version: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recovery {
+    /// The members of the old cluster, by name.
+    pub members: Vec<(String, Member)>,
+    /// The id of the old cluster; 0 until it is known.
+    pub cluster: u64,
+    pub work: String,
+    /// The member that the user has chosen, and the snapshot that takes the place of its data.
+    pub wanted: Option<String>,
+    pub snapshot: Option<PathBuf>,
+    /// The first member of the new cluster, once the survivors were compared.
+    pub source: Option<String>,
+    /// What the comparison has found, a sentence for each member and one about the loss.
+    pub findings: Vec<String>,
+    /// Whether the members were told to stop. From then on, the plan is needed whatever answers.
+    pub has_begun: bool,
+}
+
+impl Choices {
+    /// The sites that it is to make members again.
+    pub fn names(&self) -> Vec<String> {
+        match self {
+            Self::Replace(replacement) => vec![replacement.name.clone()],
+            Self::Roll(_) => Vec::new(),
+            Self::Recover(recovery) => recovery.members.iter().map(|it| it.0.clone()).collect(),
+        }
+    }
+
+    /// Whether both are about the same, so that the later one takes the place of the earlier one.
+    pub fn is_like(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Replace(one), Self::Replace(other)) => one.name == other.name,
+            (Self::Roll(one), Self::Roll(other)) => {
+                one.program.is_some() == other.program.is_some()
+            }
+            (Self::Recover(_), Self::Recover(_)) => true,
+            _ => false,
+        }
+    }
+}
+
+impl Cluster {
+    /// Whether a plan is putting a new cluster in the place of this one.
+    pub fn is_recovering(&self) -> bool {
+        self.saved_plans
+            .iter()
+            .any(|plan| matches!(&plan.choices, Choices::Recover(it) if it.has_begun))
+    }
+
+    /// Takes a plan's progress. One that has ended is forgotten.
+    pub fn keep_plan(&mut self, plan: SavedPlan) {
+        keep(&mut self.saved_plans, plan);
+    }
+}
+
+pub fn keep(plans: &mut Vec<SavedPlan>, plan: SavedPlan) {
+    // A recovery outdates all others.
+    let is_recovery = matches!(&plan.choices, Choices::Recover(it) if it.has_begun);
+    plans.retain(|other| !other.choices.is_like(&plan.choices) && !is_recovery);
+    plans.extend(plan.steps.contains(&None).then_some(plan));
+}

@@ -1,0 +1,160 @@
+//! The steps that make a new member on the host of an old one, with the same flags.
+
+use hosts::Task;
+
+use super::{Newcomer, start_command};
+use crate::cluster::quorum::{self, Consequence, Severity};
+use crate::cluster::saved_plan::Replacement;
+use crate::plans::on_host::{self, answered_since, has_ended};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::time::Now;
+
+/// After this time, a process that runs is enough. Its client URL may not be reached from here.
+const ANSWERS_WITHIN_MS: u64 = 60_000;
+
+fn harmless(sentence: impl Into<String>) -> Check {
+    Check::Ready(Consequence::new(Severity::Harmless, sentence))
+}
+
+/// Finds out all that can go wrong on the host, before the member is removed.
+#[derive(Debug)]
+pub struct Verify(pub Replacement);
+
+impl Step for Verify {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("read how {} runs", self.0.name)
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        let is_listed = seen.cluster.members.iter().any(|member| member.id == self.0.old.id);
+        match quorum::removal(seen.cluster.voters(), seen.cluster.target(self.0.old.id)) {
+            effect if is_listed && effect.severity == Severity::Refused => {
+                Check::Blocked(effect.sentence)
+            }
+            _ => harmless("checks that the process and the directory on its host are its own"),
+        }
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let (name, task) = (&self.0.name, Task::Verify { cluster: self.0.cluster });
+        let site = context.seen.cluster.site(name);
+        let found = site.and_then(|it| Some(format!("{} on {}", it.runs.as_ref()?, it.host())));
+        on_host::ask(context, event, name, task, "looking at its host")
+            .map_or_else(|next| next, |_| Next::Done(found.unwrap_or_default()))
+    }
+
+    fn writes(&self) -> bool {
+        false
+    }
+}
+
+/// Stops the old member, and moves its data aside.
+#[derive(Debug)]
+pub struct MoveAside(pub Replacement, pub Newcomer);
+
+impl MoveAside {
+    fn task(&self) -> Task {
+        let Replacement { work, cluster, old, .. } = self.0.clone();
+        Task::MoveAside { work, cluster, member: old.id }
+    }
+
+    fn place(&self, seen: &Situation<'_>) -> String {
+        let data = seen.cluster.site(&self.0.name).and_then(|site| site.launch.data_dir());
+        format!("{}/{}", data.unwrap_or_default(), self.0.work)
+    }
+}
+
+impl Step for MoveAside {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("stop {} and move its data aside", self.0.name)
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        match self.1.find(seen) {
+            Some(_) => Check::Done("the new member has its place".to_owned()),
+            None if seen.cluster.members.iter().any(|it| it.id == self.0.old.id) => {
+                Check::Blocked("it is to be removed first".to_owned())
+            }
+            None => harmless(format!("its data is kept in {}", self.place(seen))),
+        }
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        on_host::commands(seen, &self.0.name, &self.task())
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let done = Next::Done(format!("what it had is in {}", self.place(context.seen)));
+        on_host::ask(context, event, &self.0.name, self.task(), "stopping it")
+            .map_or_else(|next| next, |_| done)
+    }
+}
+
+/// Starts the new member, and waits until it has the data.
+#[derive(Debug)]
+pub struct Join {
+    replacement: Replacement,
+    new: Newcomer,
+    started: Option<Now>,
+}
+
+impl Join {
+    pub fn new(replacement: Replacement, new: Newcomer) -> Self {
+        Self { replacement, new, started: None }
+    }
+
+    fn task(&self, seen: &Situation<'_>) -> Task {
+        let Replacement { name, work, .. } = self.replacement.clone();
+        // The process goes by the name in its own flags.
+        let own = seen.cluster.site(&name).map_or(name, |site| site.launch.name());
+        let new = Newcomer { name: own, ..self.new.clone() };
+        let member = new.find(seen).map_or(0, |member| member.id);
+        Task::Join { work, member, initial_cluster: start_command::initial_cluster(&new, seen) }
+    }
+}
+
+impl Step for Join {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("start {} with the flags of the old one", self.replacement.name)
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        match self.new.find(seen) {
+            Some(member) if !member.learner => Check::Done("it has joined".to_owned()),
+            _ => harmless("it gets all data from the leader"),
+        }
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        on_host::commands(seen, &self.replacement.name, &self.task(seen))
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let (seen, name) = (context.seen, &self.replacement.name);
+        let Some(member) = self.new.find(seen) else {
+            return Next::Failed("it is to be added first".to_owned());
+        };
+        let started = match self.started.filter(|_| event != Event::Started) {
+            Some(started) => started,
+            None => {
+                self.started = None;
+                match on_host::ask(context, event, name, self.task(seen), "it gets the data") {
+                    Ok(_) => *self.started.insert(seen.now),
+                    Err(next) => return next,
+                }
+            }
+        };
+        let runs = seen.cluster.site(name).is_some_and(|site| site.process.is_some());
+        let is_back = answered_since(seen, member.id, started).is_some()
+            || runs && seen.now.since(started) > ANSWERS_WITHIN_MS;
+        match is_back && !member.name.is_empty() {
+            true => Next::Done("it has joined".to_owned()),
+            false => has_ended(seen, name, started)
+                .unwrap_or(Next::Wait("waiting for its answer".to_owned())),
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! The step of a recovery that makes an old member a member of the new cluster, with empty data.
+
+use hosts::Member;
+
+use super::{Shared, is_controlled};
+use crate::cluster::quorum::Severity;
+use crate::cluster::saved_plan::{Recovery, Replacement};
+use crate::plans::members::rebuild;
+use crate::plans::sequence::Sequence;
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+
+#[derive(Debug)]
+pub struct Rejoin {
+    shared: Shared,
+    name: String,
+    sequence: Sequence,
+}
+
+impl Rejoin {
+    pub fn new(shared: Shared, name: String) -> Self {
+        Self { shared, name, sequence: Sequence::new(Vec::new()) }
+    }
+
+    fn steps(&self, seen: &Situation<'_>) -> Sequence {
+        let Recovery { members, cluster, work, .. } = self.shared.get();
+        let old: Option<Member> = members.into_iter().find(|it| it.0 == self.name).map(|it| it.1);
+        let replacement =
+            Replacement { name: self.name.clone(), old: old.unwrap_or_default(), cluster, work };
+        Sequence::new(rebuild(&replacement, is_controlled(seen, &self.name)))
+    }
+}
+
+impl Step for Rejoin {
+    fn needs_user(&self, seen: &Situation<'_>) -> bool {
+        !is_controlled(seen, &self.name)
+    }
+
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("add {} to it", self.name)
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        let Recovery { source, has_begun, .. } = self.shared.get();
+        let has_hosts = source.as_ref().is_some_and(|source| is_controlled(seen, source));
+        match seen.cluster.site(&self.name).and_then(hosts::Site::rebuild_refusal) {
+            _ if source.as_ref() == Some(&self.name) => {
+                Check::Done("it is the first member".to_owned())
+            }
+            // Without a route, every host seems to be gone.
+            Some(why) if has_begun && has_hosts && !seen.cluster.has_quorum() => {
+                Check::Blocked(why)
+            }
+            Some(why) if has_hosts => {
+                Check::LeftOut(format!("{why}; add a member when there is a machine for it"))
+            }
+            _ => self.shared.check(
+                seen,
+                Severity::Harmless,
+                "its old data is moved aside; it gets all data anew",
+            ),
+        }
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        match self.check(seen) {
+            Check::Ready(_) => self.steps(seen).commands(seen),
+            _ => Vec::new(),
+        }
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        if event == Event::Started {
+            let old = self.shared.get().cluster;
+            if !context.seen.cluster.answers().any(|status| status.cluster_id != old) {
+                return Next::Failed("the new cluster does not answer".to_owned());
+            }
+            self.sequence = self.steps(context.seen);
+        }
+        self.sequence.next(context, event)
+    }
+}

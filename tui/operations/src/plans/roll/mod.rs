@@ -1,0 +1,107 @@
+//! The plan that restarts one member after the other, for an upgrade with another program.
+//!
+//! Invariant: a member is stopped only when the one before it has answered a linearizable read.
+
+mod checks;
+mod restart;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::step::{Plan, Situation, Step};
+use crate::cluster::saved_plan::{Choices, Rolling};
+use crate::level::Level;
+use checks::{CheckProgram, Snapshot};
+use restart::Turn;
+
+/// What the steps of one plan share.
+type Shared = Arc<Mutex<Rolling>>;
+
+#[derive(Debug)]
+pub struct Roll(Shared);
+
+fn anew(seen: &Situation<'_>, program: Option<String>) -> Rolling {
+    let leader = seen.cluster.leader().map(|(id, _)| id);
+    let rows = seen.cluster.rows().into_iter().filter(|row| row.named);
+    let members = rows.filter(|row| seen.cluster.members.iter().any(|it| Some(it.id) == row.id));
+    let mut order: Vec<(String, u64)> =
+        members.filter_map(|row| Some((row.name, row.id?))).collect();
+    order.sort_by_key(|(_, id)| Some(*id) == leader);
+    Rolling { order, program, version: None }
+}
+
+impl Roll {
+    pub fn new(seen: &Situation<'_>, is_upgrade: bool) -> Self {
+        let saved = seen.cluster.saved_plans.iter().find_map(|plan| match &plan.choices {
+            Choices::Roll(rolling) if rolling.program.is_some() == is_upgrade => {
+                Some(rolling.clone())
+            }
+            _ => None,
+        });
+        Self(Arc::new(Mutex::new(
+            saved.unwrap_or_else(|| anew(seen, is_upgrade.then(String::new))),
+        )))
+    }
+}
+
+impl Plan for Roll {
+    fn title(&self, seen: &Situation<'_>) -> String {
+        match self.0.lock().program {
+            Some(_) => format!("Upgrade {}", seen.title),
+            None => format!("Restart the members of {} in turn", seen.title),
+        }
+    }
+
+    fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
+        let mut versions: Vec<&str> =
+            seen.cluster.answers().map(|it| it.version.as_str()).collect();
+        versions.sort_unstable();
+        versions.dedup();
+        let voters = seen.cluster.voters();
+        let level = if voters.spare() > 0 { Level::Good } else { Level::Warn };
+        let versions = text::printable(&versions.join(" and "));
+        vec![(
+            level,
+            format!(
+                "Now {} of {} voters serve, with etcd {versions}.",
+                voters.healthy, voters.total
+            ),
+        )]
+    }
+
+    fn steps(&self, _seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
+        let Rolling { order, program, .. } = self.0.lock().clone();
+        let mut steps: Vec<Box<dyn Step>> = Vec::new();
+        if program.is_some() {
+            steps.push(Box::new(CheckProgram::new(self.0.clone())));
+            steps.push(Box::new(Snapshot));
+        }
+        let turn = |(name, id)| Box::new(Turn::new(name, id, self.0.clone())) as Box<dyn Step>;
+        steps.extend(order.into_iter().map(turn));
+        steps
+    }
+
+    fn choices(&self) -> Option<Choices> {
+        Some(Choices::Roll(self.0.lock().clone()))
+    }
+
+    fn setting(&self, seen: &Situation<'_>) -> Option<(&'static str, String)> {
+        let name = match seen.cluster.sites.iter().find_map(|site| site.runs.as_ref()) {
+            None => "new version",
+            Some(hosts::Runs::StaticPod { .. }) => "new image",
+            Some(_) => "new etcd (its path on the hosts)",
+        };
+        Some((name, self.0.lock().program.clone()?))
+    }
+
+    fn set(&mut self, seen: &Situation<'_>, text: &str) -> Result<(), String> {
+        let program = Some(text.trim().to_owned()).filter(|it| !it.is_empty());
+        let program = program.ok_or("name the new program, image or version")?;
+        let mut rolling = self.0.lock();
+        if rolling.program.as_ref() != Some(&program) {
+            *rolling = anew(seen, Some(program));
+        }
+        Ok(())
+    }
+}

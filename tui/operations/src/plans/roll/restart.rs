@@ -1,0 +1,254 @@
+//! The turn of one member: it hands leadership over, is restarted, and catches up.
+
+use client::FailureKind;
+use hosts::{Site, Task};
+use protocol::NodeAction;
+
+use super::Shared;
+use super::checks::is_version;
+use crate::cluster::member_row::MemberRow;
+use crate::cluster::quorum::{self, Consequence, MemberAction, Severity};
+use crate::maintenance::{Answer, Maintenance};
+use crate::plans::members::HandOver;
+use crate::plans::on_host::{self, answered_since, has_ended};
+use crate::plans::sequence::Sequence;
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::time::Now;
+
+const CATCHES_UP_WITHIN_MS: u64 = 10 * 60_000;
+
+/// A member and the plan that it is in.
+#[derive(Clone, Debug)]
+struct Subject {
+    name: String,
+    id: u64,
+    shared: Shared,
+}
+
+impl Subject {
+    fn row(&self, seen: &Situation<'_>) -> Option<MemberRow> {
+        seen.cluster.rows().into_iter().find(|row| row.id == Some(self.id))
+    }
+
+    /// The task, or why the user restarts it.
+    fn task(&self, seen: &Situation<'_>) -> Result<Task, String> {
+        let program = self.shared.lock().program.clone();
+        let refusal = |site: &Site| match &program {
+            Some(program) if is_version(program) => Some("only a version is named".to_owned()),
+            Some(_) => site.upgrade_refusal(),
+            None => site.refusal(NodeAction::Restart),
+        };
+        let by_hand = on_host::by_hand(seen, &self.name, refusal);
+        by_hand
+            .map_or(Ok(program.clone().map_or(Task::Act(NodeAction::Restart), Task::Upgrade)), Err)
+    }
+
+    /// Whether it runs the new version; `None` if this is no upgrade.
+    fn is_upgraded(&self, row: &MemberRow) -> Option<bool> {
+        let version = self.shared.lock().version.clone()?;
+        let is_it = |own: &str| {
+            own == version
+                || own.strip_prefix(&version).is_some_and(|it| it.starts_with(['.', '-']))
+        };
+        Some(row.status.as_ref().is_some_and(|status| is_it(&status.version)))
+    }
+}
+
+#[derive(Debug)]
+pub struct Turn {
+    subject: Subject,
+    sequence: Sequence,
+}
+
+impl Turn {
+    pub fn new(name: String, id: u64, shared: Shared) -> Self {
+        let subject = Subject { name: name.clone(), id, shared };
+        let sequence = Sequence::new(vec![
+            Box::new(HandOver { name, id }),
+            Box::new(Restart { subject: subject.clone(), before: None, was_silent: false }),
+            Box::new(CatchUp { subject: subject.clone(), since: None }),
+        ]);
+        Self { subject, sequence }
+    }
+
+    fn effect(&self, seen: &Situation<'_>) -> Consequence {
+        let restart = MemberAction::Node(NodeAction::Restart);
+        quorum::consequence(seen.cluster.voters(), seen.cluster.target(self.subject.id), restart)
+    }
+}
+
+impl Step for Turn {
+    fn needs_user(&self, seen: &Situation<'_>) -> bool {
+        self.subject.task(seen).is_err()
+    }
+
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        let verb = if self.subject.shared.lock().program.is_some() { "upgrade" } else { "restart" };
+        format!("{verb} {}", self.subject.name)
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        let rolling = self.subject.shared.lock().clone();
+        let Some(row) = self.subject.row(seen) else {
+            return Check::Done("it is no longer a member".to_owned());
+        };
+        let has_caught_up =
+            row.serves(true) && row.lag.is_some_and(|lag| lag < health::rules::LAG_HIGH);
+        match (self.subject.is_upgraded(&row), rolling.program) {
+            (Some(true), _) if has_caught_up => {
+                Check::Done(format!("it runs {}", rolling.version.unwrap_or_default()))
+            }
+            _ => Check::Ready(self.effect(seen)),
+        }
+    }
+
+    fn warning(&self, seen: &Situation<'_>) -> Option<String> {
+        let effect = self.effect(seen);
+        (effect.severity >= Severity::Outage).then_some(effect.sentence)
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        self.sequence.commands(seen)
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let rolling = self.subject.shared.lock().clone();
+        if rolling.program.is_some() && rolling.version.is_none() {
+            return Next::Failed("the new version is to be checked first".to_owned());
+        }
+        self.sequence.next(context, event)
+    }
+}
+
+#[derive(Debug)]
+struct Restart {
+    subject: Subject,
+    /// For a restart by the user: when the old process has started, and whether it has been away.
+    before: Option<u64>,
+    was_silent: bool,
+}
+
+impl Restart {
+    fn watch_user(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let waiting = format!("waiting for you to restart {}", self.subject.name);
+        let Some(row) = self.subject.row(context.seen) else { return Next::Done(String::new()) };
+        if event == Event::Started {
+            (self.before, self.was_silent) = (None, false);
+        }
+        self.was_silent |= row.failure.as_ref().is_some_and(|it| it.kind.is_about_connection());
+        let has_restarted = match &event {
+            Event::Answered(Ok(Answer::StartTime(Some(now)))) => {
+                *self.before.get_or_insert(*now) != *now
+            }
+            _ => self.was_silent && row.failure.is_none(),
+        };
+        match (self.subject.is_upgraded(&row).unwrap_or(has_restarted), row.endpoint) {
+            (true, _) => Next::Done(String::new()),
+            (false, Some(endpoint))
+                if event == Event::Started || event == Event::Polled && !context.awaiting =>
+            {
+                Next::Ask(Maintenance::StartTime { endpoint }, waiting)
+            }
+            (false, _) => Next::Wait(waiting),
+        }
+    }
+}
+
+impl Step for Restart {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        "restart".to_owned()
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        match self
+            .subject
+            .row(seen)
+            .filter(MemberRow::healthy)
+            .and_then(|row| self.subject.is_upgraded(&row))
+        {
+            Some(true) => Check::Done(String::new()),
+            _ => Check::Ready(Consequence::new(Severity::Harmless, "")),
+        }
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        let (name, program) = (&self.subject.name, self.subject.shared.lock().program.clone());
+        match self.subject.task(seen) {
+            Ok(task) => on_host::commands(seen, name, &task),
+            Err(why) => {
+                let install =
+                    program.map(|it| format!(" install etcd {it}, and")).unwrap_or_default();
+                vec![
+                    format!("# {why}. On the host of {name},{install} run something like:"),
+                    "systemctl restart etcd".to_owned(),
+                ]
+            }
+        }
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let Ok(task) = self.subject.task(context.seen) else {
+            return self.watch_user(context, event);
+        };
+        on_host::ask(context, event, &self.subject.name, task, "restarting")
+            .map_or_else(|next| next, |_| Next::Done(String::new()))
+    }
+}
+
+/// A linearizable read through a member is answered when it has applied all that was committed.
+#[derive(Debug)]
+struct CatchUp {
+    subject: Subject,
+    since: Option<Now>,
+}
+
+impl Step for CatchUp {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        "catch up".to_owned()
+    }
+
+    fn check(&self, _seen: &Situation<'_>) -> Check {
+        Check::Ready(Consequence::new(Severity::Harmless, ""))
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let (seen, Subject { name, id, .. }) = (context.seen, &self.subject);
+        self.since.take_if(|_| event == Event::Started);
+        let since = *self.since.get_or_insert(seen.now);
+        if context.running_ms > CATCHES_UP_WITHIN_MS {
+            return Next::Failed(format!(
+                "{name} has not caught up in 10 minutes: its log says why"
+            ));
+        }
+        let Some(row) = answered_since(seen, *id, since) else {
+            return has_ended(seen, name, since)
+                .unwrap_or(Next::Wait("waiting for its answer".to_owned()));
+        };
+        let version =
+            row.status.as_ref().map(|it| text::printable(&it.version)).unwrap_or_default();
+        let has_read = match &event {
+            Event::Answered(Err(failure)) if failure.kind == FailureKind::Learner => {
+                row.lag < Some(health::rules::LAG_HIGH)
+            }
+            Event::Answered(Err(failure)) => failure.kind.proves_quorum(),
+            Event::Answered(Ok(answer)) => *answer == Answer::Done,
+            _ => false,
+        };
+        match (self.subject.is_upgraded(&row), row.endpoint.clone()) {
+            (Some(false), _) => Next::Failed(format!(
+                "{name} still runs {version}: something else decides its program"
+            )),
+            _ if has_read && row.serves(true) => {
+                Next::Done(format!("it has caught up, and runs {version}"))
+            }
+            (_, Some(endpoint)) if event == Event::Polled && !context.awaiting => {
+                Next::Ask(Maintenance::TestRead { endpoint }, "catching up".to_owned())
+            }
+            _ => Next::Wait("catching up".to_owned()),
+        }
+    }
+}

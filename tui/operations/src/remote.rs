@@ -1,0 +1,325 @@
+//! The supervisor of a remote cluster: it answers the requests of a local one, through the members' hosts.
+//!
+//! It lives in the program that uses it, and nothing depends on it: a member runs on without it.
+//!
+//! Invariant: a request is refused as a whole before any member is touched.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::Credentials;
+use futures::future::try_join_all;
+use hosts::{Control as _, ControlKind, Fleet, Mirror, Site, Task};
+use parking_lot::Mutex;
+use protocol::selector::{Eligible, Selector};
+use protocol::view::Operation;
+use protocol::{ClusterView, NodeAction, NodeState, NodeView, Refusal, Request, Role};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use crate::cluster::Cluster;
+use crate::edits::EditContext;
+use crate::maintenance::Maintenance;
+use crate::observer::Observer;
+use crate::plan_run::{PlanRun, StepState};
+use crate::plans::{MemberPlan, PlanKind};
+
+/// How long the first look at members and hosts may take.
+const SURVEY_WITHIN: Duration = Duration::from_secs(12);
+const READY_WITHIN: Duration = Duration::from_secs(120);
+/// How long a started member is given to find a quorum, or to show that it ends again.
+const SETTLES_WITHIN: Duration = Duration::from_secs(6);
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+const PLAN_POLL_EVERY: Duration = Duration::from_millis(500);
+
+pub struct Remote {
+    pub fleet: Arc<Fleet>,
+    /// Its journal and its means; the pool is that of the observer.
+    pub context: EditContext,
+    endpoints: Vec<String>,
+    cluster: watch::Receiver<Cluster>,
+    operation: Mutex<Option<Operation>>,
+    /// `None` until logs are wanted.
+    mirrors: Mutex<Option<HashMap<String, Mirror>>>,
+    _observing: JoinSet<()>,
+}
+
+fn refuse(text: impl Into<String>) -> Refusal {
+    Refusal { usage: false, text: text.into() }
+}
+
+async fn observe(mut observer: Observer, fleet: Arc<Fleet>, cluster: watch::Sender<Cluster>) {
+    let mut changes = fleet.changes();
+    let mut is_seeded = false;
+    let answering =
+        |it: &Cluster| it.endpoints.iter().map(|it| it.answers()).collect::<Vec<bool>>();
+    loop {
+        let before = answering(&observer.cluster);
+        tokio::select! {
+            _ = observer.next() => {}
+            _ = changes.changed() => observer.take_sites(),
+        }
+        if observer.cluster.rounds > 1 && before != answering(&observer.cluster) {
+            fleet.look_again();
+        }
+        if observer.cluster.unreachable().is_some()
+            && observer.cluster.sites.is_empty()
+            && !is_seeded
+        {
+            fleet.seed(&observer.cluster.given).await;
+            observer.take_sites();
+            is_seeded = true;
+        }
+        cluster.send_replace(observer.cluster.clone());
+    }
+}
+
+impl Remote {
+    /// Begins to poll members and hosts. `context` gets the observer's pool and the fleet.
+    pub fn start(
+        fleet: Arc<Fleet>,
+        endpoints: Vec<String>,
+        mut context: EditContext,
+        every: Duration,
+    ) -> Arc<Self> {
+        let mut observer =
+            Observer::start(endpoints.clone(), context.pool.credentials().clone(), every);
+        observer.follows_any = true;
+        observer.control_by(fleet.clone(), &context.cluster);
+        context.pool = observer.pool.clone();
+        context.means.control = Some(fleet.clone());
+        fleet.await_sites(
+            &context.saved_plans().iter().flat_map(|it| it.choices.names()).collect::<Vec<_>>(),
+        );
+        fleet.watch();
+        let (sender, cluster) = watch::channel(observer.cluster.clone());
+        let mut observing = JoinSet::new();
+        observing.spawn(observe(observer, fleet.clone(), sender));
+        let (operation, mirrors) = (Mutex::default(), Mutex::default());
+        Arc::new(Self {
+            fleet,
+            context,
+            endpoints,
+            cluster,
+            operation,
+            mirrors,
+            _observing: observing,
+        })
+    }
+
+    pub fn credentials(&self) -> &Credentials {
+        self.context.pool.credentials()
+    }
+
+    /// Waits until each member and each host was asked once, or for a few seconds.
+    pub async fn survey(&self) {
+        let mut cluster = self.cluster.clone();
+        let is_seen = |site: &Site| !site.is_watched() || site.seen.is_some();
+
+        let is_done = |it: &Cluster| it.is_surveyed() && it.sites.iter().all(is_seen);
+        let _ = timeout(SURVEY_WITHIN, async { drop(cluster.wait_for(is_done).await) }).await;
+    }
+
+    /// The cluster as last observed.
+    pub fn cluster(&self) -> Cluster {
+        let mut cluster = self.cluster.borrow().clone();
+        cluster.sites = self.fleet.sites();
+        cluster.view = cluster.view_of_hosts(&self.context.cluster);
+        cluster.view.operation.clone_from(&self.operation.lock());
+        if let Some(mirrors) = &mut *self.mirrors.lock() {
+            for node in &mut cluster.view.nodes {
+                if !mirrors.contains_key(&node.name) {
+                    mirrors.extend(
+                        self.fleet.mirror(&node.name).ok().map(|it| (node.name.clone(), it)),
+                    );
+                }
+                node.log_path = mirrors.get(&node.name).map(Mirror::path).unwrap_or_default();
+            }
+        }
+        cluster
+    }
+
+    pub fn view(&self) -> ClusterView {
+        self.cluster().judged_view()
+    }
+
+    /// From now on, each node of a view has the path of a copy of its log.
+    pub fn mirror_logs(&self) {
+        self.mirrors.lock().get_or_insert_default();
+    }
+
+    /// The nodes that an action would be applied to, if it can be applied to all of them.
+    pub fn select(&self, action: NodeAction, selector: &str) -> Result<Vec<NodeView>, Refusal> {
+        let view = self.view();
+        let names = Selector::parse_for(selector, &view.nodes)?
+            .resolve(&view, Eligible::for_action(action))?;
+        let mut nodes: Vec<NodeView> =
+            view.nodes.into_iter().filter(|it| names.contains(&it.name)).collect();
+        nodes.sort_by_key(|node| node.role == Role::Leader);
+        for node in &nodes {
+            let state = node.state.as_str();
+            let misfit = match (action, node.state) {
+                (NodeAction::Start | NodeAction::Restart, NodeState::Removed) => {
+                    "it was removed from the cluster: replace it".to_owned()
+                }
+                (NodeAction::Start | NodeAction::Wipe, it) if it.is_live() => {
+                    format!("it is {state}")
+                }
+                (NodeAction::Kill | NodeAction::Stop | NodeAction::Pause, it) if !it.is_live() => {
+                    format!("it is {state}")
+                }
+                (NodeAction::Resume, it) if it != NodeState::Paused => format!("it is {state}"),
+                _ => String::new(),
+            };
+            if let Some(why) =
+                node.refusal(action.as_str()).or(Some(&misfit).filter(|it| !it.is_empty()))
+            {
+                return Err(refuse(format!("cannot {} {}: {why}", action.as_str(), node.name)));
+            }
+        }
+        Ok(nodes)
+    }
+
+    /// Answers when the request has taken effect, with a sentence for each node.
+    pub async fn perform(&self, request: Request) -> Result<Vec<String>, Refusal> {
+        let mut said = Vec::new();
+        match request {
+            Request::Act { action: action @ NodeAction::Restart, selector } => {
+                for node in self.select(action, &selector)? {
+                    said.push(self.act(action, &node).await?);
+                }
+            }
+            Request::Act { action, selector } => {
+                let nodes = self.select(action, &selector)?;
+                said = try_join_all(nodes.iter().map(|node| self.act(action, node))).await?;
+            }
+            Request::Replace { selector } => {
+                let view = self.view();
+                for name in
+                    Selector::parse_for(&selector, &view.nodes)?.resolve(&view, Eligible::Any)?
+                {
+                    let replaced =
+                        self.replace(view.node(&name).unwrap_or(&NodeView::default())).await;
+                    *self.operation.lock() = None;
+                    said.push(replaced?);
+                }
+            }
+            _ => return Err(refuse("only the supervisor of a local cluster does that")),
+        }
+        Ok(said)
+    }
+
+    async fn act(&self, action: NodeAction, node: &NodeView) -> Result<String, Refusal> {
+        let name = &node.name;
+        let request = Maintenance::Host(name.clone(), Task::Act(action));
+        let failed =
+            |why: client::Failure| refuse(format!("cannot {} {name}: {why}", action.as_str()));
+        self.context.clone().maintain(request).await.map_err(failed)?;
+        let was = if node.role == Role::Leader { " (it was the leader)" } else { "" };
+        let is_pod = self
+            .cluster()
+            .site(name)
+            .and_then(|it| it.runs.as_ref())
+            .is_some_and(|it| it.kind() == ControlKind::Pod);
+        Ok(match action {
+            NodeAction::Kill if is_pod => {
+                format!("{name} is killed{was}; Kubernetes starts it again")
+            }
+            NodeAction::Kill => format!("{name} is killed{was}"),
+            NodeAction::Stop => format!("{name} is stopped{was}"),
+            NodeAction::Pause => format!("{name} is paused{was}"),
+            NodeAction::Resume => format!("{name} is resumed"),
+            NodeAction::Wipe => {
+                format!("the data of {name} is moved aside, to etcd-tui-wiped in its directory")
+            }
+            NodeAction::Start | NodeAction::Restart => self.await_ready(name).await?,
+        })
+    }
+
+    /// Waits until a member that was started serves, or runs while no quorum is possible.
+    async fn await_ready(&self, name: &str) -> Result<String, Refusal> {
+        let (began, mut changes) = (Instant::now(), self.cluster.clone());
+        let first_round = self.cluster.borrow().rounds + 1;
+        while began.elapsed() < READY_WITHIN {
+            let site = self.fleet.look(name, false).await.map_err(|why| refuse(why.to_string()))?;
+            let cluster = self.cluster();
+            let row = cluster
+                .row(name)
+                .filter(|row| row.failure.is_none() && cluster.rounds > first_round);
+            let running =
+                cluster.nodes().iter().filter(|node| node.state == NodeState::Running).count();
+            let is_slow_to_appear = site
+                .runs
+                .as_ref()
+                .is_some_and(|it| matches!(it.kind(), ControlKind::Pod | ControlKind::StaticPod));
+            match (&site.process, began.elapsed() > SETTLES_WITHIN) {
+                (Some(_), _) if row.is_some_and(|row| row.serves(true) && !row.leaderless()) => {
+                    return Ok(format!("{name} is ready"));
+                }
+                (Some(_), true) if running < cluster.voters().quorum() => {
+                    return Ok(format!("{name} runs, and waits for a quorum"));
+                }
+                (None, true) if !is_slow_to_appear => {
+                    let log = self.fleet.log(&site).await.unwrap_or_default();
+                    let last = log
+                        .iter()
+                        .rev()
+                        .take(60)
+                        .find(|it| it.contains("\"fatal\"") || it.starts_with("panic"))
+                        .or(log.last());
+                    let last = last
+                        .map(|line| format!(": {}", protocol::log_line::readable(line)))
+                        .unwrap_or_default();
+                    return Err(refuse(format!(
+                        "{name} has ended after its start{}",
+                        text::fit(&last, 400).trim_end()
+                    )));
+                }
+                _ => drop(
+                    timeout(LOOK_EVERY, async {
+                        drop(changes.wait_for(|it| it.rounds > cluster.rounds).await)
+                    })
+                    .await,
+                ),
+            }
+        }
+        Err(refuse(format!(
+            "{name} does not serve {} s after its start: its log says why",
+            READY_WITHIN.as_secs()
+        )))
+    }
+
+    /// A plan on this cluster, with an observer of its own. With `is_anew`, one that was interrupted
+    /// does not go on.
+    pub async fn plan(
+        &self,
+        kind: &PlanKind,
+        setting: Option<&str>,
+        is_anew: bool,
+    ) -> Result<PlanRun, client::Failure> {
+        let mut observer =
+            Observer::start(self.endpoints.clone(), self.credentials().clone(), PLAN_POLL_EVERY);
+        observer.control_by(self.fleet.clone(), &self.context.cluster);
+        PlanRun::open(observer, self.context.clone(), kind, setting, is_anew).await
+    }
+
+    async fn replace(&self, node: &NodeView) -> Result<String, Refusal> {
+        let name = &node.name;
+        if let Some(why) = node.refusal("replace") {
+            return Err(refuse(format!("cannot replace {name}: {why}")));
+        }
+        let kind = PlanKind::Members(MemberPlan::Replace(node.member_id.unwrap_or(0)));
+        let mut plan = self.plan(&kind, None, false).await.map_err(|why| refuse(why.text))?;
+        let tell = |step: &str| {
+            *self.operation.lock() =
+                Some(Operation { title: format!("replacing {name}"), step: step.to_owned() });
+        };
+        while plan.run_step(false, tell).await.is_some() {}
+        match plan.steps().into_iter().find(|step| step.state == StepState::Failed) {
+            Some(step) => Err(refuse(format!("{}: {}", step.title, step.text))),
+            None => Ok(format!("{name} is replaced")),
+        }
+    }
+}
