@@ -12,7 +12,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use proto::etcdserverpb::RangeRequest;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
@@ -64,7 +64,8 @@ struct Poller {
     asked: HashMap<Question, Instant>,
     answers: FuturesUnordered<BoxFuture<'static, (Question, Vec<PollResult>)>>,
     round: u64,
-    wants_members: bool,
+    /// The endpoints that are asked for the members after their next status, in whichever round it comes.
+    wants_members: HashSet<String>,
     wants_alarms: bool,
     /// The errors in the last status of each endpoint. They change with the alarms.
     errors: HashMap<String, Vec<String>>,
@@ -78,16 +79,7 @@ pub async fn run(
     now: Arc<Notify>,
     every: Duration,
 ) {
-    let mut poller = Poller {
-        pool,
-        asked: HashMap::new(),
-        answers: FuturesUnordered::new(),
-        round: 0,
-        wants_members: true,
-        wants_alarms: true,
-        errors: HashMap::new(),
-        progress: Progress::default(),
-    };
+    let mut poller = Poller::new(pool);
     let mut clock = interval(every);
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut ends, mut extra): (Option<Instant>, Option<Instant>) = (None, None);
@@ -132,6 +124,19 @@ async fn until(time: Option<Instant>) {
 }
 
 impl Poller {
+    fn new(pool: Arc<Pool>) -> Self {
+        Self {
+            pool,
+            asked: HashMap::new(),
+            answers: FuturesUnordered::new(),
+            round: 0,
+            wants_members: HashSet::new(),
+            wants_alarms: true,
+            errors: HashMap::new(),
+            progress: Progress::default(),
+        }
+    }
+
     fn ask(
         &mut self,
         question: Question,
@@ -145,9 +150,11 @@ impl Poller {
 
     /// Begins a round; returns whether there is an endpoint.
     fn begin(&mut self, is_extra: bool) -> bool {
-        self.wants_members = is_extra || self.round.is_multiple_of(ROUNDS_PER_MEMBER_LIST);
         self.wants_alarms |= is_extra || self.round.is_multiple_of(ROUNDS_PER_ALARM_LIST);
         let endpoints = self.pool.endpoints();
+        if is_extra || self.round.is_multiple_of(ROUNDS_PER_MEMBER_LIST) {
+            self.wants_members = endpoints.iter().cloned().collect();
+        }
         for endpoint in endpoints.iter().cloned() {
             let pool = self.pool.clone();
             self.ask(Question::Status(endpoint.clone()), async move {
@@ -167,7 +174,7 @@ impl Poller {
         let (url, from) = (endpoint.clone(), status.member_id);
         let errors = self.errors.insert(url.clone(), status.errors.clone());
         self.wants_alarms |= errors.is_some_and(|errors| errors != status.errors);
-        if self.wants_members {
+        if self.wants_members.remove(&url) {
             let (pool, url) = (self.pool.clone(), url.clone());
             self.ask(Question::Members(url.clone()), async move {
                 vec![match member_list(&pool, &url).await {
@@ -280,5 +287,22 @@ mod tests {
         assert!(!is_behind(500, 599));
         assert!(is_behind(499, 600));
         assert!(is_behind(1_000_000_000, 8), "restored with --bump-revision");
+    }
+
+    #[tokio::test]
+    async fn a_status_that_takes_a_round_is_followed_by_the_member_list() {
+        let (pool, endpoint) =
+            (Arc::new(Pool::new(Default::default())), "http://127.0.0.1:9".to_owned());
+        pool.set_endpoints(std::slice::from_ref(&endpoint));
+        let mut poller = Poller::new(pool);
+        poller.begin(false);
+        poller.end_round();
+        poller.begin(false);
+        poller.follow_up(&PollResult::Status {
+            endpoint: endpoint.clone(),
+            rtt_us: 0,
+            outcome: Ok(MemberStatus::default()),
+        });
+        assert!(poller.asked.contains_key(&Question::Members(endpoint)));
     }
 }

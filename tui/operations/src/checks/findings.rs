@@ -19,9 +19,12 @@ pub fn findings(survey: &Survey, wants: impl Fn(&str) -> bool) -> Vec<Finding> {
     let cluster = &survey.cluster;
     if let Some(failure) = cluster.unreachable() {
         let is_ours = failure.kind.is_about_rights()
-            || matches!(failure.kind, FailureKind::Address | FailureKind::Tls);
+            || matches!(failure.kind, FailureKind::Address | FailureKind::Route | FailureKind::Tls);
         let status = if is_ours { Verdict::Unknown } else { Verdict::Critical };
-        let text = format!("no member answers: {failure}");
+        let text = match failure.kind {
+            FailureKind::NoLeader => failure.text.clone(),
+            _ => format!("no member answers: {failure}"),
+        };
         // An expired certificate may be the reason.
         let urgent =
             certificates(survey).into_iter().filter(|(status, _)| *status > Verdict::Unknown);
@@ -61,7 +64,9 @@ fn quorum(cluster: &Cluster) -> Found {
         State::Healthy => Verdict::Ok,
         State::Working if cluster.members.is_empty() => Verdict::Unknown,
         State::Working | State::Degraded | State::AtRisk => Verdict::Warning,
-        State::Unknown if cluster.has_only_learners() => Verdict::Unknown,
+        State::Unknown if cluster.has_only_learners() || cluster.is_connecting() => {
+            Verdict::Unknown
+        }
         // Members answer, and no read through them does.
         State::WritesRefused | State::NoLeader | State::NoQuorum | State::Unknown => {
             Verdict::Critical
