@@ -189,6 +189,50 @@ fn a_user_with_some_rights_is_told_what_is_missing(engine: Engine) {
     );
 }
 
+fn a_member_that_cannot_take_a_login_is_not_called_dead(engine: Engine) {
+    let mut site = Site::start(engine, 2, &["--bcrypt-cost=4"]);
+    let ctl = Etcdctl::new(Ctl::V35, &site.cluster.endpoints());
+    for command in ["user add root:pw", "role add root", "user grant-role root root", "auth enable"]
+    {
+        ctl.ok(&command.split(' ').collect::<Vec<_>>());
+    }
+    site.cluster.nodes[0].kill();
+    let (code, document) = site.json(&["check", "--user=root:pw", "--command-timeout=2s"]);
+    assert!(code == 2 && !document.to_string().contains("no member answers"), "{document}");
+}
+
+#[test]
+fn a_local_cluster_is_checked_by_its_members() {
+    let machine = Machine::new();
+    machine.ok(&["up", "-d"]);
+    machine.ok(&["kill", "leader"]);
+    // Its supervisor says "no leader" at this moment, and the members elect one during the check.
+    let (code, said) = machine.run(&CHECK);
+    assert!(code == 1 && !said.contains("--endpoints"), "{said}");
+}
+
+#[test]
+fn a_key_of_a_snapshot_is_put_back_from_the_terminal_ui() {
+    let site = Site::start(Engine::Ours, 1, &[]);
+    let (client, snapshot) = (site.cluster.client(0), site.file("monday.db"));
+    client.put("colour", "green").unwrap();
+    site.machine.ok(&["snapshot", "save", &snapshot, "--cluster", "prod"]);
+    client.put("colour", "red").unwrap();
+    let home = site.file("");
+    let variables = [("ETCD_TUI_HOME", &*home), ("XDG_CONFIG_HOME", &*home)];
+    let mut ui =
+        support::terminal::Terminal::run(36, 120, &variables, &["connect", "prod", "--write"]);
+    ui.shows("healthy");
+    ui.press(&format!(":open {snapshot}\r"));
+    ui.shows("green");
+    ui.press("u");
+    ui.shows("red");
+    support::eventually("the old value", || {
+        ui.press("y");
+        site.get("colour").filter(|it| it == "green").ok_or("not yet".to_owned())
+    });
+}
+
 macro_rules! on_engines {
     ($($test:ident),*) => {
         mod ours {
@@ -218,5 +262,6 @@ on_engines!(
     edits_respect_the_limits_of_the_member,
     a_prefix_comes_back_from_a_snapshot,
     no_call_goes_to_another_cluster,
-    a_user_with_some_rights_is_told_what_is_missing
+    a_user_with_some_rights_is_told_what_is_missing,
+    a_member_that_cannot_take_a_login_is_not_called_dead
 );

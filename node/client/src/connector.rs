@@ -184,7 +184,7 @@ fn connect_error(url: &Url, cause: &std::io::Error) -> String {
             format!("no socket at {}", path.display())
         }
         (ErrorKind::ConnectionRefused, _) => {
-            "connection refused; is a member running there? --endpoints takes its client URL".into()
+            "connection refused; is a member running there, with this client URL?".into()
         }
         (ErrorKind::TimedOut, _) => {
             "no connection in time; is the address right, and does a firewall let you through?"

@@ -2,7 +2,7 @@
 
 use crate::failure::suggest_https;
 use crate::pool::Rank;
-use crate::{Failure, FailureKind, Pool};
+use crate::{Failure, FailureKind, Pool, Session, Wire};
 use proto::etcdserverpb::cluster_client::ClusterClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{
@@ -59,17 +59,17 @@ pub struct Alarm {
 
 /// The status, and its latency in microseconds without the login. The answer ranks the endpoint.
 pub async fn status(pool: &Pool, url: &str) -> (u64, Result<MemberStatus, Failure>) {
-    let mut took = Duration::ZERO;
-    let call = async {
-        let wire = pool.channel(url)?;
+    let call = |wire: Wire| async move {
+        // The login is not part of the round trip.
         wire.ready().await?;
         let asked = Instant::now();
-        let answer = MaintenanceClient::new(wire).status(StatusRequest {}).await;
-        took = asked.elapsed();
-        answer
+        let answer = MaintenanceClient::new(wire).status(StatusRequest {}).await?;
+        Ok(answer.map(|status| (asked.elapsed(), status)))
     };
     let identity = pool.identity();
-    let mut outcome = pool.within(ANSWER_WITHIN, call).await.and_then(member_status);
+    let answer = also_without_login(pool, url, call).await;
+    let took = answer.as_ref().map_or(Duration::ZERO, |(took, _)| *took);
+    let mut outcome = answer.and_then(|(_, status)| member_status(status));
     if let Ok(status) = &outcome {
         identity.deadlines.measured(took);
         // A proxy keeps its connection when the cluster behind it changes.
@@ -98,6 +98,35 @@ pub async fn status(pool: &Pool, url: &str) -> (u64, Result<MemberStatus, Failur
     (took.as_micros() as u64, outcome)
 }
 
+/// Asks a member about itself. A login needs a quorum, so without one it is asked without a user.
+async fn also_without_login<T, F>(
+    pool: &Pool,
+    url: &str,
+    call: impl Fn(Wire) -> F,
+) -> Result<T, Failure>
+where
+    F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+{
+    let (wire, session) = (pool.channel(url)?, &pool.credentials().session);
+    let is_stuck = |it: &Failure| {
+        session.awaits_login() && matches!(it.kind, FailureKind::Timeout | FailureKind::NoLeader)
+    };
+    match pool.within(ANSWER_WITHIN, call(wire.clone())).await {
+        Err(failure) if is_stuck(&failure) => {}
+        answer => return answer,
+    }
+    match pool.within(ANSWER_WITHIN, call(wire.within(Session::new(None)))).await {
+        // On a slow link, the login has ended by now.
+        Err(refusal) if refusal.kind.is_about_rights() => {
+            pool.within(ANSWER_WITHIN, call(wire)).await.map_err(|it| {
+                let stuck = "a member answers, but a login needs a quorum, and gets none";
+                if is_stuck(&it) { Failure::new(FailureKind::NoLeader, stuck) } else { it }
+            })
+        }
+        answer => answer,
+    }
+}
+
 fn member_status(answer: StatusResponse) -> Result<MemberStatus, Failure> {
     let Some(header) = answer.header else {
         let text = "something answers there, but not as an etcd v3 server";
@@ -122,10 +151,10 @@ fn member_status(answer: StatusResponse) -> Result<MemberStatus, Failure> {
 
 /// The members, as the one at this endpoint knows them.
 pub async fn member_list(pool: &Pool, url: &str) -> Result<Vec<Member>, Failure> {
-    let mut client = ClusterClient::new(pool.channel(url)?);
     // The member's own view: the linearizable list waits for a quorum.
     let request = MemberListRequest { linearizable: false };
-    let answer = pool.within(ANSWER_WITHIN, client.member_list(request)).await?;
+    let call = |wire| async move { ClusterClient::new(wire).member_list(request).await };
+    let answer = also_without_login(pool, url, call).await?;
     let members = answer.members.into_iter().map(|member| Member {
         id: member.id,
         name: member.name,

@@ -9,6 +9,7 @@ mod viewer;
 
 use super::target::Found;
 use crate::contexts::Connection;
+use crate::state_dir;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -216,6 +217,8 @@ async fn show(
         endpoints: vec![viewer.url()],
         file: Some(tui::SnapshotFile { saved_unix_ms, beside, takes_keys, log }),
         read_only: true,
+        // For the journal of keys that are put back.
+        state_directory: state_dir::open().ok().map(|home| home.path().to_owned()),
         credentials: viewer.credentials()?,
         ..tui::Session::default()
     };

@@ -93,8 +93,13 @@ async fn test(endpoint: &str, credentials: Credentials) -> Result<String, Failed
     let (pool, wire) = wire(endpoint, credentials)?;
     if let Err(status) = wire.ready().await {
         let user = user.unwrap_or_default();
-        let why = Failure::from(&status).text;
-        return Err((LOGIN, format!("{user} cannot log in: {why}; check the name and password")));
+        let why = Failure::from(&status);
+        let advice = if why.kind.is_temporary() {
+            "a login needs a quorum"
+        } else {
+            "check the name and password"
+        };
+        return Err((LOGIN, format!("{user} cannot log in: {why}; {advice}")));
     }
     let request = RangeRequest {
         key: vec![0].into(),

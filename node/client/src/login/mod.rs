@@ -118,6 +118,11 @@ impl Session {
         matches!(&*self.login.borrow(), Login::Token { .. } | Login::Wanted)
     }
 
+    /// Whether the next request has to log in first.
+    pub(crate) fn awaits_login(&self) -> bool {
+        matches!(&*self.login.borrow(), Login::Wanted)
+    }
+
     /// The configured user; `None` for a fixed token.
     pub fn user_name(&self) -> Option<String> {
         self.user.read().as_ref().map(|user| user.name.clone())

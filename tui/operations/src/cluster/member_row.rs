@@ -64,7 +64,9 @@ impl MemberRow {
     }
 
     fn is_denied(&self) -> bool {
-        self.failure.as_ref().is_some_and(|failure| failure.kind.is_about_rights())
+        self.failure.as_ref().is_some_and(|failure| {
+            failure.kind.is_about_rights() || failure.kind == FailureKind::NoLeader
+        })
     }
 
     /// What is known about it as a voter. A member that never answered here may serve other

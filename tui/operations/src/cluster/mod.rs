@@ -315,10 +315,11 @@ impl Cluster {
         self.answers().next().is_some() && self.answers().all(|status| status.learner)
     }
 
-    /// The failure of a member that refuses this user.
+    /// The failure of a member that refuses this user, or cannot take a login.
     fn refusal(&self) -> Option<&Failure> {
         let mut failures = self.endpoints.iter().filter_map(|e| e.failure.as_ref());
-        failures.find(|failure| failure.kind.is_about_rights())
+        failures
+            .find(|failure| failure.kind.is_about_rights() || failure.kind == FailureKind::NoLeader)
     }
 
     fn facts(&self) -> Facts {
@@ -410,7 +411,8 @@ impl Cluster {
             State::Unknown if self.answers().next().is_none() => {
                 let is_silent = |it: &EndpointState| {
                     it.failure.as_ref().is_some_and(|it| {
-                        it.kind.is_about_connection() || it.kind == FailureKind::Timeout
+                        it.kind.is_about_connection()
+                            || matches!(it.kind, FailureKind::Timeout | FailureKind::NoLeader)
                     })
                 };
                 self.endpoints.iter().all(is_silent)
