@@ -116,11 +116,8 @@ async fn change(home: &Home, cluster: &str, request: Request) -> anyhow::Result<
             outcome = &mut done => break outcome,
         }
     };
-    let text = match &outcome {
-        Ok(lines) => lines.join("; "),
-        Err(error) => error.to_string(),
-    };
-    if let Some(event) = latest.filter(|event| !text.contains(&event.text)) {
+    // The supervisor reports the outcome as its last event about the whole cluster.
+    if let Some(event) = latest.filter(|event| event.node.is_some()) {
         output::print_error(&line(&event));
     }
     output::print_lines(&outcome?)?;

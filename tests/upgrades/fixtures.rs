@@ -213,7 +213,7 @@ fn undo_the_deletion(machine: &Machine) {
     terminal.shows("etcdctl del -- /undo/key");
     terminal.press("U");
     terminal.shows("Brings back 1 key");
-    terminal.press_until("y", "undone: delete /undo/key");
+    terminal.press_until("y", "undo: delete /undo/key: done");
     assert_eq!(client.get("/undo/key", false), Ok(Some("deleted in the terminal UI".into())));
 }
 

@@ -231,7 +231,7 @@ impl EditContext {
         let undone = match (&edit.source, &self.journal) {
             (EditSource::Undo(id), Some(journal)) => {
                 let undone = find_undone(journal, &header, id.as_deref())?;
-                entry.text = undo_text(&undone.text);
+                entry.text = undo_text(journal, &header, &undone);
                 entry.undoes = Some(undone.id.clone());
                 Some((journal, undone))
             }
@@ -402,12 +402,15 @@ fn find_undone(
     Ok(entry)
 }
 
-/// What undoing an entry is called.
-fn undo_text(text: &str) -> String {
-    match text.strip_prefix("undo: ") {
-        Some(undone) => format!("redo: {undone}"),
-        None => format!("undo: {}", text.strip_prefix("redo: ").unwrap_or(text)),
-    }
+/// What undoing an entry is called: after the change that it all began with.
+fn undo_text(journal: &Journal, header: &ResponseHeader, undone: &JournalEntry) -> String {
+    let entries = journal.entries(header.cluster_id).unwrap_or_default();
+    let earlier =
+        |entry: &&JournalEntry| entries.iter().find(|it| Some(&it.id) == entry.undoes.as_ref());
+    let chain: Vec<_> =
+        std::iter::successors(Some(undone), earlier).take(entries.len() + 1).collect();
+    let verb = if chain.len() % 2 == 1 { "undo" } else { "redo" };
+    format!("{verb}: {}", chain.last().unwrap_or(&undone).text)
 }
 
 /// Reports the progress of an edit to the user.

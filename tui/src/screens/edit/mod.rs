@@ -169,10 +169,8 @@ impl EditScreen {
 /// The message after an edit that changed all keys: with how to undo it.
 fn success(source: &EditSource, title: &str, done: u64) -> String {
     let keys = text::keys(done);
-    if let Some(undone) = title.strip_prefix("undo: ") {
-        return format!("undone: {undone} ({keys})");
-    }
     match source {
+        EditSource::Undo(_) => format!("{title}: done ({keys})"),
         // Each cluster has its own journal.
         EditSource::Copy { cluster: Some(other), .. }
         | EditSource::PutBack { into: Some(other), .. } => {

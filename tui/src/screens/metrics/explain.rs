@@ -23,7 +23,8 @@ pub fn lines(screen: &MetricsScreen, shared: &Shared) -> Vec<Vec<Piece>> {
     if let Some((tone, text)) = &trouble {
         let symbol = if *tone == Tone::Bad { "✗" } else { "▲" };
         page.add(*tone, symbol, text);
-        let known = row.failure.as_ref().is_some_and(|failure| text.contains(&failure.text));
+        // The sentence about a member without a process names the failure.
+        let known = row.failure.is_some() && row.node.is_none();
         if !row.healthy() && !known {
             page.add(Tone::Text, " ", &reason(shared, row));
         }
