@@ -23,12 +23,12 @@ pub fn parse(line: &str) -> Result<(Command, ArgMatches), String> {
 /// Whether the command needs a cluster and the line does not name one.
 fn leaves_the_cluster_open(command: &Command, matches: &ArgMatches) -> bool {
     let ids = command.get_arguments().map(|argument| argument.get_id().as_str());
-    let mut of_cluster = ids.filter(|id| ["cluster", "name"].contains(id));
+    let of_cluster: Vec<&str> = ids.filter(|id| ["cluster", "name"].contains(id)).collect();
     let is_typed = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
     // A command for any etcd has a flag and an argument for it.
     match command.get_arguments().any(|it| it.get_id() == "names") {
         true => !is_typed("names"),
-        false => of_cluster.any(|id| !is_typed(id)),
+        false => !of_cluster.is_empty() && !of_cluster.into_iter().any(is_typed),
     }
 }
 

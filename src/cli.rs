@@ -260,9 +260,10 @@ fn long_help(command: &Definition) -> String {
     let mut text = String::new();
     for (title, names) in GROUPS {
         text.push_str(&heading(command, title));
+        let width = names.iter().map(|name| name.len()).max().unwrap_or(0).max(12);
         for name in *names {
             let about = command.find_subcommand(name).and_then(Definition::get_about);
-            text.push_str(&format!("  {name:<15} {}\n", about.cloned().unwrap_or_default()));
+            text.push_str(&format!("  {name:<width$} {}\n", about.cloned().unwrap_or_default()));
         }
         text.push('\n');
     }

@@ -76,7 +76,9 @@ fn no_variable_is_lost() {
         |text: &&str| text.len() > 3 && text.chars().all(|it| it.is_ascii_uppercase() || it == '_');
     let lines =
         ["\"ETCD_", "var(\"", "var_os(\"", "variable(\"", "set(\""].map(tidy::literals_with);
-    let quoted = lines.iter().flatten().flat_map(|line| line.split('"').skip(1).step_by(2));
+    // `hosts` reads the variables of other processes.
+    let own = lines.iter().flatten().filter(|line| !line.starts_with("playground/hosts/"));
+    let quoted = own.flat_map(|line| line.split('"').skip(1).step_by(2));
     let ours = quoted.filter(is_name).filter(|name| !name.ends_with('_'));
     // Tests and the build read these, and a member ignores the last.
     let internal = ["SIM_", "UPDATE_", "CARGO_", "ETCD_TUI_WRITE_FLAGS", "ETCD_VERSION"];

@@ -37,7 +37,8 @@ const SOURCES: &[&str] = &[
     "playground/health/src",
     "playground/history/src",
     "playground/links/src",
-    "playground/hosts/src", "playground/protocol/src",
+    "playground/hosts/src",
+    "playground/protocol/src",
     "tui/src",
     "tui/operations/src",
     "tests",
@@ -62,11 +63,14 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     ("playground/health", &[]),
     ("playground/history", &[]),
-("playground/hosts", &["etcd_log", "net", "protocol", "text"]),
+    ("playground/hosts", &["etcd_log", "net", "protocol", "text"]),
     ("playground/links", &["protocol"]),
     ("playground/protocol", &["advice", "health", "text"]),
     ("tui", &["advice", "client", "health", "operations", "proto", "protocol", "text"]),
-    ("tui/operations", &["advice", "bbolt", "client", "etcd_log", "health", "hosts", "proto", "protocol", "text"]),
+    (
+        "tui/operations",
+        &["advice", "bbolt", "client", "etcd_log", "health", "hosts", "proto", "protocol", "text"],
+    ),
 ];
 
 const WORKSPACE_CRATES: &[&str] = &[
@@ -77,7 +81,8 @@ const WORKSPACE_CRATES: &[&str] = &[
     "drills",
     "etcd_log",
     "health",
-    "history", "hosts",
+    "history",
+    "hosts",
     "link-proxies",
     "net",
     "node",

@@ -11,7 +11,7 @@ use super::arguments::Frame;
 use super::context::ContextOptions;
 use super::{home, open};
 use crate::client_arguments::{self, ClientArguments};
-use crate::contexts::{self, Connection, Contexts, SavedContext};
+use crate::contexts::{self, Connection, SavedContext};
 use crate::state_dir;
 use crate::tui_bridge::{self, UiExit};
 

@@ -5,13 +5,11 @@ use super::plan::{self, PlanFlags};
 use std::process::ExitCode;
 
 use clap::Args;
-use operations::plan_run::{PlanRun, StepReport, StepState};
+use operations::plan_run::PlanRun;
 use operations::plans::PlanKind;
 use playground::PlaygroundError;
 
-use super::interrupt::or_interrupted;
-use super::target::{Permission, Target};
-use crate::output::{self, Meter};
+use super::target::Target;
 
 #[derive(Debug, Args)]
 #[command(after_help = plan::EXIT_CODES)]

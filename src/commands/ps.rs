@@ -1,6 +1,6 @@
 //! `ps`: shows the nodes of a cluster, their roles, faults and links.
 
-use crate::contexts::Contexts;
+use crate::contexts;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -105,7 +105,11 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
             nodes_table(&view)
         ))?;
         if is_lost {
-            output::print("`etcd-tui recover` with the same cluster gets a quorum back\n")?;
+            let command = match contexts::is_name(&view.cluster) {
+                true => advice::recover(&view.cluster),
+                false => "the command `recover`".to_owned(),
+            };
+            output::print(&format!("{command} gets a quorum back\n"))?;
         }
         if let Some(advice) = view.login_advice() {
             output::print(&format!("{advice}\n"))?;

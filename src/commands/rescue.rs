@@ -88,8 +88,9 @@ pub async fn recover(arguments: &Recover) -> anyhow::Result<ExitCode> {
     if found.view.is_some() {
         let name = &found.title;
         bail!(
-            "{name} is a local cluster: {} starts its nodes, and `etcd-tui restore` takes a snapshot",
-            advice::start("all", name)
+            "{name} is a local cluster: {} starts its nodes, and {} takes its backup",
+            advice::start("all", name),
+            advice::restore(name)
         );
     }
     let file = arguments.snapshot.as_ref().map(|file| {

@@ -6,7 +6,6 @@
 use crate::contexts::RouteArguments;
 use crate::output::Meter;
 use operations::edits::{EditContext, ReachOther};
-use operations::journal::Journal;
 use operations::remote::Remote;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +19,7 @@ use playground::{PlaygroundError, owner_session};
 use protocol::ClusterView;
 
 use crate::client_arguments::{ClientArguments, is_typed};
-use crate::contexts::{self, Connection, Contexts, SavedContext};
+use crate::contexts::{self, Connection, Contexts};
 use crate::state_dir;
 
 pub const POLL_EVERY: Duration = Duration::from_secs(1);

@@ -407,7 +407,9 @@ mod tests {
         let program = crate::cli::Cli::command();
         let has = |verb: &clap::Command, id: &str| verb.get_arguments().any(|it| it.get_id() == id);
         // The commands for any etcd are keys and pages in the UI.
-        let acts = |verb: &&clap::Command| has(verb, "cluster") && !has(verb, "context");
+        let acts = |verb: &&clap::Command| {
+            has(verb, "selector") || has(verb, "cluster") && !has(verb, "context")
+        };
         let verbs: Vec<&str> =
             program.get_subcommands().filter(acts).map(clap::Command::get_name).collect();
         assert!(verbs.contains(&"kill"), "{verbs:?}");

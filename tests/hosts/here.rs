@@ -19,10 +19,18 @@ struct Staging {
 impl Staging {
     fn start(machine: Machine, engine: Engine, variables: &[(&str, &str)]) -> Self {
         let mut cluster = Cluster::prepare(engine, 3, &[]);
-        cluster.environment = variables.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
+        cluster.environment =
+            variables.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
         (0..3).for_each(|index| cluster.spawn(index));
         cluster.nodes.iter_mut().for_each(|node| node.wait_healthy());
-        machine.ok(&["context", "add", "staging", &cluster.endpoints().join(","), "--control=commands", "--write"]);
+        machine.ok(&[
+            "context",
+            "add",
+            "staging",
+            &cluster.endpoints().join(","),
+            "--control=commands",
+            "--write",
+        ]);
         Self { machine, cluster }
     }
 
@@ -49,7 +57,10 @@ impl Drop for Staging {
             let directory = node.directory.to_string_lossy().into_owned();
             for entry in std::fs::read_dir("/proc").unwrap().flatten() {
                 let command = std::fs::read(entry.path().join("cmdline")).unwrap_or_default();
-                if let (true, Ok(pid)) = (String::from_utf8_lossy(&command).contains(&directory), entry.file_name().to_string_lossy().parse()) {
+                if let (true, Ok(pid)) = (
+                    String::from_utf8_lossy(&command).contains(&directory),
+                    entry.file_name().to_string_lossy().parse(),
+                ) {
                     machine::kill(pid);
                 }
             }
@@ -62,12 +73,17 @@ fn drills_run_on_a_staging_cluster_or_say_why_not() {
     let staging = Staging::start(Machine::alone(), Engine::Ours, &[]);
     let before = staging.column("member_id");
     staging.says(2, "drill run kill-leader", "--write");
-    let said = staging.says(0, "drill run kill-leader replace-dead partition-leader --write --ci", "2 passed");
+    let said = staging.says(
+        0,
+        "drill run kill-leader replace-dead isolate-leader --write --ci",
+        "2 PASS, 1 SKIPPED",
+    );
     assert!(said.contains("only a local cluster has"), "{said}");
     assert_eq!(staging.column("member_id").iter().filter(|id| before.contains(id)).count(), 2);
     let url = &staging.cluster.endpoints()[0];
     staging.machine.ok(&["context", "add", "prod", url, "--control=commands"]);
-    let refused = staging.machine.fails(2, &["drill", "run", "kill-leader", "--context=prod", "--write"]);
+    let refused =
+        staging.machine.fails(2, &["drill", "run", "kill-leader", "--context=prod", "--write"]);
     assert!(refused.contains("read-only"), "{refused}");
 }
 
@@ -90,12 +106,23 @@ fn a_quorum_comes_back_by_a_start_or_from_a_snapshot() {
         std::fs::remove_dir_all(&node.directory).unwrap();
     }
     staging.says(1, "recover --write", "n3 has the newest data");
-    staging.says(0, &format!("recover --write --force --snapshot {file} --from n2"), "add n3 to it: it serves");
+    staging.says(
+        0,
+        &format!("recover --write --force --snapshot {file} --from n2"),
+        "add n3 to it: it serves",
+    );
     let client = staging.cluster.client(2);
-    assert_eq!([client.get("kept", false), client.get("lost", false)], [Ok(Some("1".into())), Ok(None)]);
+    assert_eq!(
+        [client.get("kept", false), client.get("lost", false)],
+        [Ok(Some("1".into())), Ok(None)]
+    );
     assert!(client.put("new", "").unwrap() > 1_000_000_000);
     let kept = std::fs::read_dir(&staging.cluster.nodes[2].directory).unwrap().flatten();
-    assert_eq!(kept.filter(|it| it.path().join("member/wal").exists()).count(), 1, "the old data of n3");
+    assert_eq!(
+        kept.filter(|it| it.path().join("member/wal").exists()).count(),
+        1,
+        "the old data of n3"
+    );
 }
 
 #[test]
@@ -104,8 +131,10 @@ fn an_upgrade_is_checked_first_and_loses_no_write() {
     if !tools::has_etcd37() || !tools::are_there(programs.clone()) {
         return;
     }
-    let to = |at: usize| format!("upgrade --write --to {}", programs[at].as_ref().unwrap().display());
-    let with_removed_flag = Staging::start(Machine::new(), Engine::Etcd34, &[("ETCD_DEBUG", "false")]);
+    let to =
+        |at: usize| format!("upgrade --write --to {}", programs[at].as_ref().unwrap().display());
+    let with_removed_flag =
+        Staging::start(Machine::new(), Engine::Etcd34, &[("ETCD_DEBUG", "false")]);
     with_removed_flag.says(1, &to(1), "has --debug, which etcd 3.5.1 has removed");
     drop(with_removed_flag);
 
@@ -127,8 +156,13 @@ fn without_control_a_plan_prints_the_commands_and_notices_them() {
     let mut plan = plan.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut order = Vec::new();
     for line in BufReader::new(plan.stderr.take().unwrap()).lines().map(Result::unwrap) {
-        let Some(index) = (0..3).find(|it| line.contains(&format!("On the host of n{},", it + 1))) else { continue };
-        eventually("another leader", || (cluster.leader() != index).then_some(()).ok_or(line.clone()));
+        let Some(index) = (0..3).find(|it| line.contains(&format!("On the host of n{},", it + 1)))
+        else {
+            continue;
+        };
+        eventually("another leader", || {
+            (cluster.leader() != index).then_some(()).ok_or(line.clone())
+        });
         cluster.nodes[index].stop();
         cluster.restart(index);
         order.push(cluster.nodes[index].name.clone());
@@ -143,7 +177,8 @@ fn an_upgrade_is_rehearsed_on_a_local_cluster() {
     if !tools::are_there(programs.clone()) {
         return;
     }
-    let ([old, new], machine) = (programs.map(|it| it.unwrap().display().to_string()), Machine::new());
+    let ([old, new], machine) =
+        (programs.map(|it| it.unwrap().display().to_string()), Machine::new());
     machine.ok(&["up", "-d", "--etcd-bin", &old]);
     machine.ok(&["upgrade", "--to", &new]);
     machine.ok(&["down"]);

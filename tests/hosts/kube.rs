@@ -5,10 +5,10 @@ use std::process::Stdio;
 use serde_json::json;
 
 use crate::support::cluster::Cluster;
+use crate::support::eventually;
 use crate::support::machine::Machine;
 use crate::support::terminal::Terminal;
 use crate::support::tools::Engine;
-use crate::support::eventually;
 use crate::{column, processes_with};
 
 #[test]
@@ -27,10 +27,20 @@ fn pods_are_reached_by_their_own_names_and_a_route_that_is_down_is_no_loss() {
     }
     (0..3).for_each(|index| cluster.spawn(index));
     cluster.nodes.iter_mut().for_each(|node| node.wait_healthy());
-    let (home, list) = (machine.home.path().to_str().unwrap(), machine.home.path().join("pods.json"));
+    let (home, list) =
+        (machine.home.path().to_str().unwrap(), machine.home.path().join("pods.json"));
     std::fs::write(&list, json!({ "items": pods }).to_string()).unwrap();
-    let path = format!("{}/tests/hosts/stand-ins/kube:{}", env!("CARGO_MANIFEST_DIR"), std::env::var("PATH").unwrap());
-    let variables = [("PATH", &*path), ("PODS", list.to_str().unwrap()), ("ETCD_TUI_HOME", home), ("XDG_CONFIG_HOME", home)];
+    let path = format!(
+        "{}/tests/hosts/stand-ins/kube:{}",
+        env!("CARGO_MANIFEST_DIR"),
+        std::env::var("PATH").unwrap()
+    );
+    let variables = [
+        ("PATH", &*path),
+        ("PODS", list.to_str().unwrap()),
+        ("ETCD_TUI_HOME", home),
+        ("XDG_CONFIG_HOME", home),
+    ];
     let run = |words: &str| {
         let words: Vec<&str> = words.split(' ').chain(["--kube=test/shop"]).collect();
         let output = machine.command(&words).envs(variables).stdin(Stdio::null()).output().unwrap();
@@ -41,18 +51,27 @@ fn pods_are_reached_by_their_own_names_and_a_route_that_is_down_is_no_loss() {
     assert_eq!(column(&ps, "role").iter().filter(|role| *role == "follower").count(), 2, "{ps}");
     assert_eq!(run("logs n2"), "the log of db-1\n");
     assert!(run("stop n2 --write").contains("Kubernetes keeps a pod running"));
-    assert!(run("restart n2 --dry-run").contains("kubectl --context=test --namespace=shop delete pod/db-1"));
+    assert!(
+        run("restart n2 --dry-run")
+            .contains("kubectl --context=test --namespace=shop delete pod/db-1")
+    );
 
     let mut ui = Terminal::run(36, 140, &variables, &["connect", "--kube=test/shop"]);
     ui.shows("● healthy");
     std::fs::rename(&list, machine.home.path().join("away")).unwrap();
-    ui.wait("three members without a route", |screen| screen.contents().matches("route down").count() == 3);
-    ui.wait("no loss", |screen| !screen.contents().contains("no quorum") && screen.contents().contains("was refused"));
+    ui.wait("three members without a route", |screen| {
+        screen.contents().matches("route down").count() == 3
+    });
+    ui.wait("no loss", |screen| {
+        !screen.contents().contains("no quorum") && screen.contents().contains("was refused")
+    });
     std::fs::rename(machine.home.path().join("away"), &list).unwrap();
     ui.shows("● healthy");
     ui.signal(nix::sys::signal::Signal::SIGKILL);
-    eventually("the end of its children", || match processes_with(&format!("PODS={}", list.display())) {
-        left if left.is_empty() => Ok(()),
-        left => Err(left.join("\n")),
+    eventually("the end of its children", || {
+        match processes_with(&format!("PODS={}", list.display())) {
+            left if left.is_empty() => Ok(()),
+            left => Err(left.join("\n")),
+        }
     });
 }

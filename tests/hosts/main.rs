@@ -16,13 +16,19 @@ use support::harness::main;
 /// The values of a field of all nodes in the document of `ps --json`.
 fn column(ps: &str, field: &str) -> Vec<String> {
     let ps: serde_json::Value = serde_json::from_str(ps).unwrap();
-    let text = |it: &serde_json::Value| it[field].as_str().map_or_else(|| it[field].to_string(), str::to_owned);
+    let text = |it: &serde_json::Value| {
+        it[field].as_str().map_or_else(|| it[field].to_string(), str::to_owned)
+    };
     ps["nodes"].as_array().unwrap().iter().map(text).collect()
 }
 
 /// The processes whose variables have this text.
 fn processes_with(text: &str) -> Vec<String> {
     let all = std::fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
-    let read = |path: std::path::PathBuf| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
-    all.filter(|it| read(it.join("environ")).contains(text)).map(|it| read(it.join("cmdline"))).collect()
+    let read = |path: std::path::PathBuf| {
+        String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
+    };
+    all.filter(|it| read(it.join("environ")).contains(text))
+        .map(|it| read(it.join("cmdline")))
+        .collect()
 }

@@ -80,11 +80,11 @@ impl Ctl {
 
 /// etcdutl 3.5.1, or why it is missing.
 pub fn etcdutl() -> Result<PathBuf, String> {
- from_wheel("etcdutl")
+    from_wheel("etcdutl")
 }
 
 pub fn etcdutl37() -> Result<PathBuf, String> {
-from_build("etcdutl")
+    from_build("etcdutl")
 }
 
 /// OpenSSL's command, or why it is missing.

@@ -56,6 +56,8 @@ commands! {
     backup(cluster) => "`etcd-tui backup {cluster}`";
     /// Makes a snapshot file of a stopped member.
     export(path) => "`etcd-tui snapshot export {path}.db --data-dir {path}`";
+        restore(cluster) => "`etcd-tui restore --cluster {cluster}`";
+    recover(context) => "`etcd-tui recover {context} --write`";
     drill_list() => "`etcd-tui drill list`";
     /// Shows a drill that is right.
     drill_example() => "`etcd-tui drill show kill-leader --toml`";

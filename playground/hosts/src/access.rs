@@ -197,8 +197,12 @@ impl Reach {
                 it.launch.urls("advertise-client-urls").iter().any(|url| endpoints.contains(url))
             };
             // A package's unit that has never run is no member.
-let is_member = |it: &Candidate| it.process.is_some() || it.data.is_some() || it.launch.get("initial-cluster").is_some();
-let found = host.candidates.into_iter().filter(is_member);
+            let is_member = |it: &Candidate| {
+                it.process.is_some()
+                    || it.data.is_some()
+                    || it.launch.get("initial-cluster").is_some()
+            };
+            let found = host.candidates.into_iter().filter(is_member);
             if let Some(best) = found.min_by_key(|it| (!serves(it), it.process.is_none())) {
                 return Ok((at, best));
             }

@@ -18,6 +18,8 @@ use crate::{
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// While a host does not answer, other ways to it are tried after so many looks.
+const LOOKS_PER_SEARCH: u32 = 6;
 
 /// Runs the members of a cluster, or knows what does.
 pub trait Control: Send + Sync {
@@ -134,10 +136,15 @@ impl Fleet {
             self.looked.lock().insert(name.clone(), Instant::now());
             let (fleet, mut now) = (Arc::downgrade(self), self.look_now.subscribe());
             tokio::spawn(async move {
+                let mut failures = 0;
                 while let Some(fleet) = fleet.upgrade() {
                     // The site keeps the failure.
-                    if fleet.look(&name, false).await.is_err_and(|it| matches!(it, Error::Route(_)))
-                    {
+                    let is_lost = fleet
+                        .look(&name, false)
+                        .await
+                        .is_err_and(|it| matches!(it, Error::Route(_)));
+                    failures = if is_lost { failures + 1 } else { 0 };
+                    if failures % LOOKS_PER_SEARCH == LOOKS_PER_SEARCH / 2 {
                         let _ = fleet.look(&name, true).await;
                     }
                     drop(fleet);

@@ -88,6 +88,16 @@ work_in() {
     if command -v flock >/dev/null; then flock 9; fi
 }
 
+# Removes what recoveries other than $2 have prepared in $1, and have not used.
+forget_preparations() {
+    for other in "$1"/etcd-tui-[0-9]*; do
+        if [ "$other" != "$2" ] && [ -e "$other/etcdutl" ] && [ ! -e "$other/member" ] && [ ! -e "$other/wal" ]; then
+            (cd "$other" && rm -rf etcd etcdutl new copy snapshot.db lock restored copied ./*.log)
+            rmdir "$other" 2>/dev/null || true
+        fi
+    done
+}
+
 # Gives $2 the owner of $1.
 own_as() {
     [ "$(id -u)" != 0 ] || chown -hR "$(stat -Lc %u:%g "$1")" "$2"

@@ -218,6 +218,6 @@ async fn read_our_log(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
         [Some(term), Some(index), Some(commit)] => {
             Ok(Outcome::Log(LogEnd { tip: etcd_log::Tip::new(term, index), commit }))
         }
-        _ => Err(Error::Failed(format!("`etcd-tui doctor {directory}` cannot read its log"))),
+        _ => Err(Error::Failed(format!("its program's `doctor` cannot read {directory}"))),
     }
 }

@@ -44,7 +44,7 @@ impl Shell {
                 shell
             }
             Self::Ssh(master) => {
-                master.open().await?;
+                master.check().await?;
                 let choose = r#"[ "$(id -u)" = 0 ] || sudo -n true </dev/null 2>/dev/null && [ "$(id -u)" -gt 0 ] && exec sudo -n sh -c "$0"; exec sh -c "$0""#;
                 master.session(&format!("sh -c '{choose}' '{READ_AND_RUN}'"))?
             }

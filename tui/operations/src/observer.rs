@@ -29,20 +29,33 @@ pub struct Observer {
     told: Vec<Member>,
     clock: Clock,
     poll_now: Arc<Notify>,
+    polls: Polls,
+}
+
+/// The task that polls one cluster. It remembers how far that has come.
+struct Polls {
     results: mpsc::Receiver<PollResult>,
-    _polling: JoinSet<()>,
+    every: Duration,
+    _task: JoinSet<()>,
+}
+
+impl Polls {
+    fn start(pool: &Arc<Pool>, now: &Arc<Notify>, every: Duration) -> Self {
+        let (sender, results) = mpsc::channel(RESULTS_WAITING);
+        let mut task = JoinSet::new();
+        task.spawn(poll::run(pool.clone(), sender, now.clone(), every));
+        Self { results, every, _task: task }
+    }
 }
 
 impl Observer {
     pub fn start(endpoints: Vec<String>, credentials: Credentials, every: Duration) -> Self {
         let pool = Arc::new(Pool::new(credentials));
         let poll_now = Arc::new(Notify::new());
-        let (sender, results) = mpsc::channel(RESULTS_WAITING);
         let mut cluster = Cluster::default();
         cluster.given = endpoints;
         let first = cluster.sync_endpoints();
-        let mut polling = JoinSet::new();
-        polling.spawn(poll::run(pool.clone(), sender, poll_now.clone(), every));
+        let polls = Polls::start(&pool, &poll_now, every);
         let mut observer = Self {
             pool,
             cluster,
@@ -52,8 +65,7 @@ impl Observer {
             told: Vec::new(),
             clock: Clock::default(),
             poll_now,
-            results,
-            _polling: polling,
+            polls,
         };
         observer.follow(first);
         observer
@@ -84,7 +96,9 @@ impl Observer {
 
     /// Waits for one result, and takes it into the cluster. Returns whether it ended a round.
     pub async fn next(&mut self) -> bool {
-        let Some(result) = self.results.recv().await else { return std::future::pending().await };
+        let Some(result) = self.polls.results.recv().await else {
+            return std::future::pending().await;
+        };
         let is_last = result == PollResult::RoundEnded;
         let polling = self.cluster.on_poll(self.clock.now(), result);
         self.follow(polling);
@@ -131,6 +145,7 @@ impl Observer {
                 Polling::Endpoints(urls) if self.gone.is_none() => self.pool.set_endpoints(&urls),
                 Polling::Anew { why, .. } if self.follows_any || self.cluster.is_recovering() => {
                     self.pool.forget_cluster();
+                    self.polls = Polls::start(&self.pool, &self.poll_now, self.polls.every);
                     let polling = self.cluster.begin_anew(&why);
                     self.follow(polling);
                 }

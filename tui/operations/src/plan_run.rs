@@ -141,8 +141,10 @@ impl PlanRun {
                 (State::Skipped(text), _) => (StepState::LeftOut, text),
                 (State::Failed(text), _) => (StepState::Failed, text),
                 (_, Check::Ready(effect)) => (StepState::Planned, effect.sentence),
-                (_, Check::Blocked(_)) if Some(index) > self.runner.next() => (StepState::Planned, "after the steps before it".to_owned()),
-(_, Check::Done(text) | Check::Blocked(text) | Check::LeftOut(text)) => {
+                (_, Check::Blocked(_)) if Some(index) > self.runner.next() => {
+                    (StepState::Planned, "after the steps before it".to_owned())
+                }
+                (_, Check::Done(text) | Check::Blocked(text) | Check::LeftOut(text)) => {
                     (StepState::Planned, text)
                 }
             };

@@ -121,7 +121,7 @@ fn what_needs_a_process_is_refused_on_a_remote_cluster_with_the_reason() {
     let mut scene = Scene::remote(3, false);
     for key in ["X", "x", "s", "r", "p"] {
         scene.press(&[key]);
-        assert!(scene.toast().contains("only in a cluster started here"), "{key}");
+        assert!(scene.toast().contains("connect with --ssh or --kube"), "{key}");
         assert_eq!((&scene.model.overlay, scene.effects.len()), (&None, 0), "{key}");
     }
 }

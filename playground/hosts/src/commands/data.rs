@@ -113,6 +113,7 @@ fn is_ours(site: &Site) -> bool {
 /// Prints `raises` if the revision can be raised.
 pub fn prepare(site: &Site, work: &str, has_snapshot: bool) -> Vec<String> {
     let mut lines = enter(site, work);
+    lines.push(r#"forget_preparations "$data" "$work""#.to_owned());
     let running = site.process.as_ref().and_then(|it| Some((it.pid?, &it.program)));
     let program = quote(&site.launch.program);
     lines.push(match (&site.launch.mounts, running) {

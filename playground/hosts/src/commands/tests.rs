@@ -9,7 +9,8 @@ const HOSTILE: &str = "a'\"; touch {mark}; $(touch {mark}) `touch {mark}`\n#";
 
 fn site(runs: Runs) -> Site {
     let arguments = ["--name=a", "--data-dir=/data"].map(str::to_owned).into();
-    let launch = Launch { program: "/bin/etcd".into(), arguments, user: "0".into(), ..Launch::default() };
+    let launch =
+        Launch { program: "/bin/etcd".into(), arguments, user: "0".into(), ..Launch::default() };
     let process = Process { pid: Some(7), started: "900".into(), ..Process::default() };
     Site::new(Member { id: 1, name: "a".into(), ..Member::default() }, runs, launch, Some(process))
 }
@@ -21,8 +22,15 @@ fn systemd() -> Runs {
 #[test]
 fn a_killed_member_is_not_started_again() {
     let kill = |runs| script(&site(runs), &Task::Act(NodeAction::Kill));
-    assert_eq!(kill(systemd()), ["same_process 7 900", "kill -KILL 7", "systemctl stop etcd.service", "await_end 7 900"]);
-    let pod = Runs::StaticPod { manifest: "/k/manifests/etcd.yaml".into(), image: String::new(), is_editable: true };
+    assert_eq!(
+        kill(systemd()),
+        ["same_process 7 900", "kill -KILL 7", "systemctl stop etcd.service", "await_end 7 900"]
+    );
+    let pod = Runs::StaticPod {
+        manifest: "/k/manifests/etcd.yaml".into(),
+        image: String::new(),
+        is_editable: true,
+    };
     assert!(kill(pod)[2].ends_with("mv /k/manifests/etcd.yaml /k/etcd.yaml.stopped"));
 }
 
@@ -30,12 +38,21 @@ fn a_killed_member_is_not_started_again() {
 fn nothing_is_done_to_the_process_or_the_data_of_another_member() {
     let ids = |member, cluster| Some(Ids { member, cluster, is_ours: false });
     let aside = Task::MoveAside { work: "w".into(), cluster: 9, member: 1 };
-    let is_refused = |data, task: &Task| refusal(&Site { data, ..site(systemd()) }, task, &[2]).is_some();
-    for task in [Task::Act(NodeAction::Kill), Task::Act(NodeAction::Restart), Task::Verify { cluster: 9 }, aside.clone()] {
+    let is_refused =
+        |data, task: &Task| refusal(&Site { data, ..site(systemd()) }, task, &[2]).is_some();
+    for task in [
+        Task::Act(NodeAction::Kill),
+        Task::Act(NodeAction::Restart),
+        Task::Verify { cluster: 9 },
+        aside.clone(),
+    ] {
         assert!(!is_refused(ids(1, 9), &task), "{task:?}");
         assert!(is_refused(ids(2, 9), &task) && is_refused(ids(3, 8), &task), "{task:?}");
     }
-    assert!(!is_refused(ids(3, 9), &aside) && !is_refused(None, &aside), "a former member, or no data");
+    assert!(
+        !is_refused(ids(3, 9), &aside) && !is_refused(None, &aside),
+        "a former member, or no data"
+    );
 }
 
 #[test]
@@ -82,9 +99,15 @@ async fn no_name_and_no_url_is_run_by_the_shell() {
 #[tokio::test]
 async fn a_manifest_gets_the_new_flags_in_the_place_of_the_old() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, "  - --initial-cluster=a=x\n  - --name=a\n  - --initial-cluster-token=t\n  image: 'etcd:1'").unwrap();
+    std::fs::write(
+        &file,
+        "  - --initial-cluster=a=x\n  - --name=a\n  - --initial-cluster-token=t\n  image: 'etcd:1'",
+    )
+    .unwrap();
     let path = file.path().display();
-    let edits = format!("set_flag {path} initial-cluster --initial-cluster=b=y; set_image {path} etcd:1 etcd:2");
+    let edits = format!(
+        "set_flag {path} initial-cluster --initial-cluster=b=y; set_image {path} etcd:1 etcd:2"
+    );
     Shell::Here.run(&edits).await.unwrap();
     let edited = "  - --name=a\n  - --initial-cluster=b=y\n  - --initial-cluster-token=t\n  image: 'etcd:2'\n";
     assert_eq!(std::fs::read_to_string(file.path()).unwrap(), edited);

@@ -67,7 +67,7 @@ pub async fn inspect(
     for _ in 0..ROUNDS_MAX {
         let mut script = format!("{}\nreport {unit}\n", include_str!("report.sh"));
         script.extend(asked.iter().map(Wanted::command));
-let late = |_| Error::Failed("its host does not answer in time".to_owned());
+        let late = |_| Error::Failed("its host does not answer in time".to_owned());
         let output = tokio::time::timeout(ANSWER_WITHIN, shell.run(&script)).await.map_err(late)?;
         let report = Report::parse(&output?);
         host = read(&report, settings, before);

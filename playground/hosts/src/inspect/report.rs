@@ -96,8 +96,9 @@ fn running(fields: &[&str]) -> Option<Running> {
         return None;
     };
     let [status, command, variables, directory, program, log, head] = texts else { return None };
-let status = text(status);
-let user = status.lines().find_map(|line| line.strip_prefix("Uid:")?.split_whitespace().nth(1))?;
+    let status = text(status);
+    let user =
+        status.lines().find_map(|line| line.strip_prefix("Uid:")?.split_whitespace().nth(1))?;
     let (command, variables, exe) = (text(command), text(variables), link(program));
     let mut arguments: Vec<String> = command.split_terminator('\0').map(str::to_owned).collect();
     let variables = variables.split('\0').filter_map(|it| it.split_once('='));

@@ -38,7 +38,8 @@ fn a_stopped_unit_is_read_from_its_files() {
     let shown = "MainPID=0\nExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd $ARGS ; pid=0 }\n\
         Environment=ETCD_NAME=old \"ETCD_DATA_DIR=/var/my etcd\"\n\
         EnvironmentFiles=/etc/default/etcd (ignore_errors=yes)\nUser=etcd\nId=etcd.service\nLoadState=loaded\n";
-    let variables = file("/etc/default/etcd", "#ETCD_NAME=x\nETCD_NAME='a'\nARGS=\"--wal-dir /w\"\n");
+    let variables =
+        file("/etc/default/etcd", "#ETCD_NAME=x\nETCD_NAME='a'\nARGS=\"--wal-dir /w\"\n");
     let found = host(&[format!("unit {}\n", field(shown)), variables]).candidates.remove(0);
     assert_eq!(found.runs, Runs::Systemd { unit: "etcd.service".into() });
     let launch = found.launch;
@@ -51,7 +52,10 @@ fn a_container_has_its_process_and_its_data_on_the_host() {
     let json = r#"[{"Name": "/db", "Path": "/entry.sh", "State": {"Pid": 7, "Paused": true},
         "Config": {"Image": "etcd"}, "HostConfig": {"NetworkMode": "host"},
         "Mounts": [{"Source": "/srv/db", "Destination": "/data"}]}]"#;
-    let lines = [format!("container docker {}\n", field(json)), process(7, "n n", "etcd --data-dir /data/a", "", 1)];
+    let lines = [
+        format!("container docker {}\n", field(json)),
+        process(7, "n n", "etcd --data-dir /data/a", "", 1),
+    ];
     let found = host(&lines).candidates.remove(0);
     assert_eq!(found.runs.to_string(), "docker container db");
     assert_eq!(found.launch.data_dir().unwrap(), "/srv/db/a");
@@ -61,16 +65,23 @@ fn a_container_has_its_process_and_its_data_on_the_host() {
 #[test]
 fn k3s_is_read_from_the_file_that_it_writes() {
     let config = "name: a\nclient-transport-security:\n  trusted-ca-file: /tls/server-ca.crt\n";
-    let found = host(&[file(K3S_CONFIG, config), process(7, "y y", "/usr/local/bin/k3s server", "", 1)]);
+    let found =
+        host(&[file(K3S_CONFIG, config), process(7, "y y", "/usr/local/bin/k3s server", "", 1)]);
     let found = found.find(&member(1, "https://x:2380"), false).unwrap();
-    assert_eq!((&found.runs, found.launch.get("trusted-ca-file").unwrap()), (&Runs::K3s, "/tls/server-ca.crt".into()));
+    assert_eq!(
+        (&found.runs, found.launch.get("trusted-ca-file").unwrap()),
+        (&Runs::K3s, "/tls/server-ca.crt".into())
+    );
 }
 
 #[test]
 fn a_member_is_told_from_others_of_its_name_by_its_id() {
-    let command = |port: u16| format!("etcd --name a --initial-advertise-peer-urls http://h:{port}");
-    let found = host(&[process(7, "y y", &command(1), "", 1), process(8, "y y", &command(2), "", 2)]);
-    let pid = |id, url, is_its_host| found.find(&member(id, url), is_its_host)?.process.as_ref()?.pid;
+    let command =
+        |port: u16| format!("etcd --name a --initial-advertise-peer-urls http://h:{port}");
+    let found =
+        host(&[process(7, "y y", &command(1), "", 1), process(8, "y y", &command(2), "", 2)]);
+    let pid =
+        |id, url, is_its_host| found.find(&member(id, url), is_its_host)?.process.as_ref()?.pid;
     assert_eq!(pid(2, "http://h:9", false), Some(8));
     assert_eq!((pid(3, "http://h:1", true), pid(3, "http://h:1", false)), (Some(7), None));
     assert_eq!(pid(3, "http://h:9", true), None);
@@ -81,12 +92,16 @@ fn processes_of_other_hosts_and_of_one_step_are_no_members() {
     let one_off = format!("{ONE_OFF}=1");
     let found = host(&[process(7, "n y", "etcd", "", 1), process(8, "y y", "etcd", &one_off, 1)]);
     assert!(found.candidates.is_empty() && !found.has_hidden);
-    assert!(host(&[process(7, "y n", "etcd", "", 1)]).has_hidden, "in a container of an unknown kind");
+    assert!(
+        host(&[process(7, "y n", "etcd", "", 1)]).has_hidden,
+        "in a container of an unknown kind"
+    );
 }
 
 #[test]
 fn a_report_that_is_cut_anywhere_is_read() {
-    let whole = process(7, "y y", "etcd --name a", "A=1", 1) + &file(MANIFEST, "spec: {containers: [{command: [etcd]}]}");
+    let whole = process(7, "y y", "etcd --name a", "A=1", 1)
+        + &file(MANIFEST, "spec: {containers: [{command: [etcd]}]}");
     for end in 0..whole.len() {
         assert!(host(&[whole[..end].to_owned()]).candidates.len() <= 1);
     }

@@ -145,6 +145,12 @@ fn the_new_member_is_named_first_and_errors_say_what_to_do() {
     press(&mut scene, "enter");
     let add = MemberChange::AddLearner { name: "n4".into(), peer_urls: vec![peer(4)] };
     answer(&mut scene, &add, Err(server_error("etcdserver: unhealthy cluster")));
+    assert!(scene.text().contains("connected for 5 s"), "{}", scene.text());
+    // It is asked again, until that cannot be the reason any more.
+    while scene.text().contains("connected for 5 s") {
+        scene.round();
+        answer(&mut scene, &add, Err(server_error("etcdserver: unhealthy cluster")));
+    }
     assert!(scene.text().contains("remove it first"), "{}", scene.text());
 }
 

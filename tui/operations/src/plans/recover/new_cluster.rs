@@ -12,6 +12,7 @@ use crate::plans::on_host::{self, has_ended};
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
 use crate::time::Now;
 
+const SERVES_WITHIN_MS: u64 = 180_000;
 const NOT_COMPARED: &str = "the survivors are to be compared first";
 
 /// Stops the members whose hosts answer, and makes sure that no other one runs.
@@ -158,6 +159,9 @@ impl OnSource {
             )),
             None if !is_controlled(seen, source) => {
                 Next::Wait(format!("waiting for you to run the commands on the host of {source}"))
+            }
+            None if seen.now.since(since) > SERVES_WITHIN_MS => {
+                Next::Failed(format!("{source} does not serve: {}", seen.cluster.health().reason))
             }
             None => has_ended(seen, source, since)
                 .unwrap_or(Next::Wait("waiting for its answer".to_owned())),

@@ -131,12 +131,17 @@ impl Compare {
 
 /// What is known of a member's log without reading it. `None` if its host is to be asked.
 fn unasked(seen: &Situation<'_>, name: &str, has_hosts: bool) -> Option<Reading> {
-    if has_hosts {
-        let site = seen.cluster.site(name).filter(|site| site.seen.is_some())?;
-        return site.rebuild_refusal().map(Err);
-    }
     // Status tells only how far a member knows its log to be committed.
     let status = seen.cluster.row(name).filter(|row| row.healthy()).and_then(|row| row.status);
+    if has_hosts {
+        let site = seen.cluster.site(name).filter(|site| site.seen.is_some())?;
+        // The log of our own node cannot be read while that runs.
+        let status = status.filter(|_| site.data.is_some_and(|ids| ids.is_ours));
+        return site
+            .rebuild_refusal()
+            .map(Err)
+            .or(status.map(|it| Ok(Tip::new(it.term, it.commit_index))));
+    }
     Some(
         status
             .map(|it| Tip::new(0, it.commit_index))
@@ -276,8 +281,14 @@ mod tests {
     use super::*;
 
     fn recovery(wanted: Option<&str>) -> Recovery {
-        let member = |name: &str| (name.to_owned(), hosts::Member { is_learner: name == "d", ..Default::default() });
-        Recovery { members: ["a", "b", "c", "d"].map(member).into(), wanted: wanted.map(Into::into), ..Default::default() }
+        let member = |name: &str| {
+            (name.to_owned(), hosts::Member { is_learner: name == "d", ..Default::default() })
+        };
+        Recovery {
+            members: ["a", "b", "c", "d"].map(member).into(),
+            wanted: wanted.map(Into::into),
+            ..Default::default()
+        }
     }
 
     #[test]
@@ -285,11 +296,17 @@ mod tests {
         let gone = || Err("its host does not answer".to_owned());
         let readings = [Ok(Tip::new(2, 90)), Ok(Tip::new(3, 80)), gone(), Ok(Tip::new(3, 70))];
         let said = |wanted, readings: &[Reading]| decide(&mut recovery(wanted), readings, |_| true);
-        assert_eq!(said(None, &readings).unwrap(), "b has the newest data: lost are only writes that reached c alone");
+        assert_eq!(
+            said(None, &readings).unwrap(),
+            "b has the newest data: lost are only writes that reached c alone"
+        );
         assert!(said(Some("a"), &readings).unwrap().contains("will be lost"));
         assert!(said(Some("c"), &readings).is_err() && said(Some("d"), &readings).is_err());
         let ahead = [Ok(Tip::new(3, 80)), gone(), gone(), Ok(Tip::new(3, 83))];
-        assert!(said(None, &ahead).unwrap().starts_with("a is used: 3 log entries"), "a learner is not chosen");
+        assert!(
+            said(None, &ahead).unwrap().starts_with("a is used: 3 log entries"),
+            "a learner is not chosen"
+        );
         assert!(said(None, &[gone(), gone(), gone(), gone()]).unwrap_err().contains("snapshot"));
     }
 }
