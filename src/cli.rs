@@ -24,6 +24,7 @@ use crate::commands::context::Context;
 use crate::commands::doctor::Doctor;
 use crate::commands::down::Down;
 use crate::commands::du::Du;
+use crate::commands::env::Env;
 use crate::commands::fault::Fault;
 use crate::commands::learn::Learn;
 use crate::commands::links::NetworkFault;
@@ -35,7 +36,9 @@ use crate::commands::membership::Resize;
 use crate::commands::node_action::NodeAction;
 use crate::commands::open::Open;
 use crate::commands::ps::Ps;
+use crate::commands::run::Run;
 use crate::commands::up::Up;
+use crate::commands::wait::Wait;
 use crate::commands::{app, bench, drill, snapshot};
 use crate::etcd_flags::proxies::Proxy;
 use crate::etcd_flags::{self, Kind, Section};
@@ -61,7 +64,11 @@ pub enum Command {
     /// Open the terminal UI on a running cluster
     Attach(Attach),
     /// Print the variables that point etcdctl at a cluster
-    Env(ClusterName),
+    Env(Env),
+    /// Run a command, such as your tests, with a fresh cluster
+    Run(Run),
+    /// Wait until a condition holds: healthy, leader, put works, …
+    Wait(Wait),
     /// Print the logs of nodes
     Logs(Logs),
     /// List the clusters on this machine
@@ -173,6 +180,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "wipe",
         ],
     ),
+    ("Tests of your application", &["run", "wait"]),
     ("Plans", &["rolling-restart", "upgrade", "recover"]),
     ("Faults", &["partition", "isolate", "heal", "fault", "link", "bridge"]),
     ("Drills and course", &["learn", "drill", "app"]),
@@ -270,8 +278,8 @@ fn long_help(command: &Definition) -> String {
     text + "\
 etcd-tui COMMAND --help explains a command. Select nodes by name (n2, or n1,n3)
 or by role (leader, follower, minority, majority, all). Commands without the
-name of a cluster use the cluster `default`. ETCD_TUI_HOME is the directory for
-all clusters."
+name of a cluster use ETCD_TUI_CLUSTER, or else the cluster `default`.
+ETCD_TUI_HOME is the directory for all clusters."
 }
 
 /// The definition with etcd's flags, which the commands of the group Server accept.
@@ -365,7 +373,7 @@ mod tests {
         );
         for line in ["etcd-tui env x", "etcd-tui env --cluster x"] {
             assert!(
-                matches!(parse(line), Command::Env(cluster) if cluster.name() == "x"),
+                matches!(parse(line), Command::Env(env) if env.cluster.name() == "x"),
                 "{line}"
             );
         }
@@ -379,7 +387,7 @@ mod tests {
         let Command::Up(up) = parse("etcd-tui up x -n 5 -d --frame 80x24 cluster") else {
             panic!()
         };
-        assert_eq!((up.nodes, up.detach), (Some(5), true));
+        assert_eq!((up.new.nodes, up.detach), (Some(5), true));
         assert_eq!(up.frame.frame.unwrap(), ["80x24", "cluster"]);
     }
 }

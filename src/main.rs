@@ -65,7 +65,10 @@ fn main() -> ExitCode {
         return guard::run(&arguments[1..]);
     }
     let outcome = match supervise::cluster(&arguments) {
-        Some(cluster) => block_on(supervise::run(cluster)),
+        Some(cluster) => {
+            playground::launch::close_inherited();
+            block_on(supervise::run(cluster))
+        }
         // In a script, the command line asks for a command.
         None if arguments.is_empty() && tui_bridge::has_terminal() => block_on(home::run()),
         None => {
@@ -110,13 +113,20 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Man(arguments) => return man::run(cli::with_etcd_flags(), &arguments),
         command => command,
     };
+    with_state_dir(command).await
+}
+
+async fn with_state_dir(command: Command) -> anyhow::Result<ExitCode> {
     let home = &state_dir::open()?;
     open::delete_abandoned(home);
+    playground::lifetime::delete_abandoned(home);
     match command {
         Command::Up(arguments) => up::run(home, arguments).await,
         Command::Attach(arguments) => attach::run(home, arguments).await,
         Command::Ps(arguments) => ps::run(home, &arguments).await,
-        Command::Env(cluster) => env::run(home, &cluster).await,
+        Command::Env(arguments) => env::run(home, &arguments).await,
+        Command::Run(arguments) => commands::run::run(home, &arguments).await,
+        Command::Wait(arguments) => commands::wait::run(home, &arguments).await,
         Command::Open(arguments) => open::run(home, arguments).await,
         Command::FreeSpace(arguments) => free_space::run(&arguments).await,
         Command::Export(arguments) => edits::export(&arguments).await,
@@ -142,7 +152,7 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Learn(arguments) => learn::run(home, arguments).await,
         Command::Drill(command) => drill::dispatch(home, command).await,
         Command::App(command) => app::dispatch(home, command).await,
-        // Handled above, or by `main`.
+        // Handled by `dispatch` or `main`.
         Command::Connect(_)
         | Command::Context(_)
         | Command::Check(_)

@@ -9,6 +9,7 @@
 //!   socket                              symbolic link to the control socket
 //!   owner-token                         token that our nodes accept instead of a login
 //!   login.json                          the user for the supervisor's requests to an etcd
+//!   tied-to.json                        the process with which the cluster ends, if any
 //!   supervisor.log  events.jsonl
 //!   backups/2026-12-17T19-14-58Z.db
 //!   nodes/n1/{data,data.restored,data.trash-<seconds>,node.log,node.log.1…,faults,bit-flip.json}
@@ -132,6 +133,9 @@ impl ClusterDirs {
     pub fn login(&self) -> PathBuf {
         self.root.join("login.json")
     }
+    pub fn tie(&self) -> PathBuf {
+        self.root.join("tied-to.json")
+    }
     pub fn events(&self) -> PathBuf {
         self.root.join("events.jsonl")
     }
@@ -193,11 +197,9 @@ impl ClusterDirs {
     /// Deletes the cluster with its data.
     pub fn delete(&self) -> Result<(), PlaygroundError> {
         // The plan is deleted last: if this is interrupted, the cluster still exists and can be deleted.
-        let nodes = self.root.join("nodes");
-        if nodes.exists() {
-            fs::remove_dir_all(&nodes).map_err(PlaygroundError::file("delete", nodes))?;
-        }
-        fs::remove_dir_all(&self.root).map_err(PlaygroundError::file("delete", &self.root))
+        delete_if_there(&self.root.join("nodes"))?;
+        // A command that tests the lock at this moment creates its file again.
+        delete_if_there(&self.root).or_else(|_| delete_if_there(&self.root))
     }
 
     /// Takes the supervisor's lock; `None` if another process holds it.

@@ -8,6 +8,7 @@ use std::{
     os::unix::fs::OpenOptionsExt,
     path::Path,
     process::{Child, Command, Stdio},
+    sync::LazyLock,
     time::Duration,
 };
 
@@ -21,7 +22,7 @@ use crate::{
     client::Client,
     dirs::{self, ClusterDirs, Home},
     exit_reason::last_message,
-    logs,
+    lifetime, logs,
     nodes::{Identity, Nodes},
     ports,
     spec::{ClusterSpec, EngineChoice, NodeSpec, Settings},
@@ -32,6 +33,8 @@ use crate::{
 pub const NODES_DEFAULT: usize = 3;
 /// Default name of a cluster.
 pub const NAME_DEFAULT: &str = "default";
+/// The variable that names another default cluster. `run` sets it for its command.
+pub const NAME_VARIABLE: &str = "ETCD_TUI_CLUSTER";
 /// How long a supervisor may take to accept connections.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a launcher waits for nodes to listen before it lets another one choose ports.
@@ -43,6 +46,17 @@ const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a supervisor may take to stop all nodes.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The cluster that [`NAME_VARIABLE`] names.
+pub fn name_in_variable() -> Option<&'static str> {
+    static NAME: LazyLock<Option<String>> = LazyLock::new(|| std::env::var(NAME_VARIABLE).ok());
+    NAME.as_deref().filter(|name| !name.is_empty())
+}
+
+/// The cluster of a command that names none.
+pub fn default_name() -> &'static str {
+    name_in_variable().unwrap_or(NAME_DEFAULT)
+}
+
 /// The options of `up`; `None` if not specified.
 #[derive(Clone, Debug, Default)]
 #[allow(missing_docs, reason = "see the command line's help")]
@@ -51,6 +65,8 @@ pub struct UpRequest {
     pub nodes: Option<usize>,
     pub base_port: Option<u16>,
     pub ephemeral: bool,
+    /// Whether a new cluster is deleted when this process ends.
+    pub tied: bool,
     pub settings: Settings,
     pub engine: EngineChoice,
 }
@@ -182,9 +198,11 @@ fn create(
         // Left over if a cluster of this name was deleted incompletely.
         dirs.trash_data(&node.name)?;
     }
-    if let Some(seed) = seed {
-        seed(&spec, dirs)?;
+    if let Some(Err(error)) = seed.map(|seed| seed(&spec, dirs)) {
+        // Without a plan no command would find these directories.
+        return dirs.delete().and(Err(error));
     }
+    if request.tied { lifetime::tie(dirs) } else { lifetime::untie(dirs) }?;
     spec.save(&dirs.spec())?;
     Ok(true)
 }
@@ -313,7 +331,7 @@ async fn wait_until(
         if done(&view) || Instant::now() >= deadline {
             return Ok(view);
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -495,6 +513,19 @@ pub async fn list(home: &Home) -> Result<Vec<Listed>, PlaygroundError> {
 pub fn detach() {
     // Fails only if the process is the leader of a process group already.
     let _ = nix::unistd::setsid();
+}
+
+/// Closes the descriptors that this process has inherited, except the standard ones. Otherwise the
+/// caller's pipes would stay open and its locks held while the cluster runs. The process must not
+/// have opened anything yet.
+pub fn close_inherited() {
+    let entries = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
+    let open: Vec<std::os::fd::RawFd> =
+        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
+        // That of the listing itself is closed already.
+        let _ = nix::unistd::close(descriptor);
+    }
 }
 
 #[cfg(test)]

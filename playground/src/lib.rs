@@ -6,8 +6,8 @@
 //! carries the traffic between members and injects network faults; [`faults`] are those of nodes.
 //!
 //! Invariants:
-//! - The end of a client (also of the terminal UI) affects no node. When the supervisor is killed,
-//!   its nodes end with it.
+//! - The end of a client (also of the terminal UI) affects no node, unless the cluster is tied to
+//!   it ([`lifetime`]). When the supervisor is killed, its nodes end with it.
 //! - Names, ports and directories are chosen once, and read from the plan from then on.
 //! - Only a process that is identified by more than its pid receives a signal.
 //!
@@ -22,6 +22,7 @@ pub mod event_log;
 pub mod exit_reason;
 pub mod faults;
 pub mod launch;
+pub mod lifetime;
 pub mod link_selector;
 pub mod logs;
 pub mod membership;

@@ -28,6 +28,8 @@ use tokio::sync::oneshot;
 
 use crate::{exit_reason::Exit, nodes::Signal};
 
+const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
 /// What to start.
 #[derive(Debug)]
 pub struct Launch {
@@ -122,7 +124,7 @@ pub struct ProcessIdentity {
 impl ProcessIdentity {
     /// The identity of the process that has this pid now; `None` if there is none.
     pub fn of(pid: u32) -> Option<Self> {
-        let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+        let boot = fs::read_to_string(BOOT_ID).ok()?;
         Some(Self {
             pid,
             start_time: start_time(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)?,
@@ -134,6 +136,17 @@ impl ProcessIdentity {
     /// Whether the process still runs. A zombie does not.
     pub fn is_alive(&self) -> bool {
         Self::of(self.pid).as_ref() == Some(self)
+    }
+
+    /// Whether the process has certainly ended. A process that cannot be examined now has not, and
+    /// neither has one whose program was renamed.
+    pub fn has_ended(&self) -> bool {
+        let boot = fs::read_to_string(BOOT_ID);
+        boot.is_ok_and(|boot| boot.trim() != self.boot)
+            || match fs::read_to_string(format!("/proc/{}/stat", self.pid)) {
+                Ok(stat) => start_time(&stat) != Some(self.start_time),
+                Err(error) => error.kind() == io::ErrorKind::NotFound,
+            }
     }
 
     /// Signals the process if it still runs. Returns false if it is gone.

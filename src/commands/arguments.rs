@@ -1,13 +1,13 @@
 //! Arguments that several commands share.
 
 use clap::Args;
-use playground::launch::NAME_DEFAULT;
+use playground::launch::default_name;
 
 /// The cluster of a command about a whole cluster: `ps NAME`.
 #[derive(Debug, Args)]
 pub struct ClusterName {
     /// Name of the cluster
-    #[arg(default_value = NAME_DEFAULT)]
+    #[arg(default_value = default_name())]
     name: String,
     /// The form of the commands about nodes, which is accepted here as well.
     #[arg(long = "cluster", value_name = "NAME", hide = true, conflicts_with = "name")]
@@ -24,7 +24,7 @@ impl ClusterName {
 #[derive(Debug, Args)]
 pub struct ClusterOption {
     /// Name of the cluster
-    #[arg(long, value_name = "NAME", default_value = NAME_DEFAULT)]
+    #[arg(long, value_name = "NAME", default_value = default_name())]
     pub cluster: String,
 }
 

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use playground::{Home, launch};
+use playground::{Home, PlaygroundError, launch};
 
 use super::arguments::ClusterName;
 use crate::output;
@@ -18,11 +18,36 @@ pub struct Down {
     /// Delete the cluster with its data
     #[arg(long)]
     pub purge: bool,
+    /// Every cluster of the state directory
+    #[arg(long, conflicts_with_all = ["name", "by_option"])]
+    pub all: bool,
 }
 
 pub async fn run(home: &Home, arguments: &Down) -> anyhow::Result<ExitCode> {
+    if arguments.all {
+        return all(home, arguments).await;
+    }
     let name = arguments.cluster.name();
     let outcome = launch::down(home, name, arguments.now, arguments.purge).await?;
     output::print_lines(&outcome)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// A cluster that cannot be stopped does not keep the others running.
+async fn all(home: &Home, arguments: &Down) -> anyhow::Result<ExitCode> {
+    let (mut status, mut said) = (ExitCode::SUCCESS, Vec::new());
+    for name in home.cluster_names()? {
+        match launch::down(home, &name, arguments.now, arguments.purge).await {
+            Ok(outcome) => said.extend(outcome),
+            // It has ended with its owner meanwhile.
+            Err(PlaygroundError::UnknownCluster(_)) => {}
+            Err(error) => {
+                output::print_error(&format!("etcd-tui: {error}"));
+                status = ExitCode::FAILURE;
+            }
+        }
+    }
+    // Not earlier: a closed output ends the program.
+    output::print_lines(&said)?;
+    Ok(status)
 }

@@ -1,8 +1,8 @@
 //! `__guard PID PROGRAM ARGUMENT…`: asks the kernel to kill this process when the process PID ends,
 //! then executes the program.
 //!
-//! The supervisor starts an unmodified etcd in this way. The request survives `exec`, and the pid
-//! stays the same, so for signals and in the process list it is that etcd.
+//! The supervisor starts an unmodified etcd in this way, and `run` its command. The request survives
+//! `exec`, and the pid stays the same, so for signals and in the process list it is that program.
 
 use std::{
     ffi::OsString,
@@ -13,23 +13,24 @@ use std::{
 use super::node::tie_to_parent;
 use crate::output;
 
-/// Returns only on failure.
+/// Returns only on failure, with the exit codes of a shell.
 pub fn run(arguments: &[OsString]) -> ExitCode {
-    let error = execute(arguments);
+    let (code, error) = execute(arguments);
     output::print_error(&format!("etcd-tui: {error}"));
-    ExitCode::FAILURE
+    ExitCode::from(code)
 }
 
-fn execute(arguments: &[OsString]) -> String {
+fn execute(arguments: &[OsString]) -> (u8, String) {
     let [parent, program, arguments @ ..] = arguments else {
-        return "usage: __guard PID PROGRAM ARGUMENT…; only the supervisor calls it".to_owned();
+        return (1, "usage: __guard PID PROGRAM ARGUMENT…; it is not for use by hand".to_owned());
     };
     let Some(parent) = parent.to_str().and_then(|pid| pid.parse().ok()) else {
-        return format!("__guard: {} is not a pid", parent.display());
+        return (1, format!("__guard: {} is not a pid", parent.display()));
     };
     if let Err(error) = tie_to_parent(parent) {
-        return error;
+        return (1, error);
     }
     let error = Command::new(program).args(arguments).exec();
-    format!("cannot run {}: {error}", program.display())
+    let code = if error.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 };
+    (code, format!("cannot run {}: {error}", program.display()))
 }

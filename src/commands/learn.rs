@@ -52,7 +52,7 @@ async fn start(home: &Home, cluster: &str) -> anyhow::Result<Up> {
         true => request,
         false => UpRequest { nodes: Some(NODES), ..request },
     };
-    let up = up::bring_up(home, &request, None).await?;
+    let up = up::bring_up(home, &request).await?;
     up::wait_for_screen(&up).await?;
     Ok(up)
 }

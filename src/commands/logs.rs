@@ -123,7 +123,7 @@ async fn find(
     name: &str,
     node: Option<String>,
 ) -> anyhow::Result<(ClusterView, Option<String>)> {
-    let default = launch::NAME_DEFAULT;
+    let default = launch::default_name();
     if node.is_some() || home.cluster(name).exists() || !home.cluster(default).exists() {
         return Ok((launch::view(home, name).await?, node));
     }

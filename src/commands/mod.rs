@@ -32,6 +32,7 @@ pub mod logs;
 pub mod ls;
 pub mod man;
 pub mod membership;
+mod new_cluster;
 pub mod node;
 pub mod node_action;
 pub mod open;
@@ -40,10 +41,12 @@ pub mod proxy;
 pub mod ps;
 pub mod report;
 pub mod rescue;
+pub mod run;
 pub mod snapshot;
 pub mod supervise;
 pub mod target;
 pub mod up;
+pub mod wait;
 
 use std::process::ExitCode;
 

@@ -14,7 +14,8 @@ use anyhow::bail;
 use clap::Args;
 use client::{Credentials, Pool};
 use operations::observer::Observer;
-use playground::launch::NAME_DEFAULT;
+use playground::launch::{self, NAME_DEFAULT};
+use playground::spec::ClusterSpec;
 use playground::{PlaygroundError, owner_session};
 use protocol::ClusterView;
 
@@ -98,7 +99,7 @@ impl Target {
             || self.route.is_set()
             || is_typed("endpoints")
             || name.is_some_and(|name| !is_local(name) && (name.contains("://") || is_saved(name)));
-        Ok((!is_remote).then(|| name.unwrap_or(NAME_DEFAULT)))
+        Ok((!is_remote).then(|| name.unwrap_or(launch::default_name())))
     }
 
     /// Finds the cluster. `argument` is its name as an argument of the command.
@@ -111,13 +112,10 @@ impl Target {
         }
         let name = match argument.or(self.cluster.as_deref()) {
             Some(name) => name,
-            None if !self.client.names_members()
-                && !self.route.is_set()
-                && is_local(NAME_DEFAULT) =>
-            {
-                return self.local(NAME_DEFAULT).await;
-            }
-            None => return self.remote(Vec::new()).await,
+            None => match self.unnamed_local() {
+                Some(name) => return self.local(name).await,
+                None => return self.remote(Vec::new()).await,
+            },
         };
         if !contexts::is_name(name) {
             return self.remote(name.split(',').map(str::to_owned).collect()).await;
@@ -134,6 +132,21 @@ impl Target {
                  http://{name}:2379"
             ))),
         }
+    }
+
+    /// The local cluster of a command that names none. Inside `run` the variable with the endpoints
+    /// names that cluster, too, unless the command has changed it.
+    fn unnamed_local(&self) -> Option<&'static str> {
+        if self.route.is_set() || is_typed("endpoints") {
+            return None;
+        }
+        if !self.client.names_members() {
+            return launch::name_in_variable().or(Some(NAME_DEFAULT).filter(|it| is_local(it)));
+        }
+        let name = launch::name_in_variable().filter(|name| is_local(name))?;
+        let spec = ClusterSpec::load(&state_dir::open().ok()?.cluster(name).spec()).ok()?;
+        let mut urls = spec.nodes.iter().map(|node| node.client_url());
+        urls.any(|url| self.client.endpoints.contains(&url)).then_some(name)
     }
 
     async fn remote(&self, urls: Vec<String>) -> anyhow::Result<Found> {

@@ -1,49 +1,37 @@
 //! `up`: creates a cluster, or starts the nodes of a stopped one, and opens the terminal UI on it.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::process::ExitCode;
 
 use clap::Args;
 use playground::{
     Home,
     launch::{self, UpOutcome, UpRequest},
-    membership,
+    lifetime, membership,
 };
 use protocol::{ClusterView, NodeAction};
 
 use super::{
     arguments::{ClusterName, Frame, KeysUser},
-    connect,
-    engine_arguments::{EngineArguments, SettingsArguments},
-    home,
+    connect, home,
     interrupt::{Interrupted, or_interrupted},
-    open, ps, snapshot,
+    new_cluster::{self, NewCluster},
+    open, ps,
 };
-use crate::output;
 use crate::tui_bridge::{self, UiExit};
+use crate::{output, state_dir};
 
 #[derive(Debug, Args)]
 pub struct Up {
     #[command(flatten)]
     pub cluster: ClusterName,
-    /// Number of nodes of a new cluster, 1 to 9 [default: 3]
-    #[arg(short, long, value_name = "N", allow_negative_numbers = true)]
-    pub nodes: Option<usize>,
     /// Return when every node is ready, without opening the terminal UI
     #[arg(short, long)]
     pub detach: bool,
-    /// First port of a new cluster [default: the first free block from 23790]
-    #[arg(long, value_name = "P")]
-    pub base_port: Option<u16>,
-    /// Delete the data when the cluster is stopped
+    /// Delete the data when the cluster is stopped; without -d, it stops with the terminal UI
     #[arg(long)]
     pub ephemeral: bool,
-    /// Start a new cluster with the data of a snapshot file, from etcd or from etcd-tui
-    #[arg(long, value_name = "FILE")]
-    pub from_snapshot: Option<PathBuf>,
     #[command(flatten)]
-    pub engine: EngineArguments,
-    #[command(flatten)]
-    pub settings: SettingsArguments,
+    pub new: NewCluster,
     #[command(flatten)]
     pub keys: KeysUser,
     #[command(flatten)]
@@ -53,17 +41,13 @@ pub struct Up {
 pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
     let frame = tui_bridge::Frame::parse(arguments.frame.frame.as_deref())?;
     let user = arguments.keys.user.as_deref().map(connect::user).transpose()?;
+    let returns = arguments.detach || !tui_bridge::has_terminal();
     let request = UpRequest {
-        name: arguments.cluster.name().to_owned(),
-        nodes: arguments.nodes,
-        base_port: arguments.base_port,
         ephemeral: arguments.ephemeral,
-        settings: arguments.settings.settings(),
-        engine: arguments.engine.choice()?,
+        tied: arguments.ephemeral && !returns && frame.is_none(),
+        ..arguments.new.request(arguments.cluster.name())?
     };
-    let seed = arguments.from_snapshot.as_deref().map(snapshot::seed);
-    let seed = seed.as_ref().map(|seed| seed as launch::Seed);
-    let mut up = bring_up(home, &request, seed).await?;
+    let mut up = interruptible(home, &request, arguments.new.up(home, &request)).await?;
     start_if_all_are_down(&mut up).await?;
     if let Some(frame) = frame {
         if up.outcome != UpOutcome::Attached {
@@ -71,7 +55,7 @@ pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
         }
         return tui_bridge::print_frame(home, up.client, frame, None, user).await;
     }
-    if arguments.detach || !tui_bridge::has_terminal() {
+    if returns {
         return report(&up).await;
     }
     wait_for_screen(&up).await?;
@@ -81,29 +65,27 @@ pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
 /// Opens the terminal UI on a cluster, which is created or started if necessary.
 pub async fn visit(home: &Home, name: &str, nodes: Option<usize>) -> anyhow::Result<UiExit> {
     let request = UpRequest { name: name.to_owned(), nodes, ..UpRequest::default() };
-    let mut up = bring_up(home, &request, None).await?;
+    let mut up = bring_up(home, &request).await?;
     start_if_all_are_down(&mut up).await?;
     wait_for_screen(&up).await?;
     open::local_cluster(home, up.client, None, None).await
 }
 
 /// Creates or starts a cluster, and prints where it differs from the request.
-pub async fn bring_up(
+pub async fn bring_up(home: &Home, request: &UpRequest) -> anyhow::Result<launch::Up> {
+    interruptible(home, request, new_cluster::up(home, request, None)).await
+}
+
+async fn interruptible(
     home: &Home,
     request: &UpRequest,
-    seed: Option<launch::Seed<'_>>,
+    up: impl Future<Output = anyhow::Result<launch::Up>>,
 ) -> anyhow::Result<launch::Up> {
-    let program = std::env::current_exe()?;
-    let up = launch::up(home, request, &program, seed);
     let continues = || match home.cluster(&request.name).is_locked() {
         true => continues_to_start(&request.name),
         false => format!("cluster {} is not started", request.name),
     };
-    let up = or_interrupted(up, continues).await?;
-    for remark in &up.remarks {
-        output::print_error(&format!("etcd-tui: {remark}"));
-    }
-    Ok(up)
+    or_interrupted(up, continues).await
 }
 
 /// Waits for the nodes of a cluster that was just started, before the terminal UI opens.
@@ -125,6 +107,10 @@ async fn wait_ready(up: &launch::Up) -> anyhow::Result<ClusterView> {
 }
 
 fn continues_to_start(cluster: &str) -> String {
+    if state_dir::open().is_ok_and(|home| lifetime::ends_with_this_process(&home.cluster(cluster)))
+    {
+        return format!("cluster {cluster} is ephemeral, and is deleted");
+    }
     let (ps, down) = (advice::ps(cluster), advice::down(cluster));
     format!("cluster {cluster} continues to start; {ps} shows its state, {down} stops it")
 }
@@ -170,7 +156,7 @@ async fn report(up: &launch::Up) -> anyhow::Result<ExitCode> {
 }
 
 fn summary(view: &ClusterView, outcome: &str) -> String {
-    let name = if view.cluster == launch::NAME_DEFAULT {
+    let name = if view.cluster == launch::default_name() {
         String::new()
     } else {
         format!(" {}", view.cluster)

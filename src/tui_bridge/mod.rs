@@ -18,7 +18,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::bail;
 use client::{Session, User};
-use playground::{Client, Home, PlaygroundError, launch};
+use playground::{Client, Home, PlaygroundError, launch, lifetime};
 use protocol::{DrillSummary, Request};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -100,15 +100,19 @@ pub async fn open_local(
     let outcome = tui::run(session).await;
     // Waits for the rollback of a drill. Fails only after a panic, which has been reported.
     let _ = bridge.await;
+    let dirs = home.cluster(&cluster);
+    let is_tied = lifetime::ends_with_this_process(&dirs);
     let leave = match outcome? {
-        tui::Outcome::Detached => None,
+        tui::Outcome::Detached if is_tied => Some(true),
+        tui::Outcome::LeftRunning if is_tied => lifetime::untie(&dirs).map(|()| None)?,
+        tui::Outcome::Detached | tui::Outcome::LeftRunning => None,
         tui::Outcome::StopAll { purge } => Some(purge),
         tui::Outcome::OpenFile(file) => return Ok(UiExit::OpenFile(file)),
         tui::Outcome::CloseFile => return Ok(UiExit::CloseFile),
         tui::Outcome::Visit(place) => return Ok(UiExit::Visit(place)),
     };
     let said = match leave {
-        None if !home.cluster(&cluster).is_locked() => {
+        None if !dirs.is_locked() => {
             vec![format!("cluster {cluster} has ended: {} starts it again", advice::up(&cluster))]
         }
         None => vec![format!(
@@ -194,7 +198,7 @@ pub async fn open(session: tui::Session, frame: Option<&Frame>) -> anyhow::Resul
             tui::Outcome::CloseFile => UiExit::CloseFile,
             tui::Outcome::Visit(place) => UiExit::Visit(place),
             // A remote cluster cannot be stopped from here.
-            tui::Outcome::Detached | tui::Outcome::StopAll { .. } => {
+            tui::Outcome::Detached | tui::Outcome::LeftRunning | tui::Outcome::StopAll { .. } => {
                 UiExit::Shell(ExitCode::SUCCESS)
             }
         }),

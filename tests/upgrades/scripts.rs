@@ -52,6 +52,7 @@ fn no_json_field_is_lost() {
         add_fields(&format!("{name}: "), &document, &mut found);
     };
     add("ls", "--json");
+    add("env", "c --json");
     add("drill list", "--json");
     add("snapshot status", &format!("{file} -w json"));
     add("bench put", &format!("--cluster c {SHORT_LOAD}"));

@@ -90,6 +90,7 @@ async fn measure(
         name: format!("{NAME}{}-{kind}", std::process::id()),
         nodes: Some(options.nodes),
         ephemeral: true,
+        tied: true,
         engine,
         ..UpRequest::default()
     };

@@ -22,6 +22,10 @@ use crate::{
     spec::Engine,
 };
 
+/// Interval between probes of a node that was just started and knows no leader yet: users wait for it.
+const PROBE_AT_START: Duration = Duration::from_millis(25);
+/// How long a node counts as just started.
+const START: Duration = Duration::from_secs(2);
 /// Interval between probes of a node that knows no leader yet.
 const PROBE_SOON: Duration = Duration::from_millis(150);
 /// Interval between probes of other nodes.
@@ -220,6 +224,7 @@ async fn probe_always(
     channel: Wire,
     inbox: mpsc::Sender<Input>,
 ) {
+    let started = Instant::now();
     loop {
         let report = probe::probe(&channel, &url).await;
         let calm = report.as_ref().is_some_and(|report| report.leader != 0);
@@ -227,6 +232,7 @@ async fn probe_always(
         if inbox.send(input).await.is_err() {
             return;
         }
-        tokio::time::sleep(if calm { PROBE_CALM } else { PROBE_SOON }).await;
+        let soon = if started.elapsed() < START { PROBE_AT_START } else { PROBE_SOON };
+        tokio::time::sleep(if calm { PROBE_CALM } else { soon }).await;
     }
 }

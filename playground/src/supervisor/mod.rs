@@ -26,6 +26,7 @@ use crate::{
     PlaygroundError,
     dirs::ClusterDirs,
     event_log::EventLog,
+    lifetime,
     membership::{MembershipChange, StepResult},
     nodes::{Identity, NodeEvent, Nodes, Order, Signal},
     owner_session,
@@ -191,7 +192,7 @@ pub async fn supervise(dirs: ClusterDirs, programs: Programs) -> Result<(), Play
     let ended = supervisor.run(inputs).await;
     // The lock is released last: when it is free, there is no socket and no process.
     let _ = std::fs::remove_file(&socket);
-    ended
+    ended.and(lifetime::delete_if_abandoned(&supervisor.dirs))
 }
 
 async fn take_lock(dirs: &ClusterDirs) -> Result<File, PlaygroundError> {
@@ -220,6 +221,8 @@ impl Supervisor {
         let mut interrupt = handler(SignalKind::interrupt())?;
         // The supervisor outlives the terminal.
         let mut hangup = handler(SignalKind::hangup())?;
+        let mut abandoned = std::pin::pin!(lifetime::abandoned(self.dirs.clone()));
+        let mut is_abandoned = false;
 
         self.events.note(None, format!("supervisor started, pid {}", std::process::id()));
         self.due.push(Reverse((ROTATION_INTERVAL, Deadline::Rotation)));
@@ -246,6 +249,10 @@ impl Supervisor {
                 _ = terminate.recv() => self.close(false).await,
                 _ = interrupt.recv() => self.close(false).await,
                 _ = hangup.recv() => {}
+                () = &mut abandoned, if !is_abandoned => {
+                    is_abandoned = true;
+                    self.close(true).await;
+                }
                 () = wake => self.on_due().await,
             }
             self.settle_pending();

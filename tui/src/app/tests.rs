@@ -130,7 +130,7 @@ fn what_needs_a_process_is_refused_on_a_remote_cluster_with_the_reason() {
 fn quitting_leaves_a_local_cluster_running_by_default() {
     let mut scene = Scene::local(3);
     scene.press(&["q", "enter"]);
-    assert_eq!(scene.effects, [Effect::Quit(Outcome::Detached)]);
+    assert_eq!(scene.effects, [Effect::Quit(Outcome::LeftRunning)]);
     let mut scene = Scene::local(3);
     scene.press(&["q", "right", "enter"]);
     assert_eq!(scene.effects, [Effect::Quit(Outcome::StopAll { purge: false })]);

@@ -478,7 +478,7 @@ impl Model {
             severity: Severity::Harmless,
         };
         let buttons = vec![
-            ("Leave it running".to_owned(), Command::Quit(Outcome::Detached)),
+            ("Leave it running".to_owned(), Command::Quit(Outcome::LeftRunning)),
             ("Stop the cluster".to_owned(), Command::Quit(Outcome::StopAll { purge: false })),
             ("Stop and delete data …".to_owned(), Command::AskPurge),
             ("Cancel".to_owned(), Command::Nothing),

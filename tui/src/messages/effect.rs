@@ -212,8 +212,10 @@ pub struct ListQuery {
 /// How the session ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The cluster keeps running.
+    /// The session has ended, and the user has not said what becomes of the cluster.
     Detached,
+    /// The user has chosen that the local cluster keeps running.
+    LeftRunning,
     /// The local cluster is to be stopped, and its data deleted if `purge`.
     StopAll { purge: bool },
     /// This snapshot file is to be shown, and then the cluster again. It has been opened.

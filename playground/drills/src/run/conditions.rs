@@ -146,20 +146,20 @@ async fn probed(
     if names.is_empty() {
         return Err("no node is selected".into());
     }
-    let timeout = context.drill.workload.timeout.0;
+    let timeout = context.timeout;
     let mut asked = tokio::task::JoinSet::new();
     for name in &names {
         let Some(node) = view.node(name) else { continue };
         let (target, name) = (context.target(node)?, name.clone());
         asked.spawn(async move {
-            let channel = target.channel;
+            let (channel, key) = (target.channel, format!("{}probe", member_api::PREFIX));
             let answer = match probe {
                 Probe::Put => {
                     member_api::put(channel, "probe", b"x".to_vec(), timeout).await.map(drop)
                 }
-                Probe::Get => member_api::get(channel, "probe", false, timeout).await.map(drop),
+                Probe::Get => member_api::get(channel, &key, false, timeout).await.map(drop),
                 Probe::SerializableGet => {
-                    member_api::get(channel, "probe", true, timeout).await.map(drop)
+                    member_api::get(channel, &key, true, timeout).await.map(drop)
                 }
             };
             (name, answer)
@@ -193,7 +193,8 @@ async fn valued(
 ) -> Result<String, String> {
     let node = view.running_leader().ok_or("no leader")?;
     let channel = context.target(node)?.channel;
-    let value = member_api::get(channel, key, false, Duration::from_secs(5)).await?;
+    let whole = format!("{}{key}", context.key_prefix);
+    let value = member_api::get(channel, &whole, false, Duration::from_secs(5)).await?;
     let text = match &value {
         Some(value) => format!("{key} is {value:?}"),
         None => format!("{key} does not exist"),

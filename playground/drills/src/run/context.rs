@@ -5,6 +5,7 @@ use super::Supervisor;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use playground::logs;
@@ -14,7 +15,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::applications::Application;
-use crate::format::Drill;
+use crate::format::{Drill, WorkloadSettings};
 use crate::workload::Target;
 
 /// The state of the cluster at the beginning of the drill.
@@ -33,7 +34,10 @@ pub struct InitialState {
 /// The context of a drill.
 pub struct Context {
     pub client: Arc<dyn Supervisor>,
-    pub drill: Drill,
+    /// Time limit of a request.
+    pub timeout: Duration,
+    /// What precedes the keys that conditions name.
+    pub key_prefix: &'static str,
     pub beginning: InitialState,
     /// The nodes behind the names that steps have assigned.
     pub aliases: Mutex<BTreeMap<String, Vec<String>>>,
@@ -47,7 +51,7 @@ pub struct Context {
 
 impl Context {
     /// Records the state of a cluster that is ready.
-    pub fn new(client: Arc<dyn Supervisor>, drill: Drill, view: &ClusterView, seed: u64) -> Self {
+    pub fn new(client: Arc<dyn Supervisor>, drill: &Drill, view: &ClusterView, seed: u64) -> Self {
         let size = |node: &NodeView| (node.name.clone(), logs::size(Path::new(&node.log_path)));
         let id = |node: &NodeView| Some((node.name.clone(), node.member_id?));
         let beginning = InitialState {
@@ -60,14 +64,26 @@ impl Context {
             log_ends: view.nodes.iter().map(size).collect(),
         };
         Self {
-            client,
-            drill,
+            timeout: drill.workload.timeout.0,
+            key_prefix: super::member_api::PREFIX,
             beginning,
+            random: Mutex::new(StdRng::seed_from_u64(seed)),
+            ..Self::without_drill(client)
+        }
+    }
+
+    /// For conditions about the user's own keys, and about the whole logs.
+    pub fn without_drill(client: Arc<dyn Supervisor>) -> Self {
+        Self {
+            client,
+            timeout: WorkloadSettings::default().timeout.0,
+            key_prefix: "",
+            beginning: InitialState::default(),
             aliases: Mutex::default(),
             revision: Mutex::default(),
             uses: OnceLock::new(),
             targets: Mutex::default(),
-            random: Mutex::new(StdRng::seed_from_u64(seed)),
+            random: Mutex::new(StdRng::seed_from_u64(0)),
         }
     }
 

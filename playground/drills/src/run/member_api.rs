@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(7);
 /// The prefix of all keys that a drill writes, so that they can be deleted afterwards.
 pub const DRILL_PREFIX: &str = "etcd-tui-drill/";
 /// The prefix of keys written by steps.
-const PREFIX: &str = "etcd-tui-drill/step/";
+pub const PREFIX: &str = "etcd-tui-drill/step/";
 
 /// Errors keep etcd's words, because `refused` in a drill quotes them.
 async fn ask<T>(
@@ -45,14 +45,14 @@ pub async fn put(
     Ok(answer.header.map_or(0, |header| header.revision))
 }
 
-/// Reads one key.
+/// Reads one key, which gets no prefix here.
 pub async fn get(
     channel: Wire,
     key: &str,
     serializable: bool,
     timeout: Duration,
 ) -> Result<Option<String>, Failure> {
-    let key = format!("{PREFIX}{key}").into();
+    let key = key.to_owned().into();
     let request = pb::RangeRequest { key, serializable, ..Default::default() };
     let answer = ask(KvClient::new(channel).range(request), timeout).await?;
     Ok(answer.kvs.first().map(|kv| String::from_utf8_lossy(&kv.value).into_owned()))

@@ -32,6 +32,7 @@ mod progress;
 pub mod rollback;
 pub mod run_lock;
 mod supervisor;
+pub mod wait;
 
 use context::Context;
 use member_api::DRILL_PREFIX;
@@ -253,7 +254,7 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         *state.mark.lock() = Some(run_lock::set(&options.home, &mark).map_err(broken)?);
     }
 
-    let context = Arc::new(Context::new(client.clone(), drill.clone(), &view, options.seed));
+    let context = Arc::new(Context::new(client.clone(), drill, &view, options.seed));
     let targets = targets(&context, options, &view).map_err(CannotRun::Broken)?;
     let load = workload::WorkloadOptions {
         prefix: format!("{DRILL_PREFIX}load/{:x}/", rand::random::<u32>()),
@@ -293,6 +294,7 @@ async fn create(state: &RunState) -> Result<(), PlaygroundError> {
         name: state.cluster.clone(),
         nodes: Some(cluster.nodes),
         ephemeral: true,
+        tied: true,
         settings: cluster.settings,
         engine: options.engine.clone(),
         ..UpRequest::default()
