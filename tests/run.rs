@@ -185,3 +185,13 @@ fn a_detached_cluster_holds_no_descriptor_of_its_caller_and_down_stops_all() {
     machine.ok(&["down", "--all", "--purge"]);
     await_nothing_left(&machine, &pids);
 }
+
+#[test]
+fn the_failover_of_a_run_is_that_of_etcd_unless_another_is_asked_for() {
+    let machine = Machine::new();
+    let options = ["-n", "1"];
+    let flags = "cat $ETCD_TUI_HOME/clusters/$ETCD_TUI_CLUSTER/nodes/n1/argv.json";
+    assert!(output(&machine, &options, flags).contains("--fast-failover=false"));
+    let fast = [&options[..], &["--failover", "fast"]].concat();
+    assert!(!output(&machine, &fast, flags).contains("--fast-failover"));
+}

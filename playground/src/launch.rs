@@ -25,7 +25,7 @@ use crate::{
     lifetime, logs,
     nodes::{Identity, Nodes},
     ports,
-    spec::{ClusterSpec, EngineChoice, NodeSpec, Settings},
+    spec::{ClusterSpec, Engine, EngineChoice, Failover, NodeSpec, Settings},
     supervisor,
 };
 
@@ -193,6 +193,10 @@ fn create(
     let spec = ClusterSpec::new(&request.name, count, held.base, rand::random(), request.ephemeral);
     let mut spec = request.engine.plan(spec)?;
     spec.settings = request.settings;
+    if spec.engine == Engine::Etcd && spec.settings.failover == Some(Failover::Fast) {
+        let why = "etcd has no fast failover: leave that option out, or use --engine builtin";
+        return Err(PlaygroundError::Usage(why.to_owned()));
+    }
     for node in &spec.nodes {
         dirs.create_node(&node.name)?;
         // Left over if a cluster of this name was deleted incompletely.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use text::parse::ParseError;
 
 use clap::{Args, ValueEnum};
-use playground::spec::EngineChoice;
+use playground::spec::{EngineChoice, Failover};
 use playground::{Engine, PlaygroundError, Settings};
 
 /// What a node runs.
@@ -21,6 +21,24 @@ impl From<EngineName> for Engine {
         match name {
             EngineName::Builtin => Self::Builtin,
             EngineName::Etcd => Self::Etcd,
+        }
+    }
+}
+
+/// What builtin nodes do when the leader dies.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum FailoverName {
+    /// Elect another at once, and finish the writes that were under way
+    Fast,
+    /// Wait for the election timeout, and let those writes time out
+    Etcd,
+}
+
+impl From<FailoverName> for Failover {
+    fn from(name: FailoverName) -> Self {
+        match name {
+            FailoverName::Fast => Self::Fast,
+            FailoverName::Etcd => Self::Etcd,
         }
     }
 }
@@ -68,6 +86,9 @@ pub struct SettingsArguments {
     /// Run a pre-vote before an election [default: true]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub pre_vote: Option<bool>,
+    /// What builtin nodes do when the leader dies [default: fast for up, etcd for run]
+    #[arg(long, value_name = "KIND")]
+    pub failover: Option<FailoverName>,
 }
 
 fn milliseconds(text: &str) -> Result<u32, ParseError> {
@@ -83,6 +104,7 @@ impl SettingsArguments {
             snapshot_count: self.snapshot_count,
             quota_backend_bytes: self.quota_backend_bytes,
             pre_vote: self.pre_vote,
+            failover: self.failover.map(Failover::from),
         }
     }
 }

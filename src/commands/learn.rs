@@ -50,7 +50,11 @@ async fn start(home: &Home, cluster: &str) -> anyhow::Result<Up> {
     let request = UpRequest { name: cluster.to_owned(), ..UpRequest::default() };
     let request = match home.cluster(&request.name).exists() {
         true => request,
-        false => UpRequest { nodes: Some(NODES), ..request },
+        false => UpRequest {
+            nodes: Some(NODES),
+            settings: request.settings.for_applications(),
+            ..request
+        },
     };
     let up = up::bring_up(home, &request).await?;
     up::wait_for_screen(&up).await?;

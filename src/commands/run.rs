@@ -58,7 +58,9 @@ pub async fn run(home: &Home, arguments: &Run) -> anyhow::Result<ExitCode> {
     // Processes in containers that share a state directory may have the same pid.
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
     let name = format!("run-{}-{:05x}", std::process::id(), now.subsec_micros());
-    let request = UpRequest { ephemeral: true, tied: true, ..arguments.new.request(&name)? };
+    let request = arguments.new.request(&name)?;
+    let settings = request.settings.for_applications();
+    let request = UpRequest { ephemeral: true, tied: true, settings, ..request };
     let outcome = match start(home, &arguments.new, &request).await {
         Ok(view) => execute(home, &view, &arguments.command).await,
         Err(error) if error.is::<Interrupted>() => Err(error),

@@ -4,9 +4,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use playground::{
-    Home,
+    Engine, Home,
     launch::{self, UpOutcome, UpRequest},
     lifetime, membership,
+    spec::ClusterSpec,
 };
 use protocol::{ClusterView, NodeAction};
 
@@ -56,7 +57,7 @@ pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
         return tui_bridge::print_frame(home, up.client, frame, None, user).await;
     }
     if returns {
-        return report(&up).await;
+        return report(home, &up).await;
     }
     wait_for_screen(&up).await?;
     home::follow(open::local_cluster(home, up.client, None, user).await?).await
@@ -135,7 +136,7 @@ async fn start_if_all_are_down(up: &mut launch::Up) -> anyhow::Result<()> {
 }
 
 /// Waits until every node is ready, and prints the cluster instead of the terminal UI.
-async fn report(up: &launch::Up) -> anyhow::Result<ExitCode> {
+async fn report(home: &Home, up: &launch::Up) -> anyhow::Result<ExitCode> {
     let view = match up.outcome {
         // Nodes that were killed on purpose do not make `up` fail, as long as there is a quorum.
         UpOutcome::Attached => {
@@ -149,6 +150,13 @@ async fn report(up: &launch::Up) -> anyhow::Result<ExitCode> {
         UpOutcome::Attached => "runs already",
     };
     output::print(&summary(&view, outcome))?;
+    let spec = ClusterSpec::load(&home.cluster(&view.cluster).spec())?;
+    let is_unasked = spec.engine == Engine::Builtin && spec.settings.failover.is_none();
+    if up.outcome == UpOutcome::Created && is_unasked && spec.nodes.len() > 1 {
+        output::print(
+            "\nThese nodes replace a dead leader faster than etcd; with --failover etcd they do not.\n",
+        )?;
+    }
     if !view.has_quorum() {
         anyhow::bail!("cluster {} has no quorum: {}", view.cluster, membership::repair(&view));
     }

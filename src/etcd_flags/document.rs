@@ -61,7 +61,8 @@ const OF_ETCD: &str = "
 ";
 
 /// Flags that etcd does not have.
-const OWN: [&str; 4] = ["peer-proxy", "die-with-parent", "fault-file", "owner-token-file"];
+const OWN: [&str; 5] =
+    ["fast-failover", "peer-proxy", "die-with-parent", "fault-file", "owner-token-file"];
 
 /// Flags without effect, besides those of [`tuning`].
 const ACCEPTED: &[&str] = &[

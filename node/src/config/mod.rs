@@ -33,6 +33,8 @@ pub struct Config {
     /// Refuse membership changes that would endanger the quorum.
     pub strict_reconfig: bool,
     pub pre_vote: bool,
+    /// Replace a leader as soon as its process has ended, and send its proposals again.
+    pub fast_failover: bool,
     /// Serve the JSON gateway.
     pub grpc_gateway: bool,
     /// Serve etcd's v2 API.

@@ -10,6 +10,9 @@
 //!
 //! Until then the outcome is unknown, and the proposal is not sent again.
 //!
+//! etcd sends nothing again. To show clients the same, [`Proposals::keep_to_first_term`] drops a
+//! proposal instead of sending it in a second term, and its request runs into the time limit.
+//!
 //! # Proposal ids
 //! A member recognizes its proposals in the log by member id and proposal id. Entries from before a
 //! restart may still get committed. An id that is used twice would therefore answer the wrong
@@ -44,6 +47,8 @@ struct Sent {
     proposal: Proposal,
     /// The term in which it was sent; 0 if not sent.
     term: u64,
+    /// The term in which it was sent first.
+    first_term: Option<u64>,
     deadline_tick: u64,
 }
 
@@ -54,13 +59,19 @@ pub struct Proposals {
     unsent: Vec<u64>,
     oldest_term: u64,
     tick: u64,
+    keeps_to_first_term: bool,
 }
 
 impl Proposals {
+    /// From now on, no proposal is sent in a second term.
+    pub fn keep_to_first_term(&mut self) {
+        self.keeps_to_first_term = true;
+    }
+
     /// Adds a proposal. It is dropped after `ticks`.
     pub fn add(&mut self, proposal: Proposal, ticks: u64) {
         self.unsent.push(proposal.id);
-        let sent = Sent { term: 0, deadline_tick: self.tick + ticks, proposal };
+        let sent = Sent { term: 0, first_term: None, deadline_tick: self.tick + ticks, proposal };
         self.proposals.insert(sent.proposal.id, sent);
     }
 
@@ -74,7 +85,10 @@ impl Proposals {
         let ids = std::mem::take(&mut self.unsent);
         let mut out = Vec::with_capacity(ids.len());
         for id in ids {
-            if let Some(sent) = self.proposals.get_mut(&id) {
+            let Some(sent) = self.proposals.get_mut(&id) else { continue };
+            if *sent.first_term.get_or_insert(term) != term && self.keeps_to_first_term {
+                self.proposals.remove(&id);
+            } else {
                 sent.term = term;
                 out.push(sent.proposal.clone());
             }
@@ -210,5 +224,27 @@ mod tests {
         pending.tick();
         pending.entry_of_term(6);
         assert!(!pending.has_unsent() && pending.is_empty());
+    }
+
+    #[test]
+    fn as_in_etcd_a_proposal_is_lost_with_its_term() {
+        let mut pending = Proposals::default();
+        pending.keep_to_first_term();
+        let add = |pending: &mut Proposals, id| {
+            pending.add(Proposal { id, data: Bytes::new(), member_change: false }, 50);
+        };
+        let send = |pending: &mut Proposals, term| -> Vec<u64> {
+            pending.take_unsent(term).iter().map(|proposal| proposal.id).collect()
+        };
+        add(&mut pending, 1);
+        add(&mut pending, 2);
+        assert_eq!(send(&mut pending, 5), [1, 2]);
+        pending.not_appended(2, 5);
+        assert_eq!(send(&mut pending, 5), [2], "the same leader may still get it");
+        pending.not_appended(2, 5);
+        pending.entry_of_term(6);
+        add(&mut pending, 3);
+        assert_eq!(send(&mut pending, 6), [3]);
+        assert_eq!(pending.len(), 1);
     }
 }

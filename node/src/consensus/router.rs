@@ -79,6 +79,7 @@ pub struct Router {
     proposal_ticks: u64,
     catch_up: CatchUp,
     applied: u64,
+    fast_failover: bool,
     effects: Vec<Effect>,
 }
 
@@ -102,8 +103,19 @@ impl Router {
             proposal_ticks,
             catch_up: CatchUp::new(limits),
             applied,
+            fast_failover: true,
             effects: Vec::new(),
         }
+    }
+
+    /// Without fast failover, a leader is replaced only after the election timeout, and the proposals
+    /// that were sent to it are lost, as in etcd.
+    pub fn with_fast_failover(mut self, fast: bool) -> Self {
+        self.fast_failover = fast;
+        if !fast {
+            self.pending.keep_to_first_term();
+        }
+        self
     }
 
     /// A command or membership change that a client sent to this member.
@@ -237,7 +249,9 @@ impl Router {
 
     /// The process of a member has ended, as far as its connections tell.
     pub fn process_ended(&mut self, member: u64) {
-        self.core.process_ended(member);
+        if self.fast_failover {
+            self.core.process_ended(member);
+        }
     }
 
     /// Starts an election if the leader's process has ended and no other member has started one.
@@ -408,7 +422,7 @@ mod tests {
     use raft::Storage;
 
     use super::super::catch_up::Retention;
-    use super::super::core::tests::{leader, message};
+    use super::super::core::tests::{follower, leader, message};
     use super::*;
 
     /// Carries out writes and applies at once; returns the other effects.
@@ -466,6 +480,17 @@ mod tests {
             _ => false,
         });
         assert!(snapshot, "without those entries no snapshot would be new enough to send");
+    }
+
+    #[test]
+    fn only_with_fast_failover_the_end_of_a_process_deposes_the_leader() {
+        for (fast, leader_after) in [(true, 0), (false, 3)] {
+            let mut router = Router::new(1, follower(true), 1, 50, LogLimits::new(None))
+                .with_fast_failover(fast);
+            router.process_ended(3);
+            router.replace_leader();
+            assert_eq!(router.status().leader, leader_after);
+        }
     }
 
     #[test]

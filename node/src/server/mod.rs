@@ -487,7 +487,8 @@ fn shared_raft(
         Retention { snapshot_count: limits.snapshot_count, catch_up: limits.catch_up_entries };
     let limits = LogLimits::new(limits.counts_entries.then_some(retention));
     let raft = RaftLoop {
-        router: Router::new(member.id(), core, applied, proposal_ticks, limits),
+        router: Router::new(member.id(), core, applied, proposal_ticks, limits)
+            .with_fast_failover(member.config.fast_failover),
         transport: member.transport.clone(),
         log: queues.log.clone(),
         applier: queues.applier.clone(),

@@ -10,7 +10,7 @@
 
 use crate::{
     dirs::ClusterDirs,
-    spec::{ClusterSpec, Engine, NodeSpec, VersionFlags},
+    spec::{ClusterSpec, Engine, Failover, NodeSpec, VersionFlags},
 };
 
 /// The hidden subcommand of this program that replaces itself with another program.
@@ -51,6 +51,9 @@ pub fn command(
             argv.extend(common_flags(spec, node, dirs));
             argv.push("--log-format=json".to_owned());
             argv.extend(spec.settings.flags());
+            if spec.settings.failover == Some(Failover::Etcd) {
+                argv.push("--fast-failover=false".to_owned());
+            }
             let shown = argv.clone();
             argv.push(format!("--die-with-parent={supervisor}"));
             argv.push(format!("--fault-file={}", dirs.faults(&node.name).display()));

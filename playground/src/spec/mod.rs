@@ -20,7 +20,7 @@ mod version;
 pub use binary::Binary;
 pub use choice::EngineChoice;
 pub use engine::Engine;
-pub use settings::Settings;
+pub use settings::{Failover, Settings};
 pub use version::{Version, VersionFlags};
 
 /// Largest cluster. etcd recommends at most seven members.

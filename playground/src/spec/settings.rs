@@ -10,6 +10,26 @@ use crate::PlaygroundError;
 /// Longest election timeout that etcd accepts, in milliseconds.
 const ELECTION_MAX_MS: u32 = 50_000;
 
+/// What our own nodes do when the leader dies. An etcd has only its own way.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Failover {
+    /// They elect another at once, and finish the writes that were under way.
+    Fast,
+    /// They wait for the election timeout, and those writes time out.
+    Etcd,
+}
+
+impl Failover {
+    /// The word on the command line and in files.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Fast => "fast",
+            Self::Etcd => "etcd",
+        }
+    }
+}
+
 /// The settings; `None` stands for the default.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -25,12 +45,19 @@ pub struct Settings {
     pub quota_backend_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pre_vote: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover: Option<Failover>,
 }
 
 impl Settings {
     /// Whether all settings are defaults.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// The same with etcd's failover, unless one is chosen: what passes then also passes on etcd.
+    pub fn for_applications(self) -> Self {
+        Self { failover: self.failover.or(Some(Failover::Etcd)), ..self }
     }
 
     /// Checks the values before a cluster is created with them.

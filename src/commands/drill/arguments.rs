@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use protocol::application::ApplicationKind;
 
-use crate::commands::engine_arguments::EngineArguments;
+use crate::commands::engine_arguments::{EngineArguments, FailoverName};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -56,6 +56,9 @@ pub struct Run {
     pub write: bool,
     #[command(flatten)]
     pub engine: EngineArguments,
+    /// What builtin nodes do when the leader dies [default: etcd with an application, else fast]
+    #[arg(long, value_name = "KIND", conflicts_with_all = ["cluster", "context"])]
+    pub failover: Option<FailoverName>,
     /// Run an application on the cluster during the drill (see `etcd-tui app list`)
     #[arg(long, value_name = "NAME")]
     pub application: Option<ApplicationKind>,

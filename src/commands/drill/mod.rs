@@ -69,14 +69,23 @@ fn find(name: &str) -> anyhow::Result<(Drill, String)> {
     Ok((drill, text))
 }
 
-async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
-    let drills: Vec<Drill> = match arguments.all {
+/// The drills to run, with the settings of the command line.
+fn chosen(arguments: &Run) -> anyhow::Result<Vec<Drill>> {
+    let mut drills: Vec<Drill> = match arguments.all {
         true => catalogue::all()?,
         false => {
             let found = arguments.drills.iter().map(|name| Ok(find(name)?.0));
             found.collect::<anyhow::Result<_>>()?
         }
     };
+    for settings in drills.iter_mut().map(|drill| &mut drill.cluster.settings) {
+        settings.failover = arguments.failover.map(Into::into).or(settings.failover);
+    }
+    Ok(drills)
+}
+
+async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
+    let drills = chosen(&arguments)?;
     let other = drills
         .iter()
         .find(|it| it.application.is_some_and(|own| Some(own) != arguments.application));

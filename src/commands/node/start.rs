@@ -130,6 +130,7 @@ pub fn config(options: NodeOptions, faults: Option<&'static DiskFaults>) -> Conf
         auth: options.auth,
         strict_reconfig: clustering.strict_reconfig,
         pre_vote: member.pre_vote,
+        fast_failover: member.fast_failover,
         grpc_gateway: options.grpc_gateway,
         enable_v2: clustering.enable_v2,
         only_for_viewing: false,

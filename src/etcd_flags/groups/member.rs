@@ -29,6 +29,11 @@ pub const SECTION: Section = Section {
             "Shorten the wait for the first election after a start.",
         ),
         boolean("pre-vote", "true", "Run a pre-vote before an election."),
+        boolean(
+            "fast-failover",
+            "true",
+            "Replace a dead leader at once, and finish the writes under way. etcd does neither.",
+        ),
     ],
 };
 
@@ -40,6 +45,7 @@ pub struct Options {
     pub wal_dir: Option<PathBuf>,
     pub timing: Timing,
     pub pre_vote: bool,
+    pub fast_failover: bool,
     pub lock_memory: bool,
 }
 
@@ -60,6 +66,7 @@ pub fn build(settings: &Settings) -> Result<Options, FlagError> {
         wal_dir: Some(settings.text("wal-dir")).filter(|dir| !dir.is_empty()).map(PathBuf::from),
         timing,
         pre_vote: settings.boolean("pre-vote")?,
+        fast_failover: settings.boolean("fast-failover")?,
         lock_memory: settings.boolean("memory-mlock")?,
         name,
     })

@@ -114,7 +114,7 @@ fn a_removed_leader_counts_no_acknowledgements() {
 }
 
 /// Member 1 as a follower of member 3 in term 2.
-fn follower(pre_vote: bool) -> RaftCore {
+pub fn follower(pre_vote: bool) -> RaftCore {
     let mut core = bootstrapped_with(&[1, 2, 3], &[], pre_vote);
     core.step(message(MessageType::MsgHeartbeat, 3, 2));
     settle(&mut core);

@@ -63,7 +63,11 @@ fn head(state: &RunState, machine: &DrillMachine, duration_ms: u64) -> Report {
     let engine = options.engine.engine.unwrap_or_default();
     let on = match &options.cluster {
         Some(name) => format!(" --cluster {name}"),
-        None => options.engine.args().iter().map(|word| format!(" {word}")).collect(),
+        None => {
+            let failover = drill.cluster.settings.failover;
+            let failover = failover.map(|kind| format!("--failover {}", kind.as_str()));
+            options.engine.args().into_iter().chain(failover).map(|it| format!(" {it}")).collect()
+        }
     };
     let used = options.application.map(|kind| format!(" --application {kind}"));
     let unix = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |it| it.as_secs());

@@ -295,7 +295,10 @@ async fn create(state: &RunState) -> Result<(), PlaygroundError> {
         nodes: Some(cluster.nodes),
         ephemeral: true,
         tied: true,
-        settings: cluster.settings,
+        settings: match state.drill.application.or(options.application) {
+            Some(_) => cluster.settings.for_applications(),
+            None => cluster.settings,
+        },
         engine: options.engine.clone(),
         ..UpRequest::default()
     };
