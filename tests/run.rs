@@ -195,3 +195,50 @@ fn the_failover_of_a_run_is_that_of_etcd_unless_another_is_asked_for() {
     let fast = [&options[..], &["--failover", "fast"]].concat();
     assert!(!output(&machine, &fast, flags).contains("--fast-failover"));
 }
+
+const PRODUCTION: &str = r#"
+    nodes = 1
+    tls = true
+    seed = "keys.yaml"
+    flags = { max-txn-ops = 7, bcrypt-cost = 4 }
+    user = [{ name = "app", password = "it's: secret", read = ["/config/"], readwrite = ["/app/"] }]"#;
+
+#[test]
+fn a_cluster_gets_the_tls_users_keys_and_flags_of_the_file() {
+    let machine = Machine::new();
+    let write = |name, text| std::fs::write(machine.home.path().join(name), text).unwrap();
+    write("etcd-tui.toml", PRODUCTION);
+    write("keys.yaml", "/config/a: 1\n/secret/b: 2\n");
+    // With --endpoints the program is a client like any other.
+    let script = r#"
+        etcd-tui export seen.json --prefix /config/ --endpoints {endpoints}
+        etcd-tui export all.json --endpoints {endpoints} || true
+        etcd-tui wait value /secret/b 2
+        grep -q max-txn-ops=7 $ETCD_TUI_HOME/clusters/$ETCD_TUI_CLUSTER/nodes/n1/argv.json
+        user=$ETCDCTL_USER
+        unset ETCDCTL_USER
+        eval "$(etcd-tui env)"
+        test "$user" = "$ETCDCTL_USER"
+        unset ETCDCTL_CERT ETCDCTL_KEY
+        etcd-tui export none.json --endpoints {endpoints} || echo refused at {endpoints}"#;
+    let said = output(&machine, &["--client-host", "127.0.0.2"], script);
+    assert!(said.contains("refused at https://127.0.0.2:"), "{said}");
+    for name in ["seen.json", "all.json"] {
+        let keys = std::fs::read_to_string(machine.home.path().join(name)).unwrap();
+        assert!(keys.contains("/config/a") && !keys.contains("/secret/"), "{name}: {keys}");
+    }
+}
+
+#[test]
+fn a_cluster_stays_only_if_it_has_got_its_keys() {
+    let machine = Machine::new();
+    let file = machine.home.path().join("keys.json");
+    let up = ["up", "s", "-d", "-n", "1", "--seed", file.to_str().unwrap()];
+    std::fs::write(&file, "[{").unwrap();
+    assert!(machine.fails(1, &up).contains("cluster s is not created"));
+    assert!(clusters(&machine).is_empty());
+    std::fs::write(&file, r#"{"a": "1"}"#).unwrap();
+    machine.ok(&up);
+    assert!(!machine.directory("s").join("tied-to.json").exists());
+    machine.ok(&["wait", "value a 1", "--timeout", "0", "--cluster", "s"]);
+}

@@ -10,6 +10,7 @@
 //!   owner-token                         token that our nodes accept instead of a login
 //!   login.json                          the user for the supervisor's requests to an etcd
 //!   tied-to.json                        the process with which the cluster ends, if any
+//!   tls/                                certificates and keys of a cluster with TLS
 //!   supervisor.log  events.jsonl
 //!   backups/2026-12-17T19-14-58Z.db
 //!   nodes/n1/{data,data.restored,data.trash-<seconds>,node.log,node.log.1…,faults,bit-flip.json}
@@ -135,6 +136,9 @@ impl ClusterDirs {
     }
     pub fn tie(&self) -> PathBuf {
         self.root.join("tied-to.json")
+    }
+    pub fn tls(&self) -> PathBuf {
+        self.root.join("tls")
     }
     pub fn events(&self) -> PathBuf {
         self.root.join("events.jsonl")

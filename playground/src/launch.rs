@@ -18,14 +18,14 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::{
-    PlaygroundError,
+    PlaygroundError, certificates,
     client::Client,
     dirs::{self, ClusterDirs, Home},
     exit_reason::last_message,
     lifetime, logs,
     nodes::{Identity, Nodes},
     ports,
-    spec::{ClusterSpec, Engine, EngineChoice, Failover, NodeSpec, Settings},
+    spec::{Access, ClusterSpec, Engine, EngineChoice, Failover, NodeFlag, NodeSpec, Settings},
     supervisor,
 };
 
@@ -68,6 +68,8 @@ pub struct UpRequest {
     /// Whether a new cluster is deleted when this process ends.
     pub tied: bool,
     pub settings: Settings,
+    pub flags: Vec<NodeFlag>,
+    pub access: Access,
     pub engine: EngineChoice,
 }
 
@@ -110,6 +112,7 @@ pub async fn up(
         ClusterSpec::check_count(nodes)?;
     }
     request.settings.check()?;
+    request.access.check()?;
     let dirs = home.cluster(&request.name);
     // Also for an existing cluster: a new cluster could choose its ports before its nodes listen.
     let launching = dirs::lock_launch();
@@ -193,6 +196,7 @@ fn create(
     let spec = ClusterSpec::new(&request.name, count, held.base, rand::random(), request.ephemeral);
     let mut spec = request.engine.plan(spec)?;
     spec.settings = request.settings;
+    (spec.flags, spec.access) = (request.flags.clone(), request.access.clone());
     if spec.engine == Engine::Etcd && spec.settings.failover == Some(Failover::Fast) {
         let why = "etcd has no fast failover: leave that option out, or use --engine builtin";
         return Err(PlaygroundError::Usage(why.to_owned()));
@@ -205,6 +209,9 @@ fn create(
     if let Some(Err(error)) = seed.map(|seed| seed(&spec, dirs)) {
         // Without a plan no command would find these directories.
         return dirs.delete().and(Err(error));
+    }
+    if spec.access.tls {
+        certificates::create(&spec, dirs)?;
     }
     if request.tied { lifetime::tie(dirs) } else { lifetime::untie(dirs) }?;
     spec.save(&dirs.spec())?;
@@ -229,7 +236,10 @@ fn remarks(spec: &ClusterSpec, request: &UpRequest) -> Vec<String> {
             spec.base_port
         ));
     }
-    if !request.settings.is_empty() && request.settings != spec.settings {
+    if (!request.settings.is_empty() && request.settings != spec.settings)
+        || (!request.flags.is_empty() && request.flags != spec.flags)
+        || (!request.access.is_empty() && request.access != spec.access)
+    {
         remarks.push(format!("cluster {name} keeps the settings it was created with"));
     }
     if request.ephemeral && !spec.ephemeral {

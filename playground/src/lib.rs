@@ -14,6 +14,7 @@
 //! This crate does not depend on the crate `node`: nodes are separate processes, ours or etcd's, and
 //! are used through etcd's API.
 
+pub mod certificates;
 pub mod client;
 pub mod dirs;
 pub mod engine;
@@ -36,6 +37,7 @@ mod process;
 mod socket;
 pub mod spec;
 pub mod supervisor;
+pub mod users;
 
 pub use client::Client;
 pub use dirs::Home;

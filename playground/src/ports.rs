@@ -14,7 +14,7 @@ use std::{
 
 use crate::{
     PlaygroundError,
-    spec::{NODES_MAX, PORTS_PER_NODE},
+    spec::{NODES_MAX, PORTS_PER_NODE, SECOND_PORT},
 };
 
 /// The first block. It is not 2379, where another etcd may run: commands would reach the wrong
@@ -123,7 +123,7 @@ fn bind_block(base: u16, count: usize) -> Result<ReservedPorts, (u16, io::Error)
     let mut listeners = Vec::new();
     for slot in 0..count as u16 {
         let client = base + slot * PORTS_PER_NODE;
-        for port in [client, client + 1, client + 3] {
+        for port in [client, client + 1, client + SECOND_PORT, client + 3] {
             let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
             listeners.push(bound.map_err(|error| (port, error))?);
         }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: an edit is planned as a whole, and what it replaces is saved, before a key is written.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
@@ -10,8 +10,10 @@ use client::key_range::KeyRange;
 use operations::edits::{
     EditContext, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate, Extent,
 };
-use operations::journal::JournalEntry;
+use operations::journal::{Journal, JournalEntry};
 use operations::time;
+use playground::Home;
+use protocol::ClusterView;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -114,6 +116,37 @@ pub async fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
 
 pub async fn import(Import { file, flags }: &Import) -> anyhow::Result<ExitCode> {
     flags.edit(format!("import {}", file.display()), EditSource::Import(file.clone())).await
+}
+
+/// Imports the first keys of a new cluster, and prints nothing. The entry of the journal is in the
+/// directory of the cluster, so it is deleted with it.
+pub async fn seed(home: &Home, view: &ClusterView, file: &Path) -> anyhow::Result<()> {
+    let found = Found::as_owner(home, view.clone());
+    let journal = Some(Journal::new(home.cluster(&view.cluster).path()));
+    let context = EditContext { journal, ..found.edits(found.pool().await?)? };
+    let source = EditSource::Import(file.to_owned());
+    let (sender, mut updates) = mpsc::channel(1);
+    let request = EditRequest { title: format!("seed {}", file.display()), source };
+    let (planned, task) = context.plan_and_make(request, None, sender);
+    let mut running = JoinSet::new();
+    let mut planned = planned.with_task(running.spawn(task));
+    loop {
+        match updates.recv().await {
+            Some(EditUpdate::Progress { .. }) => {}
+            Some(EditUpdate::Planned(plan)) if plan.refused.count > 0 => {
+                anyhow::bail!("{}", lines(&plan, None).join("; "));
+            }
+            Some(EditUpdate::Planned(plan)) if plan.total() > 0 => planned.make(),
+            Some(EditUpdate::Planned(_) | EditUpdate::Ended(EditOutcome { failure: None, .. })) => {
+                return Ok(());
+            }
+            Some(EditUpdate::Ended(EditOutcome { failure: Some(why), .. })) => {
+                anyhow::bail!("{why}")
+            }
+            Some(EditUpdate::Refused(failure)) => anyhow::bail!("{failure}"),
+            _ => anyhow::bail!("the import of {} has ended early", file.display()),
+        }
+    }
 }
 
 pub async fn put_back(arguments: &PutBack) -> anyhow::Result<ExitCode> {

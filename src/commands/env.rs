@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, process::ExitCode};
 
 use clap::Args;
-use playground::{Home, launch};
-use protocol::ClusterView;
+use playground::{Home, PlaygroundError, certificates::Certificates, spec::ClusterSpec};
 use serde_json::json;
+use text::shell::quote;
 
 use super::arguments::ClusterName;
 use crate::output;
@@ -20,23 +20,38 @@ pub struct Env {
 }
 
 /// etcdctl's variables for a cluster.
-pub fn variables(view: &ClusterView) -> BTreeMap<&'static str, String> {
-    BTreeMap::from([("ETCDCTL_ENDPOINTS", view.endpoints().join(","))])
+pub fn variables(home: &Home, spec: &ClusterSpec) -> BTreeMap<&'static str, String> {
+    let mut variables = BTreeMap::from([("ETCDCTL_ENDPOINTS", spec.endpoints().join(","))]);
+    variables.extend(spec.access.user.clone().map(|user| ("ETCDCTL_USER", user)));
+    if spec.access.tls {
+        let files = Certificates::of(&home.cluster(&spec.name));
+        let files = [
+            ("ETCDCTL_CACERT", files.authority),
+            ("ETCDCTL_CERT", files.client),
+            ("ETCDCTL_KEY", files.client_key),
+        ];
+        variables.extend(files.map(|(name, path)| (name, path.display().to_string())));
+    }
+    variables
 }
 
 pub async fn run(home: &Home, arguments: &Env) -> anyhow::Result<ExitCode> {
-    let view = launch::view(home, arguments.cluster.name()).await?;
-    let variables = variables(&view);
+    let name = arguments.cluster.name();
+    ClusterSpec::check_name(name)?;
+    if !home.cluster(name).exists() {
+        return Err(PlaygroundError::UnknownCluster(name.to_owned()).into());
+    }
+    let spec = ClusterSpec::load(&home.cluster(name).spec())?;
+    let variables = variables(home, &spec);
     if arguments.json {
-        let endpoints = view.endpoints();
         output::print_json(
-            &json!({ "cluster": view.cluster, "endpoints": endpoints, "variables": variables }),
+            &json!({ "cluster": name, "endpoints": spec.endpoints(), "variables": variables }),
         )?;
         return Ok(ExitCode::SUCCESS);
     }
     // etcdctl uses the v3 API unless this variable says otherwise, and since 3.6 it warns about it.
     let mut lines = vec!["unset ETCDCTL_API".to_owned()];
-    lines.extend(variables.iter().map(|(name, value)| format!("export {name}={value}")));
+    lines.extend(variables.iter().map(|(name, value)| format!("export {name}={}", quote(value))));
     output::print_lines(&lines)?;
     Ok(ExitCode::SUCCESS)
 }

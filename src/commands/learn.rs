@@ -56,7 +56,7 @@ async fn start(home: &Home, cluster: &str) -> anyhow::Result<Up> {
             ..request
         },
     };
-    let up = up::bring_up(home, &request).await?;
+    let up = up::bring_up(home, &request.into()).await?;
     up::wait_for_screen(&up).await?;
     Ok(up)
 }

@@ -17,14 +17,18 @@ use playground::{
     Home, PlaygroundError,
     engine::command::GUARD,
     launch::{self, UpRequest},
+    spec::ClusterSpec,
 };
-use protocol::ClusterView;
 use tokio::{
     process::Command,
     signal::unix::{SignalKind, signal},
 };
 
-use super::{env, interrupt::Interrupted, new_cluster::NewCluster};
+use super::{
+    env,
+    interrupt::Interrupted,
+    new_cluster::{NewCluster, Order},
+};
 use crate::output;
 
 /// The exit code if the cluster did not start, as with `env` and `timeout`.
@@ -58,11 +62,11 @@ pub async fn run(home: &Home, arguments: &Run) -> anyhow::Result<ExitCode> {
     // Processes in containers that share a state directory may have the same pid.
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
     let name = format!("run-{}-{:05x}", std::process::id(), now.subsec_micros());
-    let request = arguments.new.request(&name)?;
-    let settings = request.settings.for_applications();
-    let request = UpRequest { ephemeral: true, tied: true, settings, ..request };
-    let outcome = match start(home, &arguments.new, &request).await {
-        Ok(view) => execute(home, &view, &arguments.command).await,
+    let mut order = arguments.new.order(&name)?;
+    let settings = order.request.settings.for_applications();
+    order.request = UpRequest { ephemeral: true, tied: true, settings, ..order.request };
+    let outcome = match start(home, &order).await {
+        Ok(spec) => execute(home, &spec, &arguments.command).await,
         Err(error) if error.is::<Interrupted>() => Err(error),
         Err(error) if error.downcast_ref().is_some_and(PlaygroundError::is_usage) => Err(error),
         Err(error) => {
@@ -78,18 +82,19 @@ pub async fn run(home: &Home, arguments: &Run) -> anyhow::Result<ExitCode> {
     outcome
 }
 
-async fn start(home: &Home, new: &NewCluster, request: &UpRequest) -> anyhow::Result<ClusterView> {
-    let up = new.up(home, request).await?;
-    Ok(launch::wait_ready(&up.client).await?)
+async fn start(home: &Home, order: &Order) -> anyhow::Result<ClusterSpec> {
+    let up = order.up(home).await?;
+    launch::wait_ready(&up.client).await?;
+    Ok(ClusterSpec::load(&home.cluster(&up.client.cluster).spec())?)
 }
 
 /// Runs the command to its end, and passes signals on to it.
-async fn execute(home: &Home, view: &ClusterView, words: &[OsString]) -> anyhow::Result<ExitCode> {
+async fn execute(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut signals = Vec::new();
     for kind in PASSED_ON.into_iter().filter(|kind| !is_ignored(*kind)) {
         signals.push((kind, signal(SignalKind::from_raw(kind as i32))?));
     }
-    let mut child = command(home, view, words)?.spawn()?;
+    let mut child = command(home, spec, words)?.spawn()?;
     let status = loop {
         let received = std::future::poll_fn(|context| {
             let mut all = signals.iter_mut();
@@ -111,8 +116,8 @@ async fn execute(home: &Home, view: &ClusterView, words: &[OsString]) -> anyhow:
     Ok(code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))
 }
 
-fn command(home: &Home, view: &ClusterView, words: &[OsString]) -> std::io::Result<Command> {
-    let (program, endpoints) = (std::env::current_exe()?, view.endpoints().join(","));
+fn command(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> std::io::Result<Command> {
+    let (program, endpoints) = (std::env::current_exe()?, spec.endpoints().join(","));
     let filled = |word: &OsString| match word.to_str() {
         Some(text) => text.replace(PLACEHOLDER, &endpoints).into(),
         None => word.clone(),
@@ -122,8 +127,8 @@ fn command(home: &Home, view: &ClusterView, words: &[OsString]) -> std::io::Resu
     for (name, _) in std::env::vars_os().filter(|(name, _)| is_for_another_cluster(name)) {
         command.env_remove(name);
     }
-    command.envs(env::variables(view));
-    command.env(launch::NAME_VARIABLE, &view.cluster).env("ETCD_TUI_HOME", home.path());
+    command.envs(env::variables(home, spec));
+    command.env(launch::NAME_VARIABLE, &spec.name).env("ETCD_TUI_HOME", home.path());
     // Tests call this program to inject faults, also if it is not installed.
     if let (Some(path), Some(own)) = (std::env::var_os("PATH"), program.parent())
         && let Ok(path) = std::env::join_paths(std::env::split_paths(&path).chain([own.into()]))

@@ -16,7 +16,7 @@ use client::{Credentials, Pool};
 use operations::observer::Observer;
 use playground::launch::{self, NAME_DEFAULT};
 use playground::spec::ClusterSpec;
-use playground::{PlaygroundError, owner_session};
+use playground::{Home, PlaygroundError, owner_session};
 use protocol::ClusterView;
 
 use crate::client_arguments::{ClientArguments, is_typed};
@@ -145,8 +145,7 @@ impl Target {
         }
         let name = launch::name_in_variable().filter(|name| is_local(name))?;
         let spec = ClusterSpec::load(&state_dir::open().ok()?.cluster(name).spec()).ok()?;
-        let mut urls = spec.nodes.iter().map(|node| node.client_url());
-        urls.any(|url| self.client.endpoints.contains(&url)).then_some(name)
+        spec.endpoints().iter().any(|url| self.client.endpoints.contains(url)).then_some(name)
     }
 
     async fn remote(&self, urls: Vec<String>) -> anyhow::Result<Found> {
@@ -166,20 +165,12 @@ impl Target {
             )));
         }
         let home = state_dir::open()?;
-        let view = super::supervisor(&home, name).await?.view().await?;
-        let session = match is_typed("user") {
-            true => self.client.session()?,
-            false => owner_session::session(&home.cluster(name)),
-        };
-        let request_timeout = self.client.command_timeout()?;
-        Ok(Found {
-            title: name.to_owned(),
-            endpoints: view.endpoints(),
-            credentials: Credentials { session, request_timeout, ..Credentials::default() },
-            separator: None,
-            view: Some(view),
-            connection: None,
-        })
+        let mut found = Found::as_owner(&home, super::supervisor(&home, name).await?.view().await?);
+        if is_typed("user") {
+            found.credentials.session = self.client.session()?;
+        }
+        found.credentials.request_timeout = self.client.command_timeout()?;
+        Ok(found)
     }
 }
 
@@ -191,6 +182,19 @@ impl From<Connection> for Found {
 }
 
 impl Found {
+    /// A local cluster, with the rights of its owner.
+    pub fn as_owner(home: &Home, view: ClusterView) -> Self {
+        let session = owner_session::session(&home.cluster(&view.cluster));
+        Self {
+            title: view.cluster.clone(),
+            endpoints: view.endpoints(),
+            credentials: Credentials { session, ..Credentials::default() },
+            separator: None,
+            view: Some(view),
+            connection: None,
+        }
+    }
+
     /// Refuses a change of a remote cluster that was not allowed.
     pub fn permits(&self, permission: Permission) -> anyhow::Result<()> {
         if self.view.is_some() || permission.write || permission.dry_run {

@@ -15,7 +15,7 @@ use super::{
     arguments::{ClusterName, Frame, KeysUser},
     connect, home,
     interrupt::{Interrupted, or_interrupted},
-    new_cluster::{self, NewCluster},
+    new_cluster::{NewCluster, Order},
     open, ps,
 };
 use crate::tui_bridge::{self, UiExit};
@@ -43,12 +43,10 @@ pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
     let frame = tui_bridge::Frame::parse(arguments.frame.frame.as_deref())?;
     let user = arguments.keys.user.as_deref().map(connect::user).transpose()?;
     let returns = arguments.detach || !tui_bridge::has_terminal();
-    let request = UpRequest {
-        ephemeral: arguments.ephemeral,
-        tied: arguments.ephemeral && !returns && frame.is_none(),
-        ..arguments.new.request(arguments.cluster.name())?
-    };
-    let mut up = interruptible(home, &request, arguments.new.up(home, &request)).await?;
+    let mut order = arguments.new.order(arguments.cluster.name())?;
+    order.request.ephemeral = arguments.ephemeral;
+    order.request.tied = arguments.ephemeral && !returns && frame.is_none();
+    let mut up = bring_up(home, &order).await?;
     start_if_all_are_down(&mut up).await?;
     if let Some(frame) = frame {
         if up.outcome != UpOutcome::Attached {
@@ -66,27 +64,20 @@ pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
 /// Opens the terminal UI on a cluster, which is created or started if necessary.
 pub async fn visit(home: &Home, name: &str, nodes: Option<usize>) -> anyhow::Result<UiExit> {
     let request = UpRequest { name: name.to_owned(), nodes, ..UpRequest::default() };
-    let mut up = bring_up(home, &request).await?;
+    let mut up = bring_up(home, &request.into()).await?;
     start_if_all_are_down(&mut up).await?;
     wait_for_screen(&up).await?;
     open::local_cluster(home, up.client, None, None).await
 }
 
 /// Creates or starts a cluster, and prints where it differs from the request.
-pub async fn bring_up(home: &Home, request: &UpRequest) -> anyhow::Result<launch::Up> {
-    interruptible(home, request, new_cluster::up(home, request, None)).await
-}
-
-async fn interruptible(
-    home: &Home,
-    request: &UpRequest,
-    up: impl Future<Output = anyhow::Result<launch::Up>>,
-) -> anyhow::Result<launch::Up> {
-    let continues = || match home.cluster(&request.name).is_locked() {
-        true => continues_to_start(&request.name),
-        false => format!("cluster {} is not started", request.name),
+pub async fn bring_up(home: &Home, order: &Order) -> anyhow::Result<launch::Up> {
+    let name = &order.request.name;
+    let continues = || match home.cluster(name).is_locked() {
+        true => continues_to_start(name),
+        false => format!("cluster {name} is not started"),
     };
-    or_interrupted(up, continues).await
+    or_interrupted(order.up(home), continues).await
 }
 
 /// Waits for the nodes of a cluster that was just started, before the terminal UI opens.
@@ -110,7 +101,7 @@ async fn wait_ready(up: &launch::Up) -> anyhow::Result<ClusterView> {
 fn continues_to_start(cluster: &str) -> String {
     if state_dir::open().is_ok_and(|home| lifetime::ends_with_this_process(&home.cluster(cluster)))
     {
-        return format!("cluster {cluster} is ephemeral, and is deleted");
+        return format!("cluster {cluster} is deleted again");
     }
     let (ps, down) = (advice::ps(cluster), advice::down(cluster));
     format!("cluster {cluster} continues to start; {ps} shows its state, {down} stops it")

@@ -9,6 +9,7 @@
 //! proxies of the links.
 
 use crate::{
+    certificates::Certificates,
     dirs::ClusterDirs,
     spec::{ClusterSpec, Engine, Failover, NodeSpec, VersionFlags},
 };
@@ -50,7 +51,7 @@ pub fn command(
             let mut argv = vec!["node".to_owned()];
             argv.extend(common_flags(spec, node, dirs));
             argv.push("--log-format=json".to_owned());
-            argv.extend(spec.settings.flags());
+            argv.extend(chosen_flags(spec));
             if spec.settings.failover == Some(Failover::Etcd) {
                 argv.push("--fast-failover=false".to_owned());
             }
@@ -76,20 +77,31 @@ fn common_flags(spec: &ClusterSpec, node: &NodeSpec, dirs: &ClusterDirs) -> Vec<
     let data_dir = dirs.data(&node.name).display().to_string();
     let own_pages = HOSTS.split(',').map(|host| format!("http://{host}:{}", node.client_port));
     let own_pages = own_pages.collect::<Vec<_>>().join(",");
+    let mut listened = vec![node.client_url(), spec.access.url(node)];
+    listened.dedup();
+    let hosts = [vec![HOSTS.to_owned()], spec.access.other_hosts()].concat().join(",");
     let flags: [(&str, &str); 11] = [
         ("name", &node.name),
         ("data-dir", &data_dir),
-        ("listen-client-urls", &node.client_url()),
-        ("advertise-client-urls", &node.client_url()),
+        ("listen-client-urls", &listened.join(",")),
+        ("advertise-client-urls", &spec.access.url(node)),
         ("listen-peer-urls", &node.listen_peer_url()),
         ("initial-advertise-peer-urls", &node.peer_url()),
         ("initial-cluster", &node.initial_cluster),
         ("initial-cluster-token", token),
         ("initial-cluster-state", state),
-        ("host-whitelist", HOSTS),
+        ("host-whitelist", &hosts),
         ("cors", &own_pages),
     ];
-    flags.iter().map(|(flag, value)| format!("--{flag}={value}")).collect()
+    let mut flags: Vec<_> = flags.iter().map(|(flag, value)| format!("--{flag}={value}")).collect();
+    if spec.access.tls {
+        let files = Certificates::of(dirs);
+        flags.push(format!("--cert-file={}", files.node.display()));
+        flags.push(format!("--key-file={}", files.node_key.display()));
+        flags.push(format!("--trusted-ca-file={}", files.authority.display()));
+        flags.push("--client-cert-auth=true".to_owned());
+    }
+    flags
 }
 
 fn etcd_flags(spec: &ClusterSpec, needs: VersionFlags) -> Vec<String> {
@@ -100,8 +112,13 @@ fn etcd_flags(spec: &ClusterSpec, needs: VersionFlags) -> Vec<String> {
     if needs.names_pre_vote && spec.settings.pre_vote.is_none() {
         flags.push("--pre-vote=true".to_owned());
     }
-    flags.extend(spec.settings.flags());
+    flags.extend(chosen_flags(spec));
     flags
+}
+
+/// The flags that the user has chosen. The last of repeated flags counts.
+fn chosen_flags(spec: &ClusterSpec) -> impl Iterator<Item = String> {
+    spec.flags.iter().map(ToString::to_string).chain(spec.settings.flags())
 }
 
 /// Both cases, because the one that Go prefers depends on its version.

@@ -11,21 +11,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::{PlaygroundError, ownership};
 
+mod access;
 mod binary;
 mod choice;
 mod engine;
+mod node_flag;
 mod settings;
 mod version;
 
+pub use access::{Access, SECOND_PORT};
 pub use binary::Binary;
 pub use choice::EngineChoice;
 pub use engine::Engine;
+pub use node_flag::NodeFlag;
 pub use settings::{Failover, Settings};
 pub use version::{Version, VersionFlags};
 
 /// Largest cluster. etcd recommends at most seven members.
 pub const NODES_MAX: usize = 9;
-/// Ports reserved for a node: clients, peers, metrics, and its proxy to the other members.
+/// Ports reserved for a node: clients, peers, [`SECOND_PORT`], and its proxy to the other members.
 pub const PORTS_PER_NODE: u16 = 10;
 
 const FORMAT: u32 = 1;
@@ -105,6 +109,12 @@ pub struct ClusterSpec {
     /// Settings of all nodes.
     #[serde(default, skip_serializing_if = "Settings::is_empty")]
     pub settings: Settings,
+    /// More flags of all nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub flags: Vec<NodeFlag>,
+    /// How applications reach it.
+    #[serde(default, skip_serializing_if = "Access::is_empty")]
+    pub access: Access,
     /// The etcd program of all nodes without their own; `None` for our own node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub binary: Option<Binary>,
@@ -124,6 +134,8 @@ impl ClusterSpec {
             ephemeral,
             base_port,
             settings: Settings::default(),
+            flags: Vec::new(),
+            access: Access::default(),
             binary: None,
             nodes: Vec::new(),
         };
@@ -269,6 +281,11 @@ impl ClusterSpec {
             node.initial_cluster_state = InitialClusterState::New;
             node.token = None;
         }
+    }
+
+    /// The URLs of all nodes for applications.
+    pub fn endpoints(&self) -> Vec<String> {
+        self.nodes.iter().map(|node| self.access.url(node)).collect()
     }
 
     /// The node with this name.

@@ -85,7 +85,7 @@ impl Settings {
     }
 
     /// The flags, which are the same for every program.
-    pub(crate) fn flags(&self) -> Vec<String> {
+    pub fn flags(&self) -> Vec<String> {
         let mut flags = Vec::new();
         let mut put = |flag: &str, value: Option<String>| {
             flags.extend(value.map(|value| format!("--{flag}={value}")));

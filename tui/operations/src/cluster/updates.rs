@@ -386,7 +386,9 @@ impl Cluster {
                     && endpoint.status.as_ref().is_some_and(|s| s.member_id == member.id)
             });
             let known = member.client_urls.iter().any(|url| wanted.contains(url));
-            if polled || known {
+            // A local node may advertise a port with TLS, and is reached at its plain one.
+            let mut local = self.view.nodes.iter().filter(|node| node.host.is_none());
+            if polled || known || local.any(|node| node.member_id == Some(member.id)) {
                 continue;
             }
             // Its next URL is tried if one has never answered.
