@@ -27,7 +27,7 @@ use tokio::{
 use super::{
     env,
     interrupt::Interrupted,
-    new_cluster::{NewCluster, Order},
+    new_cluster::{self, NewCluster, Order},
 };
 use crate::output;
 
@@ -84,7 +84,7 @@ pub async fn run(home: &Home, arguments: &Run) -> anyhow::Result<ExitCode> {
 
 async fn start(home: &Home, order: &Order) -> anyhow::Result<ClusterSpec> {
     let up = order.up(home).await?;
-    launch::wait_ready(&up.client).await?;
+    new_cluster::wait_ready(&up).await?;
     Ok(ClusterSpec::load(&home.cluster(&up.client.cluster).spec())?)
 }
 

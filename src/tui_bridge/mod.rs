@@ -417,7 +417,8 @@ mod tests {
         let verbs: Vec<&str> =
             program.get_subcommands().filter(acts).map(clap::Command::get_name).collect();
         assert!(verbs.contains(&"kill"), "{verbs:?}");
-        for verb in verbs {
+        // `wait` changes nothing.
+        for verb in verbs.into_iter().filter(|verb| *verb != "wait") {
             assert!(tui::CLUSTER_COMMANDS.contains(&verb), "{verb}");
         }
     }

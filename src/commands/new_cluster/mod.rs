@@ -14,6 +14,7 @@ use playground::{
     spec::{Access, EngineChoice, NodeFlag},
     users::{self, NewUser},
 };
+use protocol::ClusterView;
 
 use super::{
     edits,
@@ -133,26 +134,31 @@ impl NewCluster {
     }
 }
 
-/// Refuses the flags with which our own node would not start. Each etcd has other flags, so it has to
-/// say that itself.
+/// Refuses the flags with which our own node would not start. Each etcd has other flags, so for one
+/// there is only a warning.
 fn check_flags(request: &UpRequest) -> Result<(), PlaygroundError> {
     let is_builtin =
         request.engine.engine == Some(Engine::Builtin) || request.engine == EngineChoice::default();
-    if !is_builtin || request.flags.is_empty() {
+    if request.flags.is_empty() {
         return Ok(());
     }
     let words = request.flags.iter().map(ToString::to_string).chain(request.settings.flags());
     let no_file = |_: &str| Err(std::io::ErrorKind::NotFound.into());
-    let wrong =
-        |why: String| Err(PlaygroundError::Usage(format!("a flag for the nodes is wrong: {why}")));
-    match etcd_flags::parse(&words.collect::<Vec<_>>(), [], no_file) {
-        Ok(etcd_flags::Request::Run(_)) => Ok(()),
-        Ok(_) => wrong("it asks for the help text; leave it out".to_owned()),
+    let why = match etcd_flags::parse(&words.collect::<Vec<_>>(), [], no_file) {
+        Ok(etcd_flags::Request::Run(_)) => return Ok(()),
+        Ok(_) => "it asks for the help text; leave it out".to_owned(),
         Err(etcd_flags::FlagError::Unknown { flag }) => {
-            wrong(format!("etcd has no --{flag}; the help of the command node lists its flags"))
+            format!(
+                "etcd 3.4 to 3.7 have no --{flag}; the help of the command node lists their flags"
+            )
         }
-        Err(error) => wrong(error.to_string()),
+        Err(error) => error.to_string(),
+    };
+    if is_builtin {
+        return Err(PlaygroundError::Usage(format!("a flag for the nodes is wrong: {why}")));
     }
+    output::print_error(&format!("etcd-tui: a flag for the nodes may be wrong: {why}"));
+    Ok(())
 }
 
 impl From<UpRequest> for Order {
@@ -190,7 +196,7 @@ impl Order {
     }
 
     async fn fill(&self, home: &Home, up: &Up) -> anyhow::Result<()> {
-        let view = launch::wait_ready(&up.client).await?;
+        let view = wait_ready(up).await?;
         if let Some(file) = &self.keys {
             edits::seed(home, &view, file).await?;
         }
@@ -198,5 +204,19 @@ impl Order {
             users::create(&up.client, &view, &self.users).await?;
         }
         Ok(())
+    }
+}
+
+/// Waits for the nodes of a cluster that is deleted if they do not start. So the error recommends no
+/// command for it.
+pub async fn wait_ready(up: &Up) -> anyhow::Result<ClusterView> {
+    let error = match launch::wait_ready(&up.client).await {
+        Ok(view) => return Ok(view),
+        Err(error) => error,
+    };
+    let view = up.client.view().await?;
+    match view.nodes.iter().find_map(|node| Some((&node.name, node.why.as_ref()?))) {
+        Some((node, why)) => anyhow::bail!("{node} did not start: {why}"),
+        None => Err(error.into()),
     }
 }
