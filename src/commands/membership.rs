@@ -49,8 +49,14 @@ async fn replace_remotely(members: &Members) -> anyhow::Result<ExitCode> {
     found.permits(members.permission)?;
     let mut observer = found.observer();
     let remote = found.supervisor(POLL_EVERY).await;
-    if remote.is_none() {
-        observer.survey().await;
+    match &remote {
+        // It may be one that a recovery has left out.
+        Some(remote) => {
+            remote
+                .await_members(&members.selector.split(',').map(str::to_owned).collect::<Vec<_>>())
+                .await
+        }
+        None => observer.survey().await,
     }
     let cluster =
         remote.as_ref().map_or_else(|| observer.cluster.clone(), |remote| remote.cluster());

@@ -148,9 +148,12 @@ impl Opening<'_> {
         access: Access,
         known: &[Site],
     ) -> anyhow::Result<()> {
-        let Access { mut endpoints, runs, authority, certificate, root_password, .. } = access;
+        let Access { mut endpoints, runs, id, authority, certificate, root_password, .. } = access;
         if !client.names_members() {
-            let others = known.iter().filter(|site| site.is_listed && !runs);
+            // A host that comes back after a recovery still runs a member of the old cluster.
+            let is_former = known.iter().any(|site| !site.is_listed && Some(site.member.id) == id);
+            endpoints.retain(|_| !is_former);
+            let others = known.iter().filter(|site| site.is_listed && (is_former || !runs));
             for url in others.filter_map(|site| site.member.client_urls.first()) {
                 if !endpoints.contains(url) {
                     endpoints.push(url.clone());

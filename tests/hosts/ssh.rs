@@ -216,4 +216,5 @@ fn a_kubeadm_cluster_gets_every_write_of_its_survivor_back() {
     );
     lab.on(survivor, "test -s /var/lib/lab/etcd-tui-*/member/snap/db");
     lab.says(0, &format!("logs prod cp{other}"), "\n{\"level\"");
+    lab.says(1, "kill cp1 --context prod --write", "has no node cp1");
 }

@@ -48,6 +48,8 @@ pub struct Access {
     pub members: Vec<Member>,
     /// Whether the member that was found runs.
     pub runs: bool,
+    /// Its id, if it has data.
+    pub id: Option<u64>,
     pub authority: Option<(Source, Vec<u8>)>,
     /// A client certificate, and where its key is.
     pub certificate: Option<((Source, Vec<u8>), Source)>,
@@ -154,7 +156,13 @@ impl Reach {
         if !runs {
             endpoints.extend(like(&endpoints[0], launch, &members));
         }
-        let access = Access { endpoints, members, runs, ..Access::default() };
+        let access = Access {
+            endpoints,
+            members,
+            runs,
+            id: found.ids().map(|ids| ids.member),
+            ..Access::default()
+        };
         let source = |path: &str| {
             let inside = || Some(format!("/proc/{}/root{path}", process.as_ref()?.pid?));
             Some(Source::File { host: host.clone(), path: launch.on_host(path).or_else(inside)? })

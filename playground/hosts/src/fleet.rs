@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::inspect::{Candidate, host_of, inspect, is_loopback};
-use crate::ssh::{self, Destination};
+use crate::ssh::{self, Destination, Master};
 use crate::{
     ControlSettings, Error, Launch, Member, Memory, Process, Ran, Reach, Runs, Site, Task,
 };
@@ -209,6 +209,13 @@ impl Fleet {
         if entries.is_empty() || (site.runs.is_some() && !is_lost) {
             return self.on_host(site, site.ssh.clone(), site.runs.is_some()).await;
         }
+        // While the whole route is down, or after a short break of it, no other way is better.
+        self.reach.gateway().await?;
+        if let Some(host) = site.ssh.as_ref().filter(|_| is_lost)
+            && Master::of(host)?.open().await.is_ok()
+        {
+            return self.on_host(site, site.ssh.clone(), true).await;
+        }
         let mut named: Vec<Destination> = entries.iter().map(|it| Destination::named(it)).collect();
         if !entries.contains(&site.member.name) && ssh::is_configured(&site.member.name).await {
             named.push(Destination::named(&site.member.name));
@@ -224,7 +231,12 @@ impl Fleet {
         let ways =
             ssh::ways_to(&address.filter(|it| !is_loopback(it)).unwrap_or_default(), entries).await;
         for (at, host) in ways.into_iter().enumerate() {
-            match self.on_host(site, Some(host), true).await {
+            let opened = Master::of(&host)?.open().await;
+            let found = match opened {
+                Ok(()) => self.on_host(site, Some(host), true).await,
+                Err(why) => Err(why),
+            };
+            match found {
                 Err(error @ Error::Route(_)) if at == 0 => failure = Some(error),
                 Err(Error::Route(_)) => {}
                 found => return found,

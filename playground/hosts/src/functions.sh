@@ -114,7 +114,7 @@ move_aside() {
 detach() {
     (
         user=$2
-        cd "$3"
+        cd "$3" 2>/dev/null || cd /
         shift 3
         if [ "$(id -u)" != 0 ] || [ "$user" = 0 ] || [ "$user" = root ]; then
             exec setsid "$@"

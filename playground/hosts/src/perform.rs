@@ -94,9 +94,7 @@ pub(crate) fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String
             site.rebuild_refusal().or_else(|| foreign(&|ids| ids.member == *member)).or_else(runs)
         }
         Task::CheckProgram(_) | Task::Upgrade(_) => site.upgrade_refusal().or_else(not_its_own),
-        Task::ReadLog if site.data.is_none() => {
-            Some(format!("{name} has no log in its data directory"))
-        }
+        Task::ReadLog if site.data.is_none() => Some("its data is gone".to_owned()),
         Task::ReadLog => not_its_own(),
         Task::Prepare { .. } => site.rebuild_refusal().or_else(not_its_own),
         Task::Copy { .. } => site.rebuild_refusal().or_else(runs).or_else(not_its_own),

@@ -68,7 +68,7 @@ impl Reach {
     }
 
     /// The first host that answers, or why the first one does not.
-    async fn gateway(&self) -> Result<Arc<Master>, Error> {
+    pub(crate) async fn gateway(&self) -> Result<Arc<Master>, Error> {
         let mut failure = None;
         let gateways = self.gateways.lock().clone();
         for gateway in gateways {

@@ -11,8 +11,7 @@
 //! |---|---|---|
 //! | 2 | 57e3135c | |
 //! | 4 | c834a619 | `measurements`, `login`, the reason of the health |
-//! | 5 | 0.2.0 | `newest` in the hello, `version` in a call; an unknown request is refused |
-//! | 6 | 0.3.0 | `set_program` |
+//! | 5 | 0.2.0 | `newest` in the hello, `version` in a call; an unknown request is refused; `set_program` |
 
 use std::{ops::RangeInclusive, path::PathBuf};
 
@@ -27,7 +26,7 @@ use crate::{
 };
 
 /// The latest version of the protocol. Raised when either side could misunderstand an older peer.
-pub const VERSION: u32 = 6;
+pub const VERSION: u32 = 5;
 /// The versions that a supervisor speaks. Clients of c834a619 accept only a hello that begins at 4.
 pub const SUPERVISOR_VERSIONS: RangeInclusive<u32> = 4..=VERSION;
 /// The versions that a client speaks.
@@ -201,7 +200,7 @@ impl Request {
     pub fn exists_in(&self, version: u32) -> bool {
         match self {
             Self::Measurements | Self::Login { .. } => version >= 4,
-            Self::SetProgram { .. } => version >= 6,
+            Self::SetProgram { .. } => version >= 5,
             Self::View
             | Self::Act { .. }
             | Self::Fault { .. }

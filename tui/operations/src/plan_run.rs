@@ -152,7 +152,7 @@ impl PlanRun {
                 title: row.step.title(&seen),
                 state,
                 text,
-                commands: row.step.etcdctl(&seen),
+                commands: row.commands(&seen),
                 needs_user: row.step.needs_user(&seen)
                     && matches!(row.step.check(&seen), Check::Ready(_)),
             }

@@ -122,6 +122,17 @@ impl Remote {
         let _ = timeout(SURVEY_WITHIN, async { drop(cluster.wait_for(is_done).await) }).await;
     }
 
+    /// Takes former members with these names into the view, and looks at their hosts.
+    pub async fn await_members(&self, names: &[String]) {
+        self.fleet.await_sites(names);
+        self.fleet.watch();
+        for site in self.fleet.sites().iter().filter(|site| site.is_awaited && site.seen.is_none())
+        {
+            // The site keeps the failure.
+            let _ = self.fleet.look(&site.name, false).await;
+        }
+    }
+
     /// The cluster as last observed.
     pub fn cluster(&self) -> Cluster {
         let mut cluster = self.cluster.borrow().clone();

@@ -72,7 +72,8 @@ fn quorum(cluster: &Cluster) -> Found {
             Verdict::Critical
         }
     };
-    vec![(verdict, health.reason)]
+    let offer = if cluster.has_lost_quorum() { "; `recover` gets a quorum back" } else { "" };
+    vec![(verdict, health.reason + offer)]
 }
 
 fn alarms(cluster: &Cluster) -> Found {

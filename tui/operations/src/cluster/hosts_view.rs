@@ -32,6 +32,8 @@ fn node(site: &Site, row: Option<&MemberRow>) -> NodeView {
     let serving = row.filter(|_| answers && state == NodeState::Running);
     let status = serving.and_then(|row| row.status.as_ref());
     let is_led = status.is_some_and(|status| status.leader != 0);
+    let has_lost_data =
+        state == NodeState::Stopped && site.data.is_none() && site.rebuild_refusal().is_none();
     let advertised = site.member.client_urls.first().cloned();
     NodeView {
         pid: site.process.as_ref().and_then(|process| process.pid),
@@ -47,7 +49,11 @@ fn node(site: &Site, row: Option<&MemberRow>) -> NodeView {
         version: status.map(|it| it.version.clone()),
         cluster_id: status.map(|it| it.cluster_id),
         cut_off: serving.is_some_and(|row| row.cut_off),
-        why: site.seen.clone().and_then(Result::err),
+        why: site
+            .seen
+            .clone()
+            .and_then(Result::err)
+            .or(has_lost_data.then(|| "its data is gone: replace it".to_owned())),
         host: Some(host_view(site)),
         ..NodeView::new(
             &site.name,

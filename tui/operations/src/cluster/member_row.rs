@@ -58,6 +58,10 @@ impl MemberRow {
         self.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::OtherCluster)
     }
 
+    pub fn is_removed(&self) -> bool {
+        self.node.as_ref().is_some_and(|node| node.state == NodeState::Removed)
+    }
+
     /// Whether the route to it is down, so that nothing is known about it.
     pub fn has_no_route(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::Route)
@@ -180,6 +184,7 @@ impl Cluster {
         for row in &mut rows {
             let answers = row.healthy();
             row.role = match (&row.status, row.id) {
+                _ if row.is_removed() => Role::Unknown,
                 _ if !row.voter && row.id.is_some() => Role::Learner,
                 (_, Some(id)) if leader == Some(id) => Role::Leader,
                 (Some(_), Some(_)) if answers => Role::Follower,

@@ -45,6 +45,19 @@ pub struct Row {
     pub state: State,
     /// Whether the user has accepted its warning.
     pub is_confirmed: bool,
+    /// Its commands when it last began.
+    began_with: Vec<String>,
+}
+
+impl Row {
+    /// The commands that do the same. For a step that is done they are those that it began with, since the
+    /// pids and ids in them are others by now.
+    pub fn commands(&self, seen: &Situation<'_>) -> Vec<String> {
+        match self.state {
+            State::Done(_) => self.began_with.clone(),
+            _ => self.step.etcdctl(seen),
+        }
+    }
 }
 
 /// The step that runs.
@@ -69,7 +82,12 @@ impl Runner {
     pub fn new(steps: Vec<Box<dyn Step>>) -> Self {
         let rows = steps
             .into_iter()
-            .map(|step| Row { step, state: State::Waiting, is_confirmed: false })
+            .map(|step| Row {
+                step,
+                state: State::Waiting,
+                is_confirmed: false,
+                began_with: Vec::new(),
+            })
             .collect();
         Self { rows, run: None }
     }
@@ -159,6 +177,7 @@ impl Runner {
                     out.push(Order::Confirm { index, all, warning });
                     return Ok(());
                 }
+                row.began_with = row.step.etcdctl(seen);
                 row.state = State::Running(seen.now, String::new());
                 self.run = Some(Run { index, awaiting: false, all, stopping: false });
                 self.event(seen, out, Event::Started);

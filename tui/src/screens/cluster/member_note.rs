@@ -68,6 +68,11 @@ fn silent(row: &MemberRow) -> (Tone, String) {
         }
         Some(NodeState::Paused) => "it is paused: p resumes it",
         Some(NodeState::Starting) => "it is starting",
+        Some(NodeState::Stopped)
+            if row.node.as_ref().is_some_and(|it| it.host.is_some() && it.why.is_some()) =>
+        {
+            "its data is gone: R replaces it"
+        }
         Some(state) if !state.is_live() => "its process does not run: s starts it",
         _ if row.reach == Reach::NotPolled && row.endpoint.is_some() => {
             return (Tone::Dim, "its state is not known yet".to_owned());
@@ -102,7 +107,7 @@ fn unseen(row: &MemberRow) -> (Tone, String) {
 
 /// The headline counts voters only.
 fn learner(row: &MemberRow) -> &'static str {
-    let is_learner = row.id.is_some() && !row.voter;
+    let is_learner = row.id.is_some() && !row.voter && !row.is_removed();
     if is_learner { "; it is a learner, which does not vote" } else { "" }
 }
 

@@ -112,6 +112,7 @@ fn state_cell(row: &MemberRow) -> (Tone, String) {
         (Some(node), _) if node.state != NodeState::Running => (Tone::Warn, "◌"),
         (_, Reach::Answers) => (Tone::Good, "●"),
         (_, Reach::Slow) => (Tone::Warn, "▲"),
+        (_, Reach::Silent) if row.has_no_route() => (Tone::Warn, "?"),
         (_, Reach::Silent) => (Tone::Bad, "✗"),
         (_, Reach::NotPolled) => (Tone::Dim, "◌"),
     };

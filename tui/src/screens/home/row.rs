@@ -54,7 +54,9 @@ impl ClusterRow {
         let (state, reason) = match (&context.problem, health) {
             (Some(problem), _) => ((Tone::Bad, "✗ not usable".to_owned()), problem.clone()),
             (None, Some(health)) if !health.connecting => {
-                (health_text(health.state), health.reason.clone())
+                let is_lost = health.state == health::State::NoQuorum;
+                let offer = if is_lost { "open it, then `:recover`; " } else { "" };
+                (health_text(health.state), format!("{offer}{}", health.reason))
             }
             (None, _) => ((Tone::Dim, "… connecting".to_owned()), String::new()),
         };

@@ -215,7 +215,7 @@ impl OpenPlan {
     fn copy_command(&self, shared: &Shared, out: &mut Outbox) {
         let row = self.runner.rows.get(self.list.cursor);
         match row
-            .map(|row| row.step.etcdctl(&shared.situation()))
+            .map(|row| row.commands(&shared.situation()))
             .filter(|commands| !commands.is_empty())
         {
             Some(commands) => out.copy("the command", commands.join("\n").into_bytes()),

@@ -125,7 +125,7 @@ fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
     if let Some(refusal) = shared.session.write_refusal().filter(|_| row.step.writes()) {
         lines.push((Tone::Warn, refusal.to_owned()));
     }
-    let commands = row.step.etcdctl(&shared.situation());
+    let commands = row.commands(&shared.situation());
     let prompt = |command: &str| if command.starts_with(['#', ' ']) { "" } else { "$ " };
     lines.extend(
         commands.iter().map(|command| (Tone::Dim, format!("{}{command}", prompt(command)))),

@@ -52,7 +52,7 @@ impl Step for StopAll {
             members.iter().map(|it| it.0.as_str()).filter(|name| !can_stop(seen, name)).collect();
         let unseen = match &unseen[..] {
             [] => String::new(),
-            names => format!(" Make sure that {} stay off.", names.join(" and ")),
+            names => format!(" Keep {} off.", names.join(" and ")),
         };
         let source = source.unwrap_or_else(|| "one member".to_owned());
         (!has_begun)

@@ -50,9 +50,10 @@ impl Step for Rejoin {
             Some(why) if has_begun && has_hosts && !seen.cluster.has_quorum() => {
                 Check::Blocked(why)
             }
-            Some(why) if has_hosts => {
-                Check::LeftOut(format!("{why}; add a member when there is a machine for it"))
-            }
+            Some(why) if has_hosts => Check::LeftOut(format!(
+                "{why}; `replace {}` adds it when its host is back",
+                self.name
+            )),
             _ => self.shared.check(
                 seen,
                 Severity::Harmless,
