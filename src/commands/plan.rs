@@ -77,8 +77,10 @@ pub async fn run(
     interrupted: &str,
 ) -> anyhow::Result<ExitCode> {
     let dry_run = flags.permission.dry_run;
+    let mut said = Vec::new();
     if !dry_run {
-        or_interrupted(carry_out(&mut plan, title, flags), || interrupted.to_owned()).await?;
+        or_interrupted(carry_out(&mut plan, title, flags, &mut said), || interrupted.to_owned())
+            .await?;
     }
     let steps = plan.steps();
     if flags.json {
@@ -86,7 +88,9 @@ pub async fn run(
             &serde_json::json!({ "cluster": title, "dry_run": dry_run, "steps": steps }),
         )?;
     } else {
-        output::print_lines(&plan.facts())?;
+        output::print_lines(
+            &plan.facts().into_iter().filter(|fact| !said.contains(fact)).collect::<Vec<_>>(),
+        )?;
         let planned = steps.iter().filter(|_| dry_run);
         output::print_lines(&planned.flat_map(with_commands).collect::<Vec<_>>())?;
     }
@@ -98,12 +102,22 @@ pub async fn run(
     }))
 }
 
-async fn carry_out(plan: &mut PlanRun, title: &str, flags: PlanFlags) -> anyhow::Result<()> {
+/// `said` gets the facts that are printed before a step that stops writes.
+async fn carry_out(
+    plan: &mut PlanRun,
+    title: &str,
+    flags: PlanFlags,
+    said: &mut Vec<String>,
+) -> anyhow::Result<()> {
     let print = |lines: &[String]| if flags.json { Ok(()) } else { output::print_lines(lines) };
     if let Some(next @ 1..) = plan.next() {
         print(&[format!("going on with step {} of the plan that was interrupted", next + 1)])?;
     }
     while let Some(next) = plan.next() {
+        if plan.outage().is_some() && said.is_empty() {
+            *said = plan.facts();
+            print(&said.iter().map(|fact| format!("  {fact}")).collect::<Vec<_>>())?;
+        }
         let is_forced = flags.force || plan.outage().is_some_and(|outage| accepts(title, &outage));
         let step = &plan.steps()[next];
         if step.needs_user {

@@ -45,6 +45,15 @@ impl Staging {
         said
     }
 
+    /// n1 and n2 end, and lose their data.
+    fn lose_two(&mut self) {
+        self.says(0, "kill n1,n2 --write --force", "n2 is killed");
+        for node in &mut self.cluster.nodes[..2] {
+            node.kill();
+            std::fs::remove_dir_all(&node.directory).unwrap();
+        }
+    }
+
     fn column(&self, field: &str) -> Vec<String> {
         column(&self.machine.ok(&["ps", "staging", "--json"]), field)
     }
@@ -88,41 +97,47 @@ fn drills_run_on_a_staging_cluster_or_say_why_not() {
 }
 
 #[test]
-fn a_quorum_comes_back_by_a_start_or_from_a_snapshot() {
+fn a_quorum_comes_back_by_a_start_or_from_the_survivor() {
     let mut staging = Staging::start(Machine::new(), Engine::Ours, &[]);
-    staging.cluster.client(0).put("kept", "1").unwrap();
-    let file = staging.machine.home.path().join("monday.db").display().to_string();
-    staging.says(0, &format!("snapshot save {file}"), "saved");
-    staging.cluster.client(0).put("lost", "1").unwrap();
+    staging.cluster.client(2).put("kept", "1").unwrap();
     staging.says(2, "kill n1", "--write");
     staging.says(1, "kill n1,n2 --write", "writes stop; --force");
     staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
     let said = staging.says(0, "recover --write", "the quorum is back");
     assert!(said.contains("stop all members: not needed"), "{said}");
 
-    staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
-    for node in &mut staging.cluster.nodes[..2] {
-        node.kill();
-        std::fs::remove_dir_all(&node.directory).unwrap();
-    }
+    staging.lose_two();
     staging.says(1, "recover --write", "n3 has the newest data");
-    staging.says(
-        0,
-        &format!("recover --write --force --snapshot {file} --from n2"),
-        "add n3 to it: it serves",
-    );
+    staging.says(0, "recover --write --force", "add n2 to it: it serves");
+    assert_eq!(staging.cluster.client(0).get("kept", false), Ok(Some("1".into())));
+    let plans = std::fs::read_dir(&staging.cluster.nodes[2].directory).unwrap().flatten();
+    let plans: Vec<_> =
+        plans.filter(|it| it.file_name().to_string_lossy().starts_with("etcd-tui-")).collect();
+    assert!(plans.len() == 1 && plans[0].path().join("member/wal").exists(), "{plans:?}");
+}
+
+#[test]
+fn a_quorum_comes_back_from_a_snapshot() {
+    let mut staging = Staging::start(Machine::new(), Engine::Ours, &[]);
+    let (file, cut) =
+        (staging.machine.home.path().join("monday.db"), staging.machine.home.path().join("cut.db"));
+    staging.cluster.client(0).put("kept", "1").unwrap();
+    staging.says(0, &format!("snapshot save {}", file.display()), "saved");
+    std::fs::write(&cut, &std::fs::read(&file).unwrap()[..5000]).unwrap();
+    staging.cluster.client(0).put("lost", "1").unwrap();
+    staging.lose_two();
+    let recover = |file: &std::path::Path| {
+        format!("recover --write --force --from n2 --snapshot {}", file.display())
+    };
+    staging.says(1, &recover(&cut), "✗ check the tools of n2");
+    assert_eq!(staging.cluster.client(2).get("kept", true), Ok(Some("1".into())), "n3 still runs");
+    staging.says(0, &recover(&file), "add n3 to it: it serves");
     let client = staging.cluster.client(2);
     assert_eq!(
         [client.get("kept", false), client.get("lost", false)],
         [Ok(Some("1".into())), Ok(None)]
     );
     assert!(client.put("new", "").unwrap() > 1_000_000_000);
-    let kept = std::fs::read_dir(&staging.cluster.nodes[2].directory).unwrap().flatten();
-    assert_eq!(
-        kept.filter(|it| it.path().join("member/wal").exists()).count(),
-        1,
-        "the old data of n3"
-    );
 }
 
 #[test]

@@ -8,18 +8,14 @@
 
 use crate::deadline::Deadlines;
 use crate::keys::PROBE_KEY;
-use crate::{Credentials, Failure, FailureKind, Session, Wire};
+use crate::watch::Watch;
+use crate::{Credentials, Failure, FailureKind, Session, Wire, in_time};
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use proto::etcdserverpb::watch_client::WatchClient;
-use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{
-    RangeRequest, ResponseHeader, StatusRequest, WatchCreateRequest, WatchRequest,
-};
+use proto::etcdserverpb::{RangeRequest, ResponseHeader, StatusRequest, WatchCreateRequest};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
-use tokio_stream::StreamExt as _;
 
 /// Includes the connection and its handshake.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -97,13 +93,10 @@ impl Identity {
 
     async fn by_watch(&self, wire: Wire) -> Result<Option<ResponseHeader>, Failure> {
         let create = WatchCreateRequest { key: PROBE_KEY.into(), ..Default::default() };
-        let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        let first = async {
-            let requests = tokio_stream::once(create).chain(tokio_stream::pending());
-            let mut answers = WatchClient::new(wire).watch(requests).await?.into_inner();
-            answers.message().await.map(tonic::Response::new)
-        };
-        Ok(self.deadlines.within(ANSWER_WITHIN, first).await?.and_then(|answer| answer.header))
+        let limit = self.deadlines.limit(ANSWER_WITHIN);
+        Ok(in_time(limit, async { Watch::open(wire, vec![create], limit).await?.next().await })
+            .await?
+            .header)
     }
 }
 

@@ -4,7 +4,7 @@
 //! Messages of the supervisor, the command line and the terminal UI take their commands from here and
 //! nowhere else. Tests of the binary read every one of them with the command line's own definition.
 
-pub use text::shell::quote as quoted;
+use text::shell::quote;
 
 /// Defines a function for each command, and [`all`] of them for tests.
 macro_rules! commands {
@@ -12,7 +12,7 @@ macro_rules! commands {
         $(
             $(#[$about])*
             pub fn $name($($part: &str),*) -> String {
-                $(let $part = quoted($part);)*
+                $(let $part = quote($part);)*
                 format!($text, $($part = $part),*)
             }
         )*
@@ -90,7 +90,6 @@ mod tests {
     #[test]
     fn words_are_quoted_for_a_shell() {
         assert_eq!(up_with("a", "n1", "/x y/e"), "`etcd-tui up a --node-bin n1='/x y/e'`");
-        assert_eq!(quoted("it's"), r"'it'\''s'");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a host that does not answer delays no other, and a look never replaces a later one.
 
+use crate::commands::is_secret;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,11 +116,13 @@ impl Fleet {
         self.sites.send_if_modified(|sites| {
             let before = sites.clone();
             change(sites);
-            let stored = |sites: &[Site]| serde_json::to_string(sites).ok();
+            let stored = |sites: &[Site]| {
+                serde_json::to_value(sites.iter().map(to_remember).collect::<Vec<_>>()).ok()
+            };
             if let Some(memory) = self.memory.as_ref().filter(|_| stored(sites) != stored(&before))
             {
                 // Without it, less is known next time. That must not stop a rescue now.
-                let _ = memory.save(sites);
+                let _ = memory.save(&stored(sites));
             }
             *sites != before
         });
@@ -277,6 +280,17 @@ impl Fleet {
         };
         Ok((at, found))
     }
+}
+
+/// Only a plain process has no other place for its secrets.
+fn to_remember(site: &Site) -> Site {
+    let mut site = site.clone();
+    if !matches!(site.runs, Some(Runs::Commands { .. })) {
+        site.launch.variables.retain(|(name, _)| !is_secret(name));
+    }
+    // It is read anew at each look.
+    site.launch.config = None;
+    site
 }
 
 type Found = (Option<Destination>, Candidate);

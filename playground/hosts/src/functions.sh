@@ -184,6 +184,7 @@ take_programs() {
             ETCDCTL_API=3 "$tool" snapshot restore --help 2>&1 | grep -q -- --data-dir; then
             rm -f "$1/etcd"
             $2 "$3" "$1/etcd"
+            "$1/etcd" --version >/dev/null || fail "no program can be run in $1: is it mounted noexec?"
             $2 "$tool" "$1/etcdutl"
             return 0
         fi
@@ -212,28 +213,26 @@ install_over() {
 
 # In the manifest $1, puts the line "- $3" in the place of the flag $2.
 set_flag() {
+    cp -p "$1" "$1.new"
     while IFS= read -r line || [ -n "$line" ]; do
         case $line in
         *"- --$2="* | *"- \"--$2="*) ;;
         *"- --name="*) printf '%s\n%s- %s\n' "$line" "${line%%-*}" "$3" ;;
         *) printf '%s\n' "$line" ;;
         esac
-    done <"$1" | rewrite "$1"
+    done <"$1" >"$1.new"
+    mv "$1.new" "$1"
 }
 
 # In the manifest $1, replaces the image $2 by $3.
 set_image() {
+    cp -p "$1" "$1.new"
     while IFS= read -r line || [ -n "$line" ]; do
         case $line in
         *"image: "*"$2"*) printf '%s%s%s\n' "${line%%"$2"*}" "$3" "${line#*"$2"}" ;;
         *) printf '%s\n' "$line" ;;
         esac
-    done <"$1" | rewrite "$1"
-}
-
-rewrite() {
-    cp -p "$1" "$1.new"
-    cat >"$1.new"
+    done <"$1" >"$1.new"
     mv "$1.new" "$1"
 }
 

@@ -91,7 +91,7 @@ fn head(state: &RunState, machine: &DrillMachine, duration_ms: u64) -> Report {
         duration_ms,
         repeat: format!(
             "etcd-tui drill run {} --seed {}{on}{}",
-            advice::quoted(drill.file.as_ref().unwrap_or(&drill.id)),
+            text::shell::quote(drill.file.as_ref().unwrap_or(&drill.id)),
             options.seed,
             used.unwrap_or_default()
         ),

@@ -222,5 +222,12 @@ pub fn new_cluster(
     swap.push(r#"mv "$work/new/member" "$data/member""#.to_owned());
     let build = if is_from_snapshot { Vec::new() } else { once("restored", build) };
     let tidy = vec![r#"rm -rf "$work/copy" "$work/new" "$work/etcd" "$work/etcdutl""#.to_owned()];
-    [enter(site, work), build, once("swapped", swap), start_once(site, runs), tidy].concat()
+    [
+        enter(site, work),
+        build,
+        block(r#"[ -d "$work/new/member" ]"#, swap),
+        start_once(site, runs),
+        tidy,
+    ]
+    .concat()
 }

@@ -24,15 +24,15 @@ pub fn commands(site: &Site, task: &Task) -> Vec<String> {
     place.filter(|_| !lines.is_empty()).into_iter().chain(lines).collect()
 }
 
+pub fn is_secret(name: &str) -> bool {
+    let name = name.to_uppercase().replace('-', "_");
+    let is_named = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|part| name.contains(part));
+    is_named && !name.ends_with("CLUSTER_TOKEN")
+        || name.ends_with("KEY")
+        || name.ends_with("_PROXY")
+}
+
 fn masked(site: &Site) -> Site {
-    let is_secret = |name: &str| {
-        let name = name.to_uppercase();
-        ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|part| name.contains(part))
-            && !name.ends_with("CLUSTER_TOKEN")
-            && !name.ends_with("CLUSTER-TOKEN")
-            || name.ends_with("KEY")
-            || name.ends_with("_PROXY")
-    };
     let hide = |text: &str, separator: char| match text.split_once(separator) {
         Some((name, _)) if is_secret(name) => format!("{name}{separator}{MASK}"),
         _ => text.to_owned(),

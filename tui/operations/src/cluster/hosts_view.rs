@@ -34,7 +34,8 @@ fn node(site: &Site, row: Option<&MemberRow>) -> NodeView {
     let is_led = status.is_some_and(|status| status.leader != 0);
     let has_lost_data =
         state == NodeState::Stopped && site.data.is_none() && site.rebuild_refusal().is_none();
-    let advertised = site.member.client_urls.first().cloned();
+    // At the address of a former member, the cluster from before a recovery may still answer.
+    let advertised = site.member.client_urls.first().filter(|_| site.is_listed).cloned();
     NodeView {
         pid: site.process.as_ref().and_then(|process| process.pid),
         client_url: row.and_then(|row| row.endpoint.clone()).or(advertised).unwrap_or_default(),
@@ -120,4 +121,30 @@ pub fn on_host(member: &client::members::Member) -> hosts::Member {
 pub fn as_listed(member: &hosts::Member) -> client::members::Member {
     let hosts::Member { id, name, peer_urls, client_urls, is_learner } = member.clone();
     client::members::Member { id, name, peer_urls, client_urls, learner: is_learner }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_former_member_is_not_asked_for_the_cluster() {
+        let site = |name: &str, is_listed| Site {
+            name: name.to_owned(),
+            member: hosts::Member {
+                client_urls: vec![format!("https://{name}:2379")],
+                ..hosts::Member::default()
+            },
+            is_listed,
+            is_awaited: true,
+            ..Site::default()
+        };
+        let sites = vec![site("former", false), site("member", true)];
+        let mut cluster = Cluster { sites, ..Cluster::default() };
+        let view = cluster.view_of_hosts("prod");
+        assert_eq!(view.nodes.len(), 2);
+        cluster.on_view(cluster.now, view);
+        let polled: Vec<&str> = cluster.endpoints.iter().map(|it| it.url.as_str()).collect();
+        assert_eq!(polled, ["https://member:2379"]);
+    }
 }

@@ -112,14 +112,20 @@ impl MemberChange {
     fn etcdctl(&self) -> String {
         match self {
             Self::AddLearner { name, peer_urls } => {
-                let (name, urls) = (advice::quoted(name), peer_urls.join(","));
-                format!("etcdctl member add {name} --learner --peer-urls={}", advice::quoted(&urls))
+                let (name, urls) = (text::shell::quote(name), peer_urls.join(","));
+                format!(
+                    "etcdctl member add {name} --learner --peer-urls={}",
+                    text::shell::quote(&urls)
+                )
             }
             Self::Promote { member } => format!("etcdctl member promote {member:x}"),
             Self::Remove { member } => format!("etcdctl member remove {member:x}"),
             Self::SetPeerUrls { member, peer_urls } => {
                 let urls = peer_urls.join(",");
-                format!("etcdctl member update {member:x} --peer-urls={}", advice::quoted(&urls))
+                format!(
+                    "etcdctl member update {member:x} --peer-urls={}",
+                    text::shell::quote(&urls)
+                )
             }
         }
     }

@@ -2,10 +2,10 @@
 
 use super::Newcomer;
 use crate::plans::Situation;
-use advice::quoted;
 use client::members::Member;
 use std::collections::HashSet;
 use std::net::IpAddr;
+use text::shell::quote;
 
 /// Parts of an URL: scheme, host and port.
 fn parts(url: &str) -> Option<(&str, &str, u16)> {
@@ -91,13 +91,13 @@ pub fn of(new: &Newcomer, seen: &Situation<'_>) -> Option<String> {
     // Not the directory of the old member, whose data must not be used again.
     let id = new.find(seen).map_or_else(|| "new".to_owned(), |member| format!("{:x}", member.id));
     let mut words = vec![
-        format!("etcd --name {}", quoted(name)),
-        format!("--data-dir {}", quoted(&format!("{name}-{id}.etcd"))),
-        format!("--listen-peer-urls {}", quoted(&listen_urls.join(","))),
-        format!("--initial-advertise-peer-urls {}", quoted(&peer_urls)),
-        format!("--listen-client-urls {}", quoted(&listen_url(&client_url))),
-        format!("--advertise-client-urls {}", quoted(&client_url)),
-        format!("--initial-cluster {}", quoted(&initial_cluster(new, seen))),
+        format!("etcd --name {}", quote(name)),
+        format!("--data-dir {}", quote(&format!("{name}-{id}.etcd"))),
+        format!("--listen-peer-urls {}", quote(&listen_urls.join(","))),
+        format!("--initial-advertise-peer-urls {}", quote(&peer_urls)),
+        format!("--listen-client-urls {}", quote(&listen_url(&client_url))),
+        format!("--advertise-client-urls {}", quote(&client_url)),
+        format!("--initial-cluster {}", quote(&initial_cluster(new, seen))),
         "--initial-cluster-state existing".to_owned(),
     ];
     words.extend(quota_flag(seen));

@@ -1,7 +1,7 @@
 //! The steps of a recovery that lose nothing: start what is only stopped, and compare the survivors.
 
 use etcd_log::Tip;
-use hosts::{Outcome, Site, Task};
+use hosts::{Outcome, Runs, Site, Task};
 use protocol::NodeAction;
 
 use super::{Shared, is_controlled};
@@ -27,7 +27,11 @@ pub struct StartStopped {
 fn revival(site: &Site) -> Option<(String, Task)> {
     let action = match &site.process {
         Some(process) if process.is_paused => NodeAction::Resume,
-        None if site.data.is_some_and(|ids| ids.member == site.member.id) => NodeAction::Start,
+        None if site.data.is_some_and(|ids| ids.member == site.member.id) => match site.runs {
+            // The kubelet may be waiting minutes for its next attempt.
+            Some(Runs::StaticPod { .. }) => NodeAction::Restart,
+            _ => NodeAction::Start,
+        },
         _ => return None,
     };
     (site.is_listed && site.refusal(action).is_none())
