@@ -117,6 +117,9 @@ pub async fn save(
             let common = kinds.first().copied().filter(|first| kinds.iter().all(|it| it == first));
             context.control.kind = context.control.kind.or(common);
             output::print(&super::ps::nodes_table(&cluster.view))?;
+            if let Some(why) = cluster.unreachable() {
+                output::print(&format!("no member answers now: {why}\n"))?;
+            }
         }
     }
     contexts.save(name, &context)?;

@@ -83,18 +83,19 @@ pub async fn run(
             .await?;
     }
     let steps = plan.steps();
+    let has = |state| steps.iter().any(|step| step.state == state);
     if flags.json {
         output::print_json(
             &serde_json::json!({ "cluster": title, "dry_run": dry_run, "steps": steps }),
         )?;
     } else {
-        output::print_lines(
-            &plan.facts().into_iter().filter(|fact| !said.contains(fact)).collect::<Vec<_>>(),
-        )?;
+        // The first fact is the present state. The others are about what was still to be done.
+        let facts = plan.facts().into_iter().filter(|fact| !said.contains(fact));
+        let count = if dry_run || has(StepState::Failed) { usize::MAX } else { 1 };
+        output::print_lines(&facts.take(count).collect::<Vec<_>>())?;
         let planned = steps.iter().filter(|_| dry_run);
         output::print_lines(&planned.flat_map(with_commands).collect::<Vec<_>>())?;
     }
-    let has = |state| steps.iter().any(|step| step.state == state);
     Ok(ExitCode::from(match (has(StepState::Failed), has(StepState::LeftOut)) {
         (true, _) => 1,
         (false, true) => 3,

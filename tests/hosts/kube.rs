@@ -17,7 +17,7 @@ fn pods_are_reached_by_their_own_names_and_a_route_that_is_down_is_no_loss() {
     let mut pods = Vec::new();
     for (index, node) in cluster.nodes.iter_mut().enumerate() {
         let url = format!("http://db-{index}.db.shop.svc:2379");
-        node.flags.push(format!("--advertise-client-urls={url}"));
+        node.flags.push(format!("--advertise-client-urls={url},http://all.shop.svc:2379"));
         pods.push(json!({
             "metadata": {"name": format!("db-{index}"), "namespace": "shop", "ownerReferences": [{"kind": "StatefulSet", "name": "db"}]},
             "spec": {"containers": [{"name": "etcd", "command": ["etcd", format!("--advertise-client-urls={url}")]}],
@@ -49,6 +49,8 @@ fn pods_are_reached_by_their_own_names_and_a_route_that_is_down_is_no_loss() {
     let ps = run("ps --json");
     assert_eq!(column(&ps, "runs_as"), ["pod db-0", "pod db-1", "pod db-2"]);
     assert_eq!(column(&ps, "role").iter().filter(|role| *role == "follower").count(), 2, "{ps}");
+    assert!(!ps.contains("all.shop.svc"), "{ps}");
+    assert!(run("replace n2 --write").contains("✗ read how n2 runs: its chart or operator"));
     assert_eq!(run("logs n2"), "the log of db-1\n");
     assert!(run("stop n2 --write").contains("Kubernetes keeps a pod running"));
     assert!(

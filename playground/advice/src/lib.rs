@@ -48,6 +48,7 @@ commands! {
     resume(nodes, cluster) => "`etcd-tui resume {nodes} --cluster {cluster}`";
     wipe(nodes, cluster) => "`etcd-tui wipe {nodes} --cluster {cluster}`";
     replace(nodes, cluster) => "`etcd-tui replace {nodes} --cluster {cluster}`";
+    replace_remote(nodes, context) => "`etcd-tui replace {nodes} --context {context} --write`";
     fault_none(nodes, cluster) => "`etcd-tui fault {nodes} none --cluster {cluster}`";
     heal(cluster) => "`etcd-tui heal {cluster}`";
     grow(cluster) => "`etcd-tui grow {cluster}`";

@@ -322,7 +322,7 @@ fn in_pods(site: &Site, kubectl: &[String], pods: &[crate::kube::Pod]) -> Result
         return Ok(Candidate { runs, launch: Launch::default(), process: None, data: None });
     };
     let (name, container, obstacle) = (pod.name.clone(), pod.container(), pod.obstacle());
-    let runs = Runs::Pod { kubectl: kubectl.to_vec(), name, container, obstacle };
+    let runs = Runs::Pod { kubectl: kubectl.to_vec(), name, container, node: pod.node(), obstacle };
     let process = pod.run().map(|started| Process { started, ..Process::default() });
     Ok(Candidate { runs, launch: Launch::default(), process, data: None })
 }

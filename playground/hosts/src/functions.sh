@@ -77,7 +77,7 @@ data_directory() {
     [ ! -d "$1" ] || return 0
     mkdir -p "$1"
     chmod 700 "$1"
-    [ "$(id -u)" != 0 ] || chown "$2" "$1"
+    [ "$(id -u)" != 0 ] || chown "$2:$(id -g "$2" 2>/dev/null || echo "$2")" "$1"
 }
 
 # Creates the directory of a plan, and waits for a script of an earlier attempt that still works in it.
@@ -129,8 +129,16 @@ detach() {
 run_own() {
     detach "$1" 0 . sh -c "$2"
     if has_ended $! "$(started $! | grep . || echo none)" 5 && ! wait $!; then
-        fail "the command has failed: $(tail -n 1 "$1")"
+        fail "the command has failed: $2: $(tail -n 1 "$1")"
     fi
+}
+
+# The same for a command that ends a member, in whose log its words would be lost.
+run_own_stop() {
+    words=$(mktemp)
+    (run_own "$words" "$1") && ended=0 || ended=$?
+    rm -f "$words"
+    return "$ended"
 }
 
 # Runs a member until it is ready, and stops it. The arguments are those of `detach`.

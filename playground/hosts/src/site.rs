@@ -69,6 +69,7 @@ pub enum Runs {
         kubectl: Vec<String>,
         name: String,
         container: String,
+        node: String,
         obstacle: Option<String>,
     },
     /// A part of the process `k3s server`.
@@ -214,7 +215,7 @@ impl Site {
     pub fn host(&self) -> String {
         match (&self.ssh, &self.runs) {
             (Some(destination), _) => destination.to_string(),
-            (None, Some(Runs::Pod { name, .. })) => name.clone(),
+            (None, Some(Runs::Pod { node, .. })) => node.clone(),
             (None, Some(_)) => "this machine".to_owned(),
             (None, None) => String::new(),
         }
@@ -254,6 +255,11 @@ impl Site {
         Some(why.to_owned())
     }
 
+    /// Whether something else decides who the members are, so that nobody replaces it by hand.
+    pub fn is_managed(&self) -> bool {
+        matches!(self.runs, Some(Runs::Pod { .. } | Runs::K3s | Runs::Rke2))
+    }
+
     /// Why it cannot be given other data: in a replacement, or in a recovery.
     pub fn rebuild_refusal(&self) -> Option<String> {
         let why = match self.known() {
@@ -263,7 +269,7 @@ impl Site {
                 "RKE2 manages its members: `rke2 server --cluster-reset` recovers them"
             }
             Ok(Runs::Pod { .. }) => {
-                "its chart or operator decides how a pod joins, and would undo this"
+                "its chart or operator decides how a pod joins: its manual says how to replace one"
             }
             Ok(Runs::StaticPod { is_editable: false, .. }) => {
                 "its manifest does not have a line for each flag"

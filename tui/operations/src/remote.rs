@@ -26,8 +26,10 @@ use crate::observer::Observer;
 use crate::plan_run::{PlanRun, StepState};
 use crate::plans::{MemberPlan, PlanKind};
 
-/// How long the first look at members and hosts may take.
+/// How long the first look at the members may take.
 const SURVEY_WITHIN: Duration = Duration::from_secs(12);
+/// A host that is gone fails sooner. A busy one that was not waited for would count as gone.
+const HOSTS_WITHIN: Duration = Duration::from_secs(60);
 const READY_WITHIN: Duration = Duration::from_secs(120);
 /// How long a started member is given to find a quorum, or to show that it ends again.
 const SETTLES_WITHIN: Duration = Duration::from_secs(6);
@@ -113,13 +115,14 @@ impl Remote {
         self.context.pool.credentials()
     }
 
-    /// Waits until each member and each host was asked once, or for a few seconds.
+    /// Waits until each member and each host was asked once.
     pub async fn survey(&self) {
         let mut cluster = self.cluster.clone();
         let is_seen = |site: &Site| !site.is_watched() || site.seen.is_some();
-
-        let is_done = |it: &Cluster| it.is_surveyed() && it.sites.iter().all(is_seen);
+        let are_seen = |it: &Cluster| it.sites.iter().all(is_seen);
+        let is_done = |it: &Cluster| it.is_surveyed() && are_seen(it);
         let _ = timeout(SURVEY_WITHIN, async { drop(cluster.wait_for(is_done).await) }).await;
+        let _ = timeout(HOSTS_WITHIN, async { drop(cluster.wait_for(are_seen).await) }).await;
     }
 
     /// Takes former members with these names into the view, and looks at their hosts.

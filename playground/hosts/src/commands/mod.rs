@@ -138,7 +138,8 @@ fn stop(site: &Site, runs: &Runs) -> Vec<String> {
         (Runs::Commands { .. }, None) => Vec::new(),
         (Runs::Commands { stop: None, .. }, Some((_, it))) => vec![format!("terminate {it}")],
         (Runs::Commands { stop: Some(own), .. }, _) => {
-            [resume, run_own(site, own), await_end(site)].concat()
+            let (name, command) = self::own(site, own);
+            [resume, vec![name, format!("run_own_stop {command}")], await_end(site)].concat()
         }
         _ => [resume, hold(runs), await_end(site)].concat(),
     }

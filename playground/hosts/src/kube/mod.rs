@@ -80,9 +80,14 @@ impl Kube {
     pub async fn open(place: &str, selector: Option<&str>) -> Result<Self, Error> {
         let contexts = run(&[], &["config", "get-contexts", "--output=name"]).await?;
         // The name of a context may have a slash.
-        let is_whole = String::from_utf8_lossy(&contexts).lines().any(|name| name == place);
+        let exists = |it: &str| String::from_utf8_lossy(&contexts).lines().any(|name| name == it);
         let (context, namespace) =
-            place.rsplit_once('/').filter(|_| !is_whole).unwrap_or((place, ""));
+            place.rsplit_once('/').filter(|_| !exists(place)).unwrap_or((place, ""));
+        if !context.is_empty() && !exists(context) {
+            return Err(Error::Refused(format!(
+                "kubectl has no context {context}: write --kube CONTEXT/NAMESPACE, or --kube /NAMESPACE for the current one"
+            )));
+        }
         let flag =
             |name: &str, value: &str| (!value.is_empty()).then(|| format!("--{name}={value}"));
         let with = |scope: Option<String>| -> Vec<String> {

@@ -77,6 +77,10 @@ impl Pod {
         string(&self.container["name"])
     }
 
+    pub fn node(&self) -> String {
+        text::printable(&string(&self.pod["spec"]["nodeName"])).to_string()
+    }
+
     /// What its cluster is told from others by: its StatefulSet, if it has one.
     pub fn group(&self) -> String {
         let owner = &self.pod["metadata"]["ownerReferences"][0];

@@ -385,14 +385,20 @@ impl Cluster {
                 wanted.contains(&endpoint.url)
                     && endpoint.status.as_ref().is_some_and(|s| s.member_id == member.id)
             });
-            let known = member.client_urls.iter().any(|url| wanted.contains(url));
+            // A URL that others advertise too, like that of a service, leads to any of them.
+            let is_own = |url: &&String| {
+                !self.members.iter().any(|it| it.id != member.id && it.client_urls.contains(url))
+            };
+            let has_own = member.client_urls.iter().any(|url| is_own(&url));
+            let urls = || member.client_urls.iter().filter(|url| !has_own || is_own(url));
+            let known = urls().any(|url| wanted.contains(url));
             // A local node may advertise a port with TLS, and is reached at its plain one.
             let mut local = self.view.nodes.iter().filter(|node| node.host.is_none());
             if polled || known || local.any(|node| node.member_id == Some(member.id)) {
                 continue;
             }
             // Its next URL is tried if one has never answered.
-            for url in &member.client_urls {
+            for url in urls() {
                 wanted.push(url.clone());
                 let state = self.endpoints.iter().find(|endpoint| endpoint.url == *url);
                 if state.is_none_or(|it| it.status.is_some() || it.failure.is_none()) {

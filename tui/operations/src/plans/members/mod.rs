@@ -104,7 +104,8 @@ fn replacement(seen: &Situation<'_>, id: u64) -> Option<Replacement> {
         _ => None,
     });
     saved.or_else(|| {
-        let site = site.filter(|site| site.rebuild_refusal().is_none())?;
+        // The first step refuses a managed member, with the reason.
+        let site = site.filter(|site| site.rebuild_refusal().is_none() || site.is_managed())?;
         let (name, old, work) = (site.name.clone(), site.member.clone(), work_directory(seen.now));
         Some(Replacement { name, old, cluster: cluster.answers().next()?.cluster_id, work })
     })

@@ -1,6 +1,6 @@
 //! The steps of a recovery that end the old cluster and begin the new one.
 
-use hosts::{Outcome, Task};
+use hosts::{Member, Outcome, Task};
 use protocol::NodeAction;
 use text::shell::quote;
 
@@ -31,6 +31,13 @@ impl StopAll {
 
 fn can_stop(seen: &Situation<'_>, name: &str) -> bool {
     seen.cluster.site(name).is_some_and(|site| site.refusal(NodeAction::Stop).is_none())
+}
+
+/// The URLs at which only this member answers. One that is cut off from its peers may still serve clients.
+fn own_urls(member: &Member, all: &[(String, Member)]) -> Vec<String> {
+    let is_own =
+        |url: &&String| all.iter().filter(|(_, it)| it.client_urls.contains(url)).count() == 1;
+    member.peer_urls.iter().chain(member.client_urls.iter().filter(is_own)).cloned().collect()
 }
 
 impl Step for StopAll {
@@ -74,10 +81,13 @@ impl Step for StopAll {
             self.at = 0;
         }
         // Those that cannot be stopped come first, so that a refusal leaves the others running.
-        let (stopped, watched): (Vec<_>, Vec<_>) =
+        let (stopped, unseen): (Vec<_>, Vec<_>) =
             members.iter().partition(|(name, _)| can_stop(seen, name));
-        while let Some((name, member)) = watched.get(self.at) {
-            let url = member.peer_urls.first().cloned().unwrap_or_default();
+        let watched: Vec<(&String, String)> = unseen
+            .iter()
+            .flat_map(|(name, it)| own_urls(it, &members).into_iter().map(move |url| (name, url)))
+            .collect();
+        while let Some((name, url)) = watched.get(self.at).cloned() {
             let runs = format!("{name} still runs at {url}: stop it");
             match event {
                 Event::Answered(Ok(Answer::Listens(false))) => {
@@ -106,7 +116,11 @@ impl Step for StopAll {
                 Err(next) => return next,
             }
         }
-        Next::Done("no member runs".to_owned())
+        let unseen: Vec<&str> = unseen.iter().map(|(name, _)| name.as_str()).collect();
+        Next::Done(match &unseen[..] {
+            [] => "no member runs".to_owned(),
+            names => format!("nothing answers at the URLs of {}", names.join(" and ")),
+        })
     }
 }
 
@@ -271,5 +285,21 @@ impl Step for OnSource {
             }
             (Ok(_), Phase::Start) => self.await_cluster(seen, &source),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_is_looked_for_at_its_client_urls_but_not_at_a_shared_one() {
+        let member = |name: &str| Member {
+            peer_urls: vec![format!("https://{name}:2380")],
+            client_urls: vec!["https://all:2379".to_owned(), format!("https://{name}:2379")],
+            ..Member::default()
+        };
+        let all = ["a", "b"].map(|name| (name.to_owned(), member(name)));
+        assert_eq!(own_urls(&all[1].1, &all), ["https://b:2380", "https://b:2379"]);
     }
 }

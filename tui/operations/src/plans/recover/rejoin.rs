@@ -51,8 +51,8 @@ impl Step for Rejoin {
                 Check::Blocked(why)
             }
             Some(why) if has_hosts => Check::LeftOut(format!(
-                "{why}; `replace {}` adds it when its host is back",
-                self.name
+                "{why}; keep it off, and when its host is back: {}",
+                advice::replace_remote(&self.name, &seen.title)
             )),
             _ => self.shared.check(
                 seen,
