@@ -144,7 +144,7 @@ pub fn prepare(site: &Site, work: &str, has_snapshot: bool) -> Vec<String> {
 pub fn copy(site: &Site, work: &str) -> Vec<String> {
     let mut lines: Vec<String> = [
         r#"unused "$data/member""#,
-        r#"rm -rf "$work/copy"; mkdir "$work/copy""#,
+        r#"rm -rf "$work/copy"; mkdir -m 700 "$work/copy""#,
         r#"cp -a "$data/member" "$work/copy/""#,
     ]
     .map(str::to_owned)

@@ -129,15 +129,11 @@ mod tests {
 
     #[test]
     fn a_former_member_is_not_asked_for_the_cluster() {
-        let site = |name: &str, is_listed| Site {
-            name: name.to_owned(),
-            member: hosts::Member {
-                client_urls: vec![format!("https://{name}:2379")],
-                ..hosts::Member::default()
-            },
-            is_listed,
-            is_awaited: true,
-            ..Site::default()
+        let site = |name: &str, is_listed| {
+            let mut site = Site::default();
+            site.member.client_urls = vec![format!("https://{name}:2379")];
+            (site.name, site.is_listed, site.is_awaited) = (name.to_owned(), is_listed, true);
+            site
         };
         let sites = vec![site("former", false), site("member", true)];
         let mut cluster = Cluster { sites, ..Cluster::default() };

@@ -22,8 +22,11 @@ impl Sequence {
         Self { steps, at: 0, since_ms: 0, has_started: false, result: String::new() }
     }
 
+    /// If the user has a part in it, only the commands of that part: the plan runs the others.
     pub fn commands(&self, seen: &Situation<'_>) -> Vec<String> {
-        self.steps.iter().flat_map(|step| step.etcdctl(seen)).collect()
+        let is_by_hand = self.steps.iter().any(|step| step.needs_user(seen));
+        let shown = self.steps.iter().filter(|step| !is_by_hand || step.needs_user(seen));
+        shown.flat_map(|step| step.etcdctl(seen)).collect()
     }
 
     /// Its result is that of the last step.

@@ -197,9 +197,14 @@ fn by_hand(recovery: &Recovery, source: &str) -> Vec<String> {
         (quote(&member.name), quote(&peers.join(",")), quote(&member.peer_urls.join(",")));
     let alone =
         format!("--name {name} --initial-cluster {peers} --initial-advertise-peer-urls {urls}");
-    let mut lines = vec![format!("# On the host of {source}, with its data directory in $DATA:")];
+    let mut lines = vec![
+        format!("# On the host of {source}, with its data directory in $DATA:"),
+        "# Run one line at a time, and stop at a failure. Set $WAL if it has a --wal-dir."
+            .to_owned(),
+    ];
     let file = recovery.snapshot.as_ref().map(|file| quote(&file.display().to_string())).unwrap_or_else(|| {
         lines.push(r#"cp -a "$DATA" "$DATA.copy""#.to_owned());
+        lines.push(r#"[ -z "$WAL" ] || cp -a "$WAL" "$DATA.copy/member/wal""#.to_owned());
         lines.push(format!(
             "etcd --force-new-cluster --data-dir \"$DATA.copy\" {alone} --listen-peer-urls unix://localhost:1 \
              --listen-client-urls unix://localhost:2 --advertise-client-urls unix://localhost:2  # Ctrl-C when it is ready"
@@ -212,6 +217,10 @@ fn by_hand(recovery: &Recovery, source: &str) -> Vec<String> {
         recovery.work
     ));
     lines.push(r#"chown -R --reference "$DATA" "$DATA.new""#.to_owned());
+    lines.push(
+        r#"[ -z "$WAL" ] || { mv "$WAL" "$WAL.old" && mv "$DATA.new/member/wal" "$WAL"; }"#
+            .to_owned(),
+    );
     lines.push(r#"mv "$DATA/member" "$DATA/member.old" && mv "$DATA.new/member" "$DATA/" && systemctl start etcd"#.to_owned());
     lines
 }

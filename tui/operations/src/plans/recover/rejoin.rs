@@ -52,13 +52,16 @@ impl Step for Rejoin {
             }
             Some(why) if has_hosts => Check::LeftOut(format!(
                 "{why}; keep it off, and when its host is back: {}",
-                advice::replace_remote(&self.name, &seen.title)
+                advice::replace_remote(&self.name, seen.title)
             )),
-            _ => self.shared.check(
-                seen,
-                Severity::Harmless,
-                "its old data is moved aside; it gets all data anew",
-            ),
+            _ => {
+                let effect = match has_hosts {
+                    _ if source.is_none() => "unless it is the first member, it gets all data anew",
+                    true => "its old data is moved aside; it gets all data anew",
+                    false => "the plan adds it; you start it with these flags and without data",
+                };
+                self.shared.check(seen, Severity::Harmless, effect)
+            }
         }
     }
 
