@@ -25,6 +25,9 @@ fn leaves_the_cluster_open(command: &Command, matches: &ArgMatches) -> bool {
     let ids = command.get_arguments().map(|argument| argument.get_id().as_str());
     let of_cluster: Vec<&str> = ids.filter(|id| ["cluster", "name"].contains(id)).collect();
     let is_typed = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
+    if command.get_arguments().any(|it| it.get_long() == Some("context")) && is_typed("context") {
+        return false;
+    }
     // A command for any etcd has a flag and an argument for it.
     match command.get_arguments().any(|it| it.get_id() == "names") {
         true => !is_typed("names"),
