@@ -226,9 +226,9 @@ fn a_key_of_a_snapshot_is_put_back_from_the_terminal_ui() {
     ui.press(&format!(":open {snapshot}\r"));
     ui.shows("green");
     ui.press("u");
-    ui.shows("red");
+    ui.shows("type prod and press enter");
+    ui.press("prod\r");
     support::eventually("the old value", || {
-        ui.press("y");
         site.get("colour").filter(|it| it == "green").ok_or("not yet".to_owned())
     });
 }
