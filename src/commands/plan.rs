@@ -91,7 +91,7 @@ pub async fn run(
     } else {
         // The first fact is the present state. The others are about what was still to be done.
         let facts = plan.facts().into_iter().filter(|fact| !said.contains(fact));
-        let count = if dry_run || has(StepState::Failed) { usize::MAX } else { 1 };
+        let count = if dry_run { usize::MAX } else { 1 };
         output::print_lines(&facts.take(count).collect::<Vec<_>>())?;
         let planned = steps.iter().filter(|_| dry_run);
         output::print_lines(&planned.flat_map(with_commands).collect::<Vec<_>>())?;
