@@ -50,7 +50,12 @@ fn pods_are_reached_by_their_own_names_and_a_route_that_is_down_is_no_loss() {
     assert_eq!(column(&ps, "runs_as"), ["pod db-0", "pod db-1", "pod db-2"]);
     assert_eq!(column(&ps, "role").iter().filter(|role| *role == "follower").count(), 2, "{ps}");
     assert!(!ps.contains("all.shop.svc"), "{ps}");
-    assert!(run("replace n2 --write").contains("✗ read how n2 runs: its chart or operator"));
+    let refused = run("replace n2 --write");
+    assert!(refused.contains("✗ read how n2 runs: its chart or operator"), "{refused}");
+    // A kubectl that needs longer to log in than a client waits for a connection.
+    let mut slow = machine.command(&["ps", "--json", "--kube=test/shop"]);
+    let slow = slow.envs(variables).env("LOGIN_SECONDS", "5").output().unwrap();
+    assert!(String::from_utf8_lossy(&slow.stdout).contains("\"leader\""), "{slow:?}");
     assert_eq!(run("logs n2"), "the log of db-1\n");
     assert!(run("stop n2 --write").contains("Kubernetes keeps a pod running"));
     assert!(

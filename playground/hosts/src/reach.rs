@@ -40,7 +40,9 @@ impl Reach {
             Way::Here => (Vec::new(), None),
             Way::Ssh(hosts) => (hosts.clone(), None),
             Way::Kube(place, labels) => {
-                (Vec::new(), Some(Arc::new(Kube::open(place, labels.as_deref()).await?)))
+                let kube = Kube::open(place, labels.as_deref()).await?;
+                kube.forward_all().await;
+                (Vec::new(), Some(Arc::new(kube)))
             }
         };
         let gateways = Mutex::new(entries.iter().map(|host| Destination::named(host)).collect());

@@ -34,6 +34,14 @@ struct Forward {
     ports: BTreeMap<u16, u16>,
 }
 
+impl Forward {
+    async fn connect(&mut self, run: &str, port: u16) -> Option<TcpStream> {
+        let runs = self.run == run && matches!(self.kubectl.try_wait(), Ok(None));
+        let here = *self.ports.get(&port).filter(|_| runs)?;
+        TcpStream::connect(("127.0.0.1", here)).await.ok()
+    }
+}
+
 #[derive(Debug)]
 pub struct Kube {
     /// The flags that name context and namespace.
@@ -144,7 +152,36 @@ impl Kube {
         recent.await.unwrap_or_else(|error| Err(failed(&error.to_string())))
     }
 
+    /// Starts the forward of each pod, which may take longer than a client waits for a connection.
+    pub async fn forward_all(&self) {
+        let pods = self.listed.lock().0.clone().unwrap_or_default();
+        let starts: Vec<_> = pods.iter().map(|pod| self.forward_first(pod)).collect();
+        futures::future::join_all(starts).await;
+    }
+
+    /// After a failure, the first connection tries again and tells why.
+    async fn forward_first(&self, pod: &Pod) {
+        let Some(run) = pod.run() else { return };
+        let port = pod.client_url().rsplit(':').next().and_then(|port| port.parse().ok());
+        let wanted: BTreeSet<u16> = pod.ports().into_iter().chain(port).collect();
+        let started = timeout(ANSWER_WITHIN, self.forward(&pod.name, run, &wanted)).await;
+        *self.slot(pod).lock().await = started.ok().and_then(Result::ok);
+    }
+
+    fn slot(&self, pod: &Pod) -> Arc<Mutex<Option<Forward>>> {
+        self.forwards.lock().entry(pod.name.clone()).or_default().clone()
+    }
+
+    /// A connection through a forward that runs. It does not wait for a new list of the pods.
+    async fn reuse(&self, host: &str, port: u16) -> Option<TcpStream> {
+        let pod = self.listed.lock().0.as_ref().ok()?.iter().find(|pod| pod.has(host))?.clone();
+        self.slot(&pod).lock().await.as_mut()?.connect(&pod.run()?, port).await
+    }
+
     pub async fn tunnel(self: Arc<Self>, host: String, port: u16) -> Result<TcpStream, NoTunnel> {
+        if let Some(stream) = self.reuse(&host, port).await {
+            return Ok(stream);
+        }
         let pods = self.pods().await.map_err(NoTunnel::Route)?;
         // The name of a service stands for any of them.
         let any = || pods.iter().find(|pod| pod.run().is_some() && !pod.is_sibling(&host));
@@ -152,14 +189,12 @@ impl Kube {
         let pod = pod.ok_or_else(|| NoTunnel::Target(format!("there is no pod for {host}")))?;
         let run =
             pod.run().ok_or_else(|| NoTunnel::Target(format!("pod {} does not run", pod.name)))?;
-        let slot = self.forwards.lock().entry(pod.name.clone()).or_default().clone();
+        let slot = self.slot(pod);
         let mut slot = slot.lock().await;
         let mut wanted: BTreeSet<u16> = pod.ports().into_iter().chain([port]).collect();
         if let Some(forward) = slot.as_mut().filter(|forward| forward.run == run) {
             wanted.extend(forward.ports.keys());
-            if let (Ok(None), Some(here)) = (forward.kubectl.try_wait(), forward.ports.get(&port))
-                && let Ok(stream) = TcpStream::connect(("127.0.0.1", *here)).await
-            {
+            if let Some(stream) = forward.connect(&run, port).await {
                 return Ok(stream);
             }
         }
