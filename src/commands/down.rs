@@ -39,7 +39,7 @@ async fn all(home: &Home, arguments: &Down) -> anyhow::Result<ExitCode> {
     for name in home.cluster_names()? {
         match launch::down(home, &name, arguments.now, arguments.purge).await {
             Ok(outcome) => said.extend(outcome),
-            // It has ended with its owner meanwhile.
+            // A temporary cluster may have been deleted since it was listed.
             Err(PlaygroundError::UnknownCluster(_)) => {}
             Err(error) => {
                 output::print_error(&format!("etcd-tui: {error}"));

@@ -154,7 +154,7 @@ pub(super) fn decode(entry: &Entry) -> Option<Request> {
 
 fn request(header: Header, body: Body) -> Option<Request> {
     let unchecked = |kind| Some(Request::Command(by_member(kind)));
-    // etcd 3.4 logs the password itself. Nobody logs in to the state that is built here.
+    // etcd 3.4 logs the plain password. This state is only browsed, and never checks a login.
     let hash = |text: &str| {
         Bytes::from(base64::engine::general_purpose::STANDARD.decode(text).unwrap_or_default())
     };

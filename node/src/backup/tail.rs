@@ -192,7 +192,7 @@ fn change_members(state: &mut State, change: &MemberChange, attributes: &MemberA
     }
 }
 
-/// Old values only go into the answer of a transaction, which nobody reads here.
+/// Only the answer of a transaction needs old values, and a replay discards that answer.
 struct Unread;
 
 impl History for Unread {

@@ -250,7 +250,7 @@ pub(crate) fn replay(
     Ok(())
 }
 
-/// Applies the rest of the log if the member is the only voter, for whom all of it is committed.
+/// Applies the rest of the log if the member is the only voter: its whole log is then committed.
 pub(crate) fn replay_if_alone(
     wal: &Wal,
     store: &Store,

@@ -68,7 +68,7 @@ pub fn set_outside(pid: u32, runs: bool) -> Result<(), Error> {
         watcher.outside.extend(runs.then_some(pid));
         let pids: Vec<String> = watcher.outside.iter().map(u32::to_string).collect();
         if let Some(pipe) = &mut watcher.shell.stdin {
-            // If the shell was killed, there is nobody left to tell.
+            // The write fails only if the shell has ended, and then the list has no use.
             let _ = writeln!(pipe, "{}", pids.join(" "));
         }
     })

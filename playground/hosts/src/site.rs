@@ -255,7 +255,7 @@ impl Site {
         Some(why.to_owned())
     }
 
-    /// Whether something else decides who the members are, so that nobody replaces it by hand.
+    /// Whether a chart, an operator or a distribution manages the membership.
     pub fn is_managed(&self) -> bool {
         matches!(self.runs, Some(Runs::Pod { .. } | Runs::K3s | Runs::Rke2))
     }

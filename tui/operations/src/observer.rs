@@ -79,7 +79,7 @@ impl Observer {
 
     pub fn take_sites(&mut self) {
         let Some((control, title)) = &self.control else { return };
-        // Several observers tell it, and a list that is told again may be the older one.
+        // Observers share the control. Sending an unchanged list again could replace a newer one.
         if !self.cluster.members.is_empty() && self.told != self.cluster.members {
             self.told.clone_from(&self.cluster.members);
             control.clone().expect(self.told.iter().map(on_host).collect());

@@ -146,7 +146,7 @@ async fn members(client: &dyn Supervisor, nodes: usize) -> Result<Vec<String>, S
     if let Some(target) = leader_target(client, &now) {
         for member in member_api::members(target.channel.clone()).await? {
             let url = member.peer_ur_ls.first().cloned().unwrap_or_default();
-            // On a remote cluster no drill adds a member, so this one is somebody else's.
+            // A drill adds no member to a remote cluster, so the rollback removes none there.
             if !now.nodes.iter().any(|node| node.peer_url == url || node.host.is_some()) {
                 member_api::member_remove(target.channel.clone(), &url).await?;
                 said.push(format!("removed member {url}"));

@@ -108,7 +108,7 @@ fn act(site: &Site, runs: &Runs, action: NodeAction) -> Vec<String> {
             let verb = if action == Resume { "unpause" } else { action.as_str() };
             vec![format!("{} {verb} {}", quote(engine), quote(name))]
         }
-        // What would start it again is told not to.
+        // `hold` keeps the service manager from starting it again.
         (_, Kill) => [signal(site, "KILL"), hold(runs), await_end(site)].concat(),
         (_, Pause) => signal(site, "STOP"),
         (_, Resume) => signal(site, "CONT"),

@@ -81,7 +81,7 @@ impl Pod {
         text::printable(&string(&self.pod["spec"]["nodeName"])).to_string()
     }
 
-    /// What its cluster is told from others by: its StatefulSet, if it has one.
+    /// Its namespace and its StatefulSet. The pods of one cluster have the same.
     pub fn group(&self) -> String {
         let owner = &self.pod["metadata"]["ownerReferences"][0];
         let name = if owner["kind"] == "Node" { String::new() } else { string(&owner["name"]) };

@@ -95,7 +95,7 @@ fn replacement(seen: &Situation<'_>, id: u64) -> Option<Replacement> {
         Choices::Replace(it)
             if it.old.id == id || site.is_some_and(|site| site.name == it.name) =>
         {
-            // A voter in its place that this plan has not started is somebody else's work.
+            // The saved plan does not go on if another voter has taken the place without it.
             let is_ours = it.old.id == id
                 || site.is_some_and(|it| it.member.is_learner)
                 || plan.steps.iter().flatten().count() > JOIN_STEP;
