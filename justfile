@@ -19,7 +19,7 @@ test:
 
 # The consensus simulation with one seed.
 sim SEED:
-    SIM_SEED={{SEED}} cargo test -p node --lib simulation::a_cluster_keeps_its_guarantees_under_faults
+    SIM_SEED={{SEED}} cargo test -p etcd-tui-node --lib simulation::a_cluster_keeps_its_guarantees_under_faults
 
 # etcdctl's performance check on a fresh cluster of three: `just bench`, `just bench etcd`, `just bench builtin s`.
 bench ENGINE="builtin" LOAD="l":
@@ -34,11 +34,11 @@ bench ENGINE="builtin" LOAD="l":
 
 # Generate the code of node/proto anew, after a change of a .proto file.
 proto:
-    UPDATE_GOLDENS=1 cargo test -p proto --test generated
+    UPDATE_GOLDENS=1 cargo test -p etcd-tui-proto --test generated
 
 # Draw the pictures of the documentation anew.
 pictures:
-    cargo run -p tui --example pictures
+    cargo run -p etcd-tui-ui --example pictures
 
 # Run the examples of the documentation again and write their output into the pages.
 examples:
