@@ -3,15 +3,13 @@
 //! Calls can run concurrently; answers are matched by number, and events arrive on a separate
 //! channel. When the supervisor ends, outstanding calls fail and the event channel closes.
 
-use std::{
-    collections::HashMap,
-    path::Path,
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use protocol::call::CallPage;
+use protocol::clients::ClientsView;
+use std::collections::HashMap;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use client::Session;
 use protocol::request::{self, Call, Message, VERSION};
@@ -21,12 +19,9 @@ use tokio::net::UnixStream;
 use tokio::net::unix::OwnedWriteHalf;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{
-    PlaygroundError,
-    dirs::Home,
-    owner_session, ownership,
-    socket::{LineReader, write_line},
-};
+use crate::dirs::Home;
+use crate::socket::{LineReader, write_line};
+use crate::{PlaygroundError, owner_session, ownership};
 
 /// How long a supervisor may take to send its first message.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
@@ -163,6 +158,22 @@ impl Client {
         match self.call(Request::Measurements).await? {
             Reply::Measurements(measurements) => Ok(measurements),
             _ => Err(PlaygroundError::Protocol("measurements were expected".to_owned())),
+        }
+    }
+
+    /// The clients behind the proxies.
+    pub async fn clients(&self) -> Result<ClientsView, PlaygroundError> {
+        match self.call(Request::Clients).await? {
+            Reply::Clients(clients) => Ok(clients),
+            _ => Err(PlaygroundError::Protocol("clients were expected".to_owned())),
+        }
+    }
+
+    /// The calls after the one with this number, or the latest ones.
+    pub async fn calls(&self, since: Option<u64>) -> Result<CallPage, PlaygroundError> {
+        match self.call(Request::Calls { since }).await? {
+            Reply::Calls(page) => Ok(page),
+            _ => Err(PlaygroundError::Protocol("calls were expected".to_owned())),
         }
     }
 

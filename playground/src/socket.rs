@@ -12,8 +12,8 @@ use tokio::{
 
 use crate::PlaygroundError;
 
-/// Longest line. A view of nine nodes takes about a hundredth of it.
-const LINE_MAX: u64 = 1 << 20;
+/// Longest line. A list of many clients with long keys is the longest.
+const LINE_MAX: u64 = 64 << 20;
 
 impl From<PlaygroundError> for Refusal {
     fn from(error: PlaygroundError) -> Self {

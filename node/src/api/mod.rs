@@ -20,7 +20,7 @@ mod deadline;
 mod debug;
 mod downgrade;
 pub mod gate;
-mod gateway;
+pub mod gateway;
 mod graceful_stop;
 pub mod gzip;
 mod handlers;

@@ -4,6 +4,7 @@
 //! - [`request`]: requests and answers on the supervisor's control socket.
 //! - [`view`]: the state of a cluster and of its nodes; [`event`]: what happened to them.
 //! - [`node_fault`], [`link`]: injected faults of nodes and of the network between them.
+//! - [`clients`], [`call`], [`call_fault`]: what applications do behind a proxy, and faults of calls.
 //! - [`selector`]: nodes by name or role.
 //! - [`log_line`]: log lines of nodes.
 //! - [`drill`]: a drill in the catalogue, while it runs, and its result; [`timeline`]: how clients
@@ -13,6 +14,9 @@
 //! Their field names are a promise to scripts.
 
 pub mod application;
+pub mod call;
+pub mod call_fault;
+pub mod clients;
 pub mod drill;
 mod error;
 pub mod event;

@@ -12,12 +12,16 @@
 //! | 2 | 57e3135c | |
 //! | 4 | c834a619 | `measurements`, `login`, the reason of the health |
 //! | 5 | 0.2.0 | `newest` in the hello, `version` in a call; an unknown request is refused; `set_program` |
+//! | 6 | 0.2.0 | `clients`, `calls`, `call_fault`; clients as ends of links |
 
 use std::{ops::RangeInclusive, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    call::CallPage,
+    call_fault::CallRule,
+    clients::ClientsView,
     error::UsageError,
     event::ClusterEvent,
     link::LinkFault,
@@ -26,7 +30,7 @@ use crate::{
 };
 
 /// The latest version of the protocol. Raised when either side could misunderstand an older peer.
-pub const VERSION: u32 = 5;
+pub const VERSION: u32 = 6;
 /// The versions that a supervisor speaks. Clients of c834a619 accept only a hello that begins at 4.
 pub const SUPERVISOR_VERSIONS: RangeInclusive<u32> = 4..=VERSION;
 /// The versions that a client speaks.
@@ -139,15 +143,24 @@ pub enum Request {
     /// Set the fault of every directed link from the first nodes to the second ones. `rest`, on
     /// one side, selects all nodes that the other side does not.
     Link {
-        /// Selects the sending nodes.
+        /// Selects the sending nodes, or names clients.
         from: String,
-        /// Selects the receiving nodes.
+        /// Selects the receiving nodes, or names clients.
         to: String,
         /// The fault; [`LinkFault::Ok`] removes it.
         fault: LinkFault,
     },
-    /// Remove the faults of all links.
+    /// Remove the faults of all links and calls.
     Heal,
+    /// Get the [`ClientsView`] of a cluster with proxies for clients.
+    Clients,
+    /// Get the calls that have passed these proxies.
+    Calls {
+        /// The number of the last call that the client has seen; `None` for the latest ones.
+        since: Option<u64>,
+    },
+    /// Inject a fault into calls. Answered when it is in force, or has happened.
+    CallFault(CallRule),
     /// Save a snapshot of the leader beside the cluster's data. Answered when the file is complete.
     Backup,
     /// Create a new cluster with the data of a snapshot. All nodes must be down.
@@ -201,6 +214,7 @@ impl Request {
         match self {
             Self::Measurements | Self::Login { .. } => version >= 4,
             Self::SetProgram { .. } => version >= 5,
+            Self::Clients | Self::Calls { .. } | Self::CallFault(_) => version >= 6,
             Self::View
             | Self::Act { .. }
             | Self::Fault { .. }
@@ -246,6 +260,10 @@ pub enum Reply {
     View(Box<ClusterView>),
     /// To [`Request::Measurements`], oldest first, one for each second.
     Measurements(Vec<Measurement>),
+    /// To [`Request::Clients`].
+    Clients(ClientsView),
+    /// To [`Request::Calls`].
+    Calls(CallPage),
     /// To every other request: what was done, one sentence for each node or one for all.
     Done(Vec<String>),
 }

@@ -243,6 +243,12 @@ pub struct ClusterView {
     /// Every directed link, ordered by `from` and `to`; empty while no supervisor runs.
     #[serde(default)]
     pub links: Vec<LinkView>,
+    /// The names of the clients that its proxies have seen; `None` if it has no proxies for clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients: Option<Vec<String>>,
+    /// The directed links between these clients and the nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub client_links: Vec<LinkView>,
 }
 
 impl ClusterView {

@@ -155,6 +155,8 @@ impl Nodes {
                 .collect(),
             capabilities: engine::capabilities(spec),
             links: Vec::new(),
+            clients: None,
+            client_links: Vec::new(),
         }
     }
 

@@ -68,6 +68,9 @@ impl Supervisor {
             Request::Link { from, to, fault } => self.link(&from, &to, fault),
             Request::SetProgram { node, program } => self.set_program(&node, &program),
             Request::Heal => Ok(self.heal_links()),
+            Request::Clients | Request::Calls { .. } | Request::CallFault(_) => {
+                Err(refuse(format!("cluster {} has no proxies for clients", self.spec.name)))
+            }
             Request::Login { name, password } => {
                 return self.log_in(client::User { name, password }, answered);
             }

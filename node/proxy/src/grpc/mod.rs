@@ -12,7 +12,7 @@
 //! Permissions are checked by the members, with the credentials that the proxy passes on. The
 //! proxy's own certificate must therefore not have a common name.
 
-mod link;
+pub mod link;
 mod listen;
 mod members;
 mod methods;

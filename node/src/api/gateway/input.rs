@@ -16,7 +16,7 @@ use crate::api::offload;
 
 /// Splits a byte stream into JSON objects by counting brackets, without parsing them.
 #[derive(Default)]
-struct Objects {
+pub struct Objects {
     bytes: BytesMut,
     /// Number of bytes scanned so far.
     seen: usize,
@@ -26,8 +26,14 @@ struct Objects {
 }
 
 impl Objects {
+    /// Adds input, and returns how many bytes wait for the end of their object.
+    pub fn push(&mut self, input: &[u8]) -> usize {
+        self.bytes.extend_from_slice(input);
+        self.bytes.len()
+    }
+
     /// The next complete object; `None` if more input is needed.
-    fn next(&mut self) -> Result<Option<BytesMut>, Status> {
+    pub fn next_object(&mut self) -> Result<Option<BytesMut>, Status> {
         if self.depth == 0 {
             let space = self.bytes.iter().take_while(|byte| byte.is_ascii_whitespace()).count();
             self.bytes.advance(space);
@@ -111,7 +117,7 @@ where
 
     async fn object(&mut self) -> Result<Option<BytesMut>, Status> {
         loop {
-            if let Some(object) = self.objects.next()? {
+            if let Some(object) = self.objects.next_object()? {
                 return Ok(Some(object));
             }
             let have = self.objects.bytes.len();
@@ -125,7 +131,7 @@ where
                 };
             }
             let part = self.unread.split_to(self.unread.len().min(offload::INLINE_BYTES_MAX));
-            self.objects.bytes.extend_from_slice(&part);
+            self.objects.push(&part);
             offload::spend_budget(part.len()).await;
         }
     }
@@ -165,7 +171,7 @@ mod tests {
         for piece in text.chunks(step) {
             objects.bytes.extend_from_slice(piece);
             loop {
-                match objects.next() {
+                match objects.next_object() {
                     Ok(Some(object)) => found.push(object),
                     Ok(None) => break,
                     Err(error) => return (found, Err(error)),

@@ -12,11 +12,11 @@
 
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
-mod input;
+pub mod input;
 mod json;
-mod paths;
-mod reply;
-mod schema;
+pub mod paths;
+pub mod reply;
+pub mod schema;
 mod websocket;
 
 use std::sync::Arc;

@@ -111,7 +111,8 @@ where
     from_grpc(reply(StatusCode::OK, Body::new(StreamBody::new(lines))))
 }
 
-fn line(message: MessageDescriptor, encoded: Bytes) -> Result<Vec<u8>, Status> {
+/// One message of a stream.
+pub fn line(message: MessageDescriptor, encoded: Bytes) -> Result<Vec<u8>, Status> {
     let json = to_json(message, encoded)?;
     Ok([br#"{"result":"#, &json[..], b"}\n"].concat())
 }

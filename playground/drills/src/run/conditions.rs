@@ -272,6 +272,8 @@ mod tests {
             nodes,
             capabilities: Vec::new(),
             links: Vec::new(),
+            clients: None,
+            client_links: Vec::new(),
         }
     }
 
