@@ -18,6 +18,7 @@ use clap::{
 use crate::commands::arguments::ClusterName;
 use crate::commands::attach::Attach;
 use crate::commands::backup::Restore;
+use crate::commands::clients::{ClientFault, Clients, trace::Trace};
 use crate::commands::completions::Completions;
 use crate::commands::connect::Connect;
 use crate::commands::context::Context;
@@ -69,6 +70,12 @@ pub enum Command {
     Run(Run),
     /// Wait until a condition holds: healthy, leader, put works, …
     Wait(Wait),
+    /// Show the clients of a cluster with proxies: their calls, watches, leases and mistakes
+    Clients(Clients),
+    /// Print the calls of clients as they happen, also before a remote cluster
+    Trace(Trace),
+    /// Inject a fault into the calls of clients: lose-answer, expire-leases, …
+    Client(ClientFault),
     /// Print the logs of nodes
     Logs(Logs),
     /// List the clusters on this machine

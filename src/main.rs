@@ -64,6 +64,9 @@ fn main() -> ExitCode {
     if arguments.first().is_some_and(|first| first == playground::engine::command::GUARD) {
         return guard::run(&arguments[1..]);
     }
+    if arguments.first().is_some_and(|first| first == playground::engine::command::KEEPER) {
+        return commands::keeper::run(&arguments[1..]);
+    }
     let outcome = match supervise::cluster(&arguments) {
         Some(cluster) => {
             playground::launch::close_inherited();
@@ -127,6 +130,9 @@ async fn with_state_dir(command: Command) -> anyhow::Result<ExitCode> {
         Command::Env(arguments) => env::run(home, &arguments).await,
         Command::Run(arguments) => commands::run::run(home, &arguments).await,
         Command::Wait(arguments) => commands::wait::run(home, &arguments).await,
+        Command::Clients(arguments) => commands::clients::list(home, &arguments).await,
+        Command::Trace(arguments) => commands::clients::trace::run(home, &arguments).await,
+        Command::Client(arguments) => commands::clients::inject(home, arguments).await,
         Command::Open(arguments) => open::run(home, arguments).await,
         Command::FreeSpace(arguments) => free_space::run(&arguments).await,
         Command::Export(arguments) => edits::export(&arguments).await,

@@ -55,7 +55,11 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/proxy", &["node", "proto"]),
     ("node/client", &["net", "proto", "text"]),
     ("node/text", &[]),
-    ("playground", &["advice", "client", "health", "link-proxies", "proto", "protocol"]),
+    ("playground", &["advice", "client", "health", "link-proxies", "proto", "protocol", "text"]),
+    (
+        "playground/client-proxy",
+        &["client", "link-proxies", "node", "playground", "proto", "protocol", "proxy", "text"],
+    ),
     ("playground/bench", &["advice", "client", "playground", "proto", "protocol", "text"]),
     (
         "playground/drills",
@@ -78,6 +82,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "bbolt",
     "bench",
     "client",
+    "client-proxy",
     "drills",
     "etcd_log",
     "health",

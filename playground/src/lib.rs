@@ -16,6 +16,7 @@
 
 pub mod certificates;
 pub mod client;
+pub mod client_proxies;
 pub mod dirs;
 pub mod engine;
 mod error;
@@ -34,6 +35,7 @@ pub mod ownership;
 pub mod ports;
 pub mod probe;
 mod process;
+pub mod process_tree;
 mod socket;
 pub mod spec;
 pub mod supervisor;

@@ -1,6 +1,6 @@
 //! Selects directed links: one way, both ways, a partition, or a bridge.
 //!
-//! Each side is a selector of nodes, or `rest` for all nodes that the other sides do not contain. All
+//! Each side is a selector of nodes, names of clients, or `rest` for all nodes that the other sides do not contain. All
 //! sides are resolved with one view of the cluster, so that they refer to the same leader.
 
 use std::collections::BTreeSet;
@@ -96,7 +96,7 @@ impl LinkSelector {
         for side in &sides {
             named.push(match *side {
                 REST => None,
-                side => Some(side.parse::<Selector>()?.resolve(view, Eligible::Any)?),
+                side => Some(ends(side, view)?),
             });
         }
         let taken: BTreeSet<String> = named.iter().flatten().flatten().cloned().collect();
@@ -113,7 +113,7 @@ impl LinkSelector {
         let mut pairs = Pairs::new();
         let mut add = |from: &[String], to: &[String]| {
             for (from, to) in from.iter().flat_map(|from| to.iter().map(move |to| (from, to))) {
-                if from != to {
+                if from != to && (view.node(from).is_some() || view.node(to).is_some()) {
                     pairs.insert((from.clone(), to.clone()));
                 }
             }
@@ -133,7 +133,7 @@ impl LinkSelector {
             }
         }
         if pairs.is_empty() {
-            let why = "a node has no link to itself";
+            let why = "a node has no link to itself, and a client none to another client";
             return Err(PlaygroundError::Refused(why.to_owned()));
         }
         Ok(pairs)
@@ -144,6 +144,8 @@ impl LinkSelector {
         for side in self.sides() {
             match side {
                 REST => rests += 1,
+                // Only the cluster knows the names of its clients.
+                _ if side.split(',').all(is_client_name) => {}
                 _ => drop(side.parse::<Selector>()?),
             }
         }
@@ -153,6 +155,26 @@ impl LinkSelector {
         }
         Ok(())
     }
+}
+
+fn is_client_name(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it))
+}
+
+/// The nodes and clients of one side.
+fn ends(side: &str, view: &ClusterView) -> Result<Vec<String>, PlaygroundError> {
+    let known = view.clients.as_deref().unwrap_or_default();
+    let (mut clients, nodes): (Vec<String>, Vec<String>) =
+        side.split(',').map(str::to_owned).partition(|name| known.contains(name));
+    if !nodes.is_empty() {
+        let selector = nodes.join(",").parse::<Selector>().map_err(|error| match known {
+            _ if view.clients.is_none() => PlaygroundError::from(error),
+            [] => PlaygroundError::Usage(format!("{error}; no client has connected yet")),
+            _ => PlaygroundError::Usage(format!("{error}, or a client: {}", known.join(", "))),
+        })?;
+        clients.extend(selector.resolve(view, Eligible::Any)?);
+    }
+    Ok(clients)
 }
 
 fn disjoint(sides: &[Vec<String>]) -> Result<(), PlaygroundError> {

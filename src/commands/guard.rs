@@ -1,7 +1,7 @@
 //! `__guard PID PROGRAM ARGUMENT…`: asks the kernel to kill this process when the process PID ends,
 //! then executes the program.
 //!
-//! The supervisor starts an unmodified etcd in this way, and `run` its command. The request survives
+//! The supervisor starts an unmodified etcd in this way, and the keeper its program. The request survives
 //! `exec`, and the pid stays the same, so for signals and in the process list it is that program.
 
 use std::{
@@ -30,6 +30,8 @@ fn execute(arguments: &[OsString]) -> (u8, String) {
     if let Err(error) = tie_to_parent(parent) {
         return (1, error);
     }
+    // The keeper blocks signals, and the program would inherit that. An empty set is never refused.
+    let _ = nix::sys::signal::SigSet::empty().thread_set_mask();
     let error = Command::new(program).args(arguments).exec();
     let code = if error.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 };
     (code, format!("cannot run {}: {error}", program.display()))

@@ -28,13 +28,13 @@ pub enum NetworkFault {
     Bridge(Bridge),
     /// Cut, delay, slow down or break a single link: 'n1>n2' freeze
     Link(Link),
-    /// Remove the faults of all links
+    /// Remove the faults of all links and calls
     Heal(ClusterName),
 }
 
 #[derive(Debug, Args)]
 pub struct Link {
-    /// The direction: 'n1>n2', 'leader>rest', or 'n1<>n2' for both
+    /// The direction: 'n1>n2', 'leader>rest', or 'n1<>n2' for both; one end may be a client
     pub link: String,
     /// ok, freeze, reset, delay MS[±MS], rate KB_PER_SECOND, flap UP_MS/DOWN_MS
     #[arg(required = true, num_args = 1..=2, allow_negative_numbers = true)]
@@ -64,7 +64,7 @@ pub struct Bridge {
 
 #[derive(Debug, Args)]
 pub struct Isolate {
-    /// Nodes: n2 (or n1,n3), leader, follower, follower:2, followers, minority, majority
+    /// Nodes: n2 (or n1,n3), leader, follower, follower:2, followers, minority, majority; or clients
     pub selector: String,
     #[command(flatten)]
     pub of: ClusterOption,
@@ -111,7 +111,8 @@ pub async fn run(home: &Home, command: NetworkFault) -> anyhow::Result<ExitCode>
 /// alone describes.
 fn earlier_faults(view: &ClusterView, pairs: &BTreeSet<(String, String)>) -> Vec<String> {
     let is_target = |link: &LinkView| pairs.contains(&(link.from.clone(), link.to.clone()));
-    let others = view.links.iter().filter(|link| link.fault != LinkFault::Ok && !is_target(link));
+    let others = view.links.iter().chain(&view.client_links);
+    let others = others.filter(|link| link.fault != LinkFault::Ok && !is_target(link));
     others.map(|link| format!("{}>{} {}", link.from, link.to, link.fault.state())).collect()
 }
 

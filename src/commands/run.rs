@@ -1,7 +1,7 @@
 //! `run`: a fresh cluster for as long as a command runs.
 //!
 //! Invariant: neither the cluster nor the command outlives this process. The cluster is tied to it
-//! (`playground::lifetime`), and the command is started through the guard. Standard output belongs to
+//! (`playground::lifetime`), and the command is started through the keeper. Standard output belongs to
 //! the command alone.
 
 use std::{
@@ -15,7 +15,7 @@ use clap::Args;
 use nix::{sys::signal::Signal, unistd};
 use playground::{
     Home, PlaygroundError,
-    engine::command::GUARD,
+    engine::command::KEEPER,
     launch::{self, UpRequest},
     spec::ClusterSpec,
 };
@@ -34,7 +34,7 @@ use crate::output;
 /// The exit code if the cluster did not start, as with `env` and `timeout`.
 const NOT_STARTED: u8 = 125;
 const PLACEHOLDER: &str = "{endpoints}";
-const PASSED_ON: [Signal; 6] = [
+pub const PASSED_ON: [Signal; 6] = [
     Signal::SIGINT,
     Signal::SIGQUIT,
     Signal::SIGTERM,
@@ -123,7 +123,9 @@ fn command(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> std::io::Resu
         None => word.clone(),
     };
     let mut command = Command::new(&program);
-    command.args([GUARD, &std::process::id().to_string()]).args(words.iter().map(filled));
+    command
+        .args([KEEPER, &std::process::id().to_string(), "session"])
+        .args(words.iter().map(filled));
     for (name, _) in std::env::vars_os().filter(|(name, _)| is_for_another_cluster(name)) {
         command.env_remove(name);
     }

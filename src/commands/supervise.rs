@@ -34,7 +34,8 @@ pub async fn run(cluster: &str) -> anyhow::Result<ExitCode> {
         .init();
     let guard = std::env::current_exe().context("cannot locate the etcd-tui executable")?;
     let node = node_program().unwrap_or_else(|| guard.clone());
-    supervisor::supervise(home.cluster(cluster), Programs { node, guard }).await?;
+    let programs = Programs { node, guard, client_proxies: client_proxy::Proxies::local };
+    supervisor::supervise(home.cluster(cluster), programs).await?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -56,6 +56,11 @@ impl Connector {
         Ok(Self { grpc: dialer(tls), pages: dialer(pages), options })
     }
 
+    /// What opens its connections for gRPC, and for HTTP/1.1.
+    pub fn dialers(&self) -> (Dialer, Dialer) {
+        (self.grpc.clone(), self.pages.clone())
+    }
+
     /// Blames the route for a call without an answer, if the route is down.
     pub(crate) async fn blame_route(&self, failure: &mut Failure) {
         let is_silence = failure.kind.is_about_connection() || failure.kind == FailureKind::Timeout;

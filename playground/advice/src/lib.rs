@@ -30,6 +30,7 @@ commands! {
     up(cluster) => "`etcd-tui up {cluster}`";
     /// Runs another program as one node of a stopped cluster.
     up_with(cluster, node, path) => "`etcd-tui up {cluster} --node-bin {node}={path}`";
+    up_with_proxy() => "`etcd-tui up --proxy`";
     down(cluster) => "`etcd-tui down {cluster}`";
     down_now(cluster) => "`etcd-tui down {cluster} --now`";
     purge(cluster) => "`etcd-tui down {cluster} --purge`";

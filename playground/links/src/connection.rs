@@ -14,11 +14,8 @@ use std::{
 use bytes::{Bytes, BytesMut};
 use protocol::LinkFault;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, Interest},
-    net::{
-        TcpStream,
-        tcp::{ReadHalf, WriteHalf},
-    },
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest},
+    net::{TcpStream, tcp::ReadHalf},
     sync::watch,
     time::{Instant, sleep, sleep_until, timeout},
 };
@@ -35,7 +32,7 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a blocked connection that one side has closed is kept for the other side.
 const ORPHAN_TIMEOUT: Duration = Duration::from_secs(60);
-const BUFFER: usize = 64 << 10;
+pub(super) const BUFFER: usize = 64 << 10;
 const TUNNEL_READY: &[u8] = b"HTTP/1.1 200 Connection established\r\n\r\n";
 
 /// Serves one connection that `from` has opened.
@@ -75,18 +72,18 @@ pub(super) async fn serve(shared: &Arc<Shared>, from: &str, mut near: TcpStream)
 }
 
 /// The two directed links of a connection, seen from the node that opened it.
-struct Pair {
-    ahead: Arc<Link>,
-    back: Arc<Link>,
+pub(super) struct Pair {
+    pub(super) ahead: Arc<Link>,
+    pub(super) back: Arc<Link>,
 }
 
 impl Pair {
-    fn resets(&self) -> (u64, u64) {
+    pub(super) fn resets(&self) -> (u64, u64) {
         (self.ahead.setting.borrow().resets, self.back.setting.borrow().resets)
     }
 
     /// Returns when connections with these counts must be reset.
-    async fn reset_after(&self, (ahead, back): (u64, u64)) {
+    pub(super) async fn reset_after(&self, (ahead, back): (u64, u64)) {
         let (mut one, mut other) = (self.ahead.setting.subscribe(), self.back.setting.subscribe());
         // An error means that the node was removed with its links.
         tokio::select! {
@@ -97,10 +94,10 @@ impl Pair {
 }
 
 /// Counts an open connection.
-struct Counted<'a>(&'a Pair);
+pub(super) struct Counted<'a>(&'a Pair);
 
 impl<'a> Counted<'a> {
-    fn new(pair: &'a Pair) -> Self {
+    pub(super) fn new(pair: &'a Pair) -> Self {
         pair.ahead.connections.fetch_add(1, Relaxed);
         pair.back.connections.fetch_add(1, Relaxed);
         Self(pair)
@@ -195,6 +192,10 @@ impl<F: Future<Output = io::Result<tokio::io::Ready>>> Now for F {
     }
 }
 
+fn has_gone(reader: &ReadHalf<'_>) -> bool {
+    reader.ready(Interest::READABLE).await_now().is_some_and(|state| state.is_read_closed())
+}
+
 async fn carry(
     shared: &Shared,
     links: &Pair,
@@ -218,7 +219,7 @@ async fn carry(
         let (far_read, far_write) = far.split();
         tokio::select! {
             ended = async {
-                tokio::try_join!(ahead.run(near_read, far_write), back.run(far_read, near_write))
+                tokio::try_join!(ahead.run(near_read, far_write, has_gone), back.run(far_read, near_write, has_gone))
             } => ended.map(|_| ()),
             () = links.reset_after(resets) => Err(io::ErrorKind::ConnectionReset.into()),
         }
@@ -231,7 +232,7 @@ async fn carry(
 }
 
 /// Forwards one direction of a connection.
-struct Pump<'a> {
+pub(super) struct Pump<'a> {
     shared: &'a Shared,
     link: &'a Link,
     own: watch::Receiver<LinkSetting>,
@@ -242,7 +243,7 @@ struct Pump<'a> {
 }
 
 impl<'a> Pump<'a> {
-    fn new(shared: &'a Shared, link: &'a Link, other: &'a Link) -> Self {
+    pub(super) fn new(shared: &'a Shared, link: &'a Link, other: &'a Link) -> Self {
         let (own, other) = (link.setting.subscribe(), other.setting.subscribe());
         Self { shared, link, own, other, lane: LinkStream::default(), heads: None }
     }
@@ -252,7 +253,12 @@ impl<'a> Pump<'a> {
     }
 
     /// Forwards until the sender has closed its side and everything is sent.
-    async fn run(&mut self, mut reader: ReadHalf<'_>, mut writer: WriteHalf<'_>) -> io::Result<()> {
+    pub(super) async fn run<R: AsyncRead + Unpin>(
+        &mut self,
+        mut reader: R,
+        mut writer: impl AsyncWrite + Unpin,
+        has_gone: fn(&R) -> bool,
+    ) -> io::Result<()> {
         let mut buffer = BytesMut::with_capacity(BUFFER);
         let mut orphaned = None;
         loop {
@@ -280,8 +286,7 @@ impl<'a> Pump<'a> {
                     self.take(read?, &mut buffer, &mut writer).await?;
                 }
                 () = async { sleep(CHECK_INTERVAL).await }, if held => {
-                    let state = reader.ready(Interest::READABLE).await_now();
-                    let gone = state.is_some_and(|state| state.is_read_closed());
+                    let gone = has_gone(&reader);
                     let since = *orphaned.get_or_insert_with(Instant::now);
                     if !gone {
                         orphaned = None;
@@ -293,8 +298,9 @@ impl<'a> Pump<'a> {
         }
     }
 
-    async fn write(&self, writer: &mut WriteHalf<'_>, data: &[u8]) -> io::Result<()> {
+    async fn write(&self, writer: &mut (impl AsyncWrite + Unpin), data: &[u8]) -> io::Result<()> {
         writer.write_all(data).await?;
+        writer.flush().await?;
         self.link.bytes.fetch_add(data.len() as u64, Relaxed);
         Ok(())
     }
@@ -304,7 +310,7 @@ impl<'a> Pump<'a> {
         &mut self,
         read: usize,
         buffer: &mut BytesMut,
-        writer: &mut WriteHalf<'_>,
+        writer: &mut (impl AsyncWrite + Unpin),
     ) -> io::Result<()> {
         if read == 0 {
             if let Some(head) = self.heads.take().filter(|head| !head.is_empty()) {

@@ -11,9 +11,11 @@
 //! Left to others: which node a word like `leader` means (`protocol::selector`), and what the
 //! nodes do about all this.
 
+mod clients;
 mod connection;
 mod http_head;
 mod link_stream;
 mod proxies;
 
+pub use clients::ClientLinks;
 pub use proxies::LinkProxies;

@@ -23,6 +23,7 @@ use tokio::{
 };
 
 use super::{
+    clients::ClientLinks,
     connection,
     link_stream::{Bucket, LinkSetting},
 };
@@ -184,22 +185,35 @@ impl LinkProxies {
 
     /// All directed links between nodes that have a proxy.
     pub fn views(&self) -> Vec<LinkView> {
-        let names: Vec<String> = self.shared.nodes.read().keys().cloned().collect();
-        let mut views = Vec::new();
-        for from in &names {
-            for to in names.iter().filter(|to| *to != from) {
-                let link = self.shared.link(from, to);
-                let fault = link.setting.borrow().fault;
-                views.push(LinkView {
-                    from: from.clone(),
-                    to: to.clone(),
-                    fault,
-                    bytes_per_second: link.rate.load(Relaxed),
-                    connections: link.connections.load(Relaxed),
-                });
-            }
+        let nodes = self.shared.nodes.read();
+        let pairs = nodes.keys().flat_map(|from| nodes.keys().map(move |to| (from, to)));
+        pairs.filter(|(from, to)| from != to).map(|(from, to)| self.view(from, to)).collect()
+    }
+
+    /// The directed links between these clients and the nodes.
+    pub fn client_views(&self, clients: &[String]) -> Vec<LinkView> {
+        let nodes = self.shared.nodes.read();
+        let pairs = clients.iter().flat_map(|client| nodes.keys().map(move |node| (client, node)));
+        pairs
+            .flat_map(|(client, node)| [self.view(client, node), self.view(node, client)])
+            .collect()
+    }
+
+    fn view(&self, from: &str, to: &str) -> LinkView {
+        let link = self.shared.link(from, to);
+        let fault = link.setting.borrow().fault;
+        LinkView {
+            from: from.to_owned(),
+            to: to.to_owned(),
+            fault,
+            bytes_per_second: link.rate.load(Relaxed),
+            connections: link.connections.load(Relaxed),
         }
-        views
+    }
+
+    /// The links for the proxies of the client ports.
+    pub fn for_clients(&self) -> ClientLinks {
+        ClientLinks(Arc::clone(&self.shared))
     }
 
     /// Whether any link has a fault.
@@ -249,6 +263,13 @@ async fn measure(shared: Arc<Shared>) {
         let now = shared.now();
         let passed = (now - before).as_millis().max(1);
         before = now;
+        // Clients come and go. A link without a connection and a fault has nothing to remember.
+        let nodes: Vec<String> = shared.nodes.read().keys().cloned().collect();
+        shared.links.write().retain(|(from, to), link| {
+            let is_used =
+                Arc::strong_count(link) > 1 || link.setting.borrow().fault != LinkFault::Ok;
+            is_used || (nodes.contains(from) && nodes.contains(to))
+        });
         for link in shared.links.read().values() {
             let bytes = link.bytes.load(Relaxed);
             let more = bytes - link.measured.swap(bytes, Relaxed);

@@ -17,6 +17,14 @@ impl Key {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// The key with `*` for each part that has a digit. Keys of one family differ only in an id, such
+    /// as that of a lease, a process or a job.
+    pub fn family(&self) -> Self {
+        let parts = self.0.split(|byte| *byte == b'/');
+        let parts = parts.map(|part| if part.iter().any(u8::is_ascii_digit) { b"*" } else { part });
+        Self(parts.collect::<Vec<_>>().join(&b'/'))
+    }
 }
 
 impl From<&str> for Key {
@@ -268,6 +276,13 @@ impl Call {
     /// Whether the client has asked for it. Events and the end of a watch only happen to it.
     pub fn is_request(&self) -> bool {
         self.watch.is_none_or(|watch| watch.step == WatchStep::Created)
+    }
+
+    /// Whether it has this client, this method in any case, and a key with this prefix. `None` is any.
+    pub fn is_of(&self, client: Option<&str>, method: Option<&str>, prefix: Option<&Key>) -> bool {
+        client.is_none_or(|client| client == self.client)
+            && method.is_none_or(|method| method.eq_ignore_ascii_case(&self.method))
+            && prefix.is_none_or(|prefix| self.keys.iter().any(|used| used.span.meets(prefix)))
     }
 
     /// The keys or the lease, in a few words: `if /lock, put /jobs/7`.

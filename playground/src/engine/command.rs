@@ -17,6 +17,9 @@ use crate::{
 /// The hidden subcommand of this program that replaces itself with another program.
 pub const GUARD: &str = "__guard";
 
+/// The hidden subcommand that runs a user's program, and ends the processes that it leaves behind.
+pub const KEEPER: &str = "__keep";
+
 /// How a node is started.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Command {
@@ -79,6 +82,7 @@ fn common_flags(spec: &ClusterSpec, node: &NodeSpec, dirs: &ClusterDirs) -> Vec<
     let own_pages = own_pages.collect::<Vec<_>>().join(",");
     let mut listened = vec![node.client_url(), spec.access.url(node)];
     listened.dedup();
+    listened.truncate(if spec.access.proxy { 1 } else { 2 });
     let hosts = [vec![HOSTS.to_owned()], spec.access.other_hosts()].concat().join(",");
     let flags: [(&str, &str); 11] = [
         ("name", &node.name),
@@ -94,7 +98,7 @@ fn common_flags(spec: &ClusterSpec, node: &NodeSpec, dirs: &ClusterDirs) -> Vec<
         ("cors", &own_pages),
     ];
     let mut flags: Vec<_> = flags.iter().map(|(flag, value)| format!("--{flag}={value}")).collect();
-    if spec.access.tls {
+    if spec.access.tls && !spec.access.proxy {
         let files = Certificates::of(dirs);
         flags.push(format!("--cert-file={}", files.node.display()));
         flags.push(format!("--key-file={}", files.node_key.display()));

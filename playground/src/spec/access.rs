@@ -1,7 +1,7 @@
 //! How applications reach a cluster: with TLS, at another address, as a user.
 //!
-//! Invariant: the launcher's own way to a node is always its plain port on loopback. TLS and another
-//! address add a second client port to each node, and that one is advertised.
+//! Invariant: the launcher's own way to a node is always its plain port on loopback. TLS, a proxy and
+//! another address add a second client port to each node, and that one is advertised.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
@@ -22,6 +22,9 @@ pub struct Access {
     /// An address of this machine instead of loopback.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<IpAddr>,
+    /// Whether the second port belongs to a proxy, which sees the calls and injects faults.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub proxy: bool,
     /// `NAME:PASSWORD`, for etcdctl's variable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
@@ -35,7 +38,7 @@ impl Access {
 
     /// The URL of a node for applications.
     pub fn url(&self, node: &NodeSpec) -> String {
-        if !self.tls && self.host.is_none() {
+        if !self.tls && !self.proxy && self.host.is_none() {
             return node.client_url();
         }
         let host = self.host.unwrap_or(Ipv4Addr::LOCALHOST.into());

@@ -46,11 +46,17 @@ impl Supervisor {
                 NodeEffect::Timer { node, epoch, at } => {
                     self.due.push(Reverse((at, Deadline::Node(node, epoch))));
                 }
-                NodeEffect::Signal { node, signal } => self.signal(&node, signal),
+                NodeEffect::Signal { node, signal } => {
+                    self.signal(&node, signal);
+                    self.clients.iter().for_each(|it| it.set_paused(&node, signal == Signal::Stop));
+                }
                 NodeEffect::Spawn { node, epoch } => {
                     let event = match self.spawn(&node, epoch).await {
                         Ok(pid) => NodeEvent::Spawned { pid },
-                        Err(why) => NodeEvent::SpawnFailed { why },
+                        Err(why) => {
+                            self.clients.iter().for_each(|it| it.close(&node));
+                            NodeEvent::SpawnFailed { why }
+                        }
                     };
                     queue.extend(self.nodes.step(&node, epoch, event, self.now()));
                     self.save_state();
@@ -83,6 +89,9 @@ impl Supervisor {
         let log = self.dirs.log(node);
         let log_start = logs::size(&log);
         let url = spec.client_url();
+        if let Some(clients) = &self.clients {
+            clients.open(node, &self.spec.access.url(spec), &url).map_err(|it| it.to_string())?;
+        }
         let program = match self.spec.engine {
             Engine::Builtin => self.programs.node.clone(),
             Engine::Etcd => self.programs.guard.clone(),
@@ -126,6 +135,7 @@ impl Supervisor {
             let Some(process) = self.processes.remove(&node) else { continue };
             process.prober.abort();
             self.channels.remove(&node);
+            self.clients.iter().for_each(|it| it.close(&node));
             let tail = logs::tail(&self.dirs.log(&node), process.log_start, LAST_LINES);
             let on_request = process.killed && exit == Exit::Signal(9);
             let replace = advice::replace(&node, &self.spec.name);

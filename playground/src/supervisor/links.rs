@@ -73,13 +73,18 @@ impl Supervisor {
 
     pub(super) fn heal_links(&mut self) -> Reply {
         let healed = self.proxies.as_ref().map(LinkProxies::heal).unwrap_or_default();
-        if healed.is_empty() {
-            return Reply::Done(vec!["no link has a fault".to_owned()]);
-        }
         let links: Vec<String> = healed.iter().map(|(from, to)| format!("{from}>{to}")).collect();
-        let text = format!("links healed: {}", links.join(", "));
-        self.events.note(None, text.clone());
-        Reply::Done(vec![text])
+        let calls = self.clients.as_ref().map_or(0, |clients| clients.heal());
+        let mut texts = Vec::new();
+        texts.extend((!links.is_empty()).then(|| format!("links healed: {}", links.join(", "))));
+        texts.extend(
+            (calls > 0).then(|| format!("removed {} of calls", text::count(calls, "fault"))),
+        );
+        for text in &texts {
+            self.events.note(None, text.clone());
+        }
+        texts.extend(texts.is_empty().then(|| "no link has a fault".to_owned()));
+        Reply::Done(texts)
     }
 
     /// Adds the links to a view, and whether they can have faults.

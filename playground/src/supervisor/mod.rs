@@ -24,6 +24,7 @@ use tokio::time::Instant;
 
 use crate::{
     PlaygroundError,
+    client_proxies::{ClientProxies, StartProxies},
     dirs::ClusterDirs,
     event_log::EventLog,
     lifetime,
@@ -35,6 +36,7 @@ use crate::{
     spec::{ClusterSpec, Engine},
 };
 
+mod clients;
 mod connection;
 mod effects;
 mod faults;
@@ -70,6 +72,8 @@ pub(crate) enum Input {
     QuorumReadDone(String, u64, QuorumRead, Option<Duration>),
     /// The result of a step of the membership change with this number.
     Stepped(u64, StepResult),
+    /// A sentence for the event log.
+    Noted(String),
     /// A backup has ended.
     Saved(recovery::Saved),
     /// The preparation of a restore has ended.
@@ -127,6 +131,7 @@ struct Supervisor {
     active: Option<ActiveChange>,
     faults: faults::Faults,
     proxies: Option<LinkProxies>,
+    clients: Option<Arc<dyn ClientProxies>>,
     procedures: u64,
     inbox: mpsc::Sender<Input>,
     started: Instant,
@@ -140,6 +145,8 @@ pub struct Programs {
     pub node: PathBuf,
     /// This program, which replaces itself with an etcd.
     pub guard: PathBuf,
+    /// Runs in the supervisor, if the cluster has proxies for clients.
+    pub client_proxies: StartProxies,
 }
 
 /// Runs the supervisor of a cluster until the cluster is stopped.
@@ -184,11 +191,13 @@ pub async fn supervise(dirs: ClusterDirs, programs: Programs) -> Result<(), Play
         active: None,
         faults: faults::Faults::default(),
         proxies: Supervisor::start_proxies(),
+        clients: None,
         procedures: 0,
         inbox,
         started: Instant::now(),
         _lock: lock,
     };
+    supervisor.start_client_proxies()?;
     let ended = supervisor.run(inputs).await;
     // The lock is released last: when it is free, there is no socket and no process.
     let _ = std::fs::remove_file(&socket);
@@ -287,6 +296,7 @@ impl Supervisor {
                 self.feed(&node, epoch, NodeEvent::QuorumReadDone(touch)).await;
             }
             Input::Stepped(number, answer) => self.on_answer(number, answer).await,
+            Input::Noted(text) => self.events.note(None, text),
             Input::Saved(saved) => self.on_saved(saved),
             Input::Restored(restored) => self.on_restored(restored),
         }

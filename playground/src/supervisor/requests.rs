@@ -68,9 +68,11 @@ impl Supervisor {
             Request::Link { from, to, fault } => self.link(&from, &to, fault),
             Request::SetProgram { node, program } => self.set_program(&node, &program),
             Request::Heal => Ok(self.heal_links()),
-            Request::Clients | Request::Calls { .. } | Request::CallFault(_) => {
-                Err(refuse(format!("cluster {} has no proxies for clients", self.spec.name)))
+            Request::Clients => self.client_proxies().map(|it| Reply::Clients(it.view())),
+            Request::Calls { since } => {
+                self.client_proxies().map(|it| Reply::Calls(it.calls(since)))
             }
+            Request::CallFault(rule) => return self.call_fault(rule, answered),
             Request::Login { name, password } => {
                 return self.log_in(client::User { name, password }, answered);
             }
@@ -106,6 +108,7 @@ impl Supervisor {
             node.faults = self.faults_of(&node.name);
         }
         self.show_links(&mut view);
+        self.show_clients(&mut view);
         view.operation = self.active.as_ref().map(|active| active.procedure.operation());
         view
     }

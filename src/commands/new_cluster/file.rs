@@ -28,6 +28,7 @@ pub struct ClusterFile {
     pub etcd_bin: Option<PathBuf>,
     pub failover: Option<Failover>,
     pub tls: bool,
+    pub proxy: bool,
     pub client_host: Option<IpAddr>,
     pub seed: Option<PathBuf>,
     flags: BTreeMap<String, Value>,

@@ -41,6 +41,9 @@ pub struct NewCluster {
     /// Serve clients with TLS and require their certificates, from an authority of the cluster
     #[arg(long)]
     pub tls: bool,
+    /// Put a proxy before each node, which shows the calls of clients and injects faults into them
+    #[arg(long)]
+    pub proxy: bool,
     /// Serve clients at this address of this machine, e.g. 172.17.0.1 for containers
     #[arg(long, value_name = "IP")]
     pub client_host: Option<IpAddr>,
@@ -97,6 +100,7 @@ impl NewCluster {
             flags: [file.node_flags, self.node_flag.clone()].concat(),
             access: Access {
                 tls: self.tls || file.tls,
+                proxy: self.proxy || file.proxy,
                 host: self.client_host.or(file.client_host),
                 user: users.first().map(|user| format!("{}:{}", user.name, user.password)),
             },

@@ -22,8 +22,6 @@ use tonic::body::Body;
 use node::net::{Dialer, SocketAddress, Url};
 use node::util::task;
 
-const CONNECTION_WINDOW: u32 = 64 << 20;
-const STREAM_WINDOW: u32 = 8 << 20;
 const HEADERS_MAX: u32 = 64 << 10;
 /// Timeout for opening a connection (etcd's value).
 const CONNECT: Duration = Duration::from_secs(5);
@@ -42,6 +40,13 @@ pub struct Pings {
     pub while_idle: bool,
 }
 
+/// How many bytes a member may send that are not read yet.
+#[derive(Clone, Copy, Debug)]
+pub struct Windows {
+    pub connection: u32,
+    pub stream: u32,
+}
+
 /// Why a request has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
@@ -51,6 +56,9 @@ pub enum LinkError {
     /// The member may have executed the request.
     #[error("the connection ended before there was an answer; it may have been carried out: {0}")]
     Ended(String),
+    /// The member has ended this call alone, as it does when its deadline has passed.
+    #[error("the call was cancelled before there was an answer; it may have been carried out: {0}")]
+    Cancelled(String),
 }
 
 /// A connection to a member; clones share it.
@@ -66,6 +74,7 @@ impl Link {
         dialer: &Dialer,
         url: &str,
         pings: &Pings,
+        windows: Windows,
     ) -> Result<(Self, JoinHandle<()>), String> {
         let url = Url::parse(url).map_err(|error| error.to_string())?;
         let authority = match &url.address {
@@ -76,8 +85,8 @@ impl Link {
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
             .timer(TokioTimer::new())
-            .initial_connection_window_size(CONNECTION_WINDOW)
-            .initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(windows.connection)
+            .initial_stream_window_size(windows.stream)
             .max_header_list_size(HEADERS_MAX);
         if !pings.interval.is_zero() {
             builder
@@ -146,6 +155,7 @@ impl tower::Service<Request<Body>> for Link {
                 let error = failed.into_error();
                 match came_back || was_refused(&error) {
                     true => LinkError::NotSent(error.to_string()),
+                    false if is_reset(&error) => LinkError::Cancelled(error.to_string()),
                     false => LinkError::Ended(error.to_string()),
                 }
             })
@@ -166,4 +176,10 @@ fn was_refused(error: &hyper::Error) -> bool {
         cause = error.source();
     }
     false
+}
+
+/// Whether one stream has ended, and not the connection.
+pub fn is_reset(error: &hyper::Error) -> bool {
+    let cause = std::error::Error::source(error).and_then(|it| it.downcast_ref::<h2::Error>());
+    cause.is_some_and(h2::Error::is_reset)
 }

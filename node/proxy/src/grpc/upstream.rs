@@ -17,12 +17,13 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-use super::link::{Link, Pings};
+use super::link::{Link, Pings, Windows};
 use node::net::Dialer;
 use node::util::task;
 
 /// How long a request waits if there is no connection.
 const CONNECTION_WAIT: Duration = Duration::from_secs(3);
+const WINDOWS: Windows = Windows { connection: 64 << 20, stream: 8 << 20 };
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
@@ -166,7 +167,7 @@ impl Shared {
 async fn keep(shared: Arc<Shared>, url: String) {
     let mut pause = PAUSE_FIRST;
     loop {
-        match Link::open(&shared.dialer, &url, &shared.pings).await {
+        match Link::open(&shared.dialer, &url, &shared.pings, WINDOWS).await {
             Ok((link, ended)) => {
                 tracing::info!(endpoint = %url, "connected to endpoint");
                 shared.update_link(&url, Ok(link));

@@ -117,7 +117,8 @@ pub fn line(message: MessageDescriptor, encoded: Bytes) -> Result<Vec<u8>, Statu
     Ok([br#"{"result":"#, &json[..], b"}\n"].concat())
 }
 
-fn error_line(status: &Status) -> Vec<u8> {
+/// The error that ends a stream.
+pub fn error_line(status: &Status) -> Vec<u8> {
     let (code, text) = (status.code() as i32, status.message());
     let mut line = json!({ "error": { "code": code, "message": text } }).to_string().into_bytes();
     line.push(b'\n');

@@ -1,0 +1,239 @@
+//! Serves one connection of a client, with the HTTP server of a member.
+//!
+//! Invariant: if the connection to the member breaks, so does the client's. It never gets an error
+//! of the proxy's own.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+
+use futures::FutureExt as _;
+use http::{HeaderValue, Request, Response, Version, header};
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use node::api::authority::AuthorityRepair;
+use node::api::connection_task::ConnectionExecutor;
+use node::api::http_server::{self, ByteStream};
+use node::api::listen::builder;
+use node::config;
+use node::net::cork::cork;
+use node::net::{Connection, Url};
+use parking_lot::Mutex;
+use proxy::grpc::link::{Link, LinkError, Pings, Windows};
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{Notify, watch};
+use tonic::body::Body;
+use tower::Service as _;
+
+use crate::hub::Hub;
+use crate::proxies::Members;
+use crate::{exchange, process};
+
+const HTTP2_PREFACE: &[u8] = b"PRI ";
+const CONNECT: Duration = Duration::from_secs(5);
+/// A stream that its client does not read holds this much at most, and 64 of them stop the others.
+const WINDOWS: Windows = Windows { connection: 16 << 20, stream: 256 << 10 };
+const NO_PINGS: Pings =
+    Pings { interval: Duration::ZERO, timeout: Duration::ZERO, while_idle: false };
+
+/// The proxy of one member.
+#[derive(Clone)]
+pub struct Door {
+    pub hub: Arc<Hub>,
+    pub member: String,
+    /// Where it listens.
+    pub address: SocketAddr,
+    /// The member's own URL.
+    pub url: String,
+    pub members: Members,
+    /// Whether the member is paused. It is closed when the member has ended.
+    pub paused: watch::Receiver<bool>,
+}
+
+/// The connections of a client to the proxy, and from there to the member.
+pub struct Line {
+    pub door: Door,
+    pub client: String,
+    /// When it was accepted, until the first call.
+    accepted_us: AtomicU64,
+    grpc: Option<Link>,
+    /// The last connection for HTTP/1.1, which may be busy.
+    pages: Mutex<Option<http1::SendRequest<Body>>>,
+    broken: watch::Sender<bool>,
+    stopping: Notify,
+}
+
+/// Counts an open connection.
+struct Counted(Arc<Line>);
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        let Line { door, client, .. } = &*self.0;
+        door.hub.ledger.lock().disconnected(client, &door.member);
+    }
+}
+
+pub async fn serve(door: Door, connection: Connection) {
+    let mut paused = door.paused.clone();
+    tokio::select! {
+        _ = serve_until_broken(door, connection) => {}
+        () = async { while paused.changed().await.is_ok() {} } => {}
+    }
+}
+
+async fn serve_until_broken(door: Door, connection: Connection) -> Option<()> {
+    let hub = door.hub.clone();
+    let (accepted_us, from, to) = (hub.now_us(), connection.remote?, door.address);
+    let likely = hub.ledger.lock().pids();
+    let caller =
+        tokio::task::spawn_blocking(move || process::caller(from, to, &likely)).await.ok()?;
+    let mut connection = BufReader::with_capacity(512, connection);
+    // gRPC clients take a connection for usable once it answers, so the member must answer first.
+    let (grpc, ended) = match connection.fill_buf().await.ok()?.starts_with(HTTP2_PREFACE) {
+        true => Some(Link::open(&door.members.grpc, &door.url, &NO_PINGS, WINDOWS).await.ok()?),
+        false => None,
+    }
+    .unzip();
+    let mut disconnects = hub.disconnects.subscribe();
+    let client = hub.ledger.lock().connected(caller, &door.member, accepted_us, |pid| {
+        playground::process_tree::parent(pid).is_some()
+    });
+    let (accepted_us, pages) = (AtomicU64::new(accepted_us), Mutex::default());
+    let (broken, stopping) = (watch::Sender::new(false), Notify::new());
+    let line = Arc::new(Line { door, client, accepted_us, grpc, pages, broken, stopping });
+    let _counted = Counted(line.clone());
+    let (stream, carried): (Box<dyn ByteStream>, _) = match &hub.links {
+        Some(links) => {
+            let (stream, carried) = links.carry(&line.client, &line.door.member, connection);
+            (Box::new(stream), carried)
+        }
+        None => (Box::new(connection), std::future::ready(Ok(())).boxed()),
+    };
+    let disconnected = async {
+        loop {
+            match disconnects.recv().await {
+                Ok(it) if it.has_client(&line.client) && it.has_member(&line.door.member) => {
+                    return line.break_off();
+                }
+                Ok(_) | Err(RecvError::Lagged(_)) => {}
+                Err(RecvError::Closed) => return,
+            }
+        }
+    };
+    let stopping = line.clone();
+    let stopping = async move {
+        tokio::select! {
+            () = stopping.stopping.notified() => {}
+            Some(_) = futures::future::OptionFuture::from(ended) => {}
+        }
+    };
+    let mut broken = line.broken.subscribe();
+    let answered = answer_calls(line.clone(), stream, stopping.boxed()).map(Ok);
+    tokio::select! {
+        ended = futures::future::try_join(carried, answered) => ended.ok().map(drop),
+        _ = broken.wait_for(|is_broken| *is_broken) => None,
+        () = disconnected => None,
+    }
+}
+
+/// While the member is paused nothing is answered, not even a ping.
+async fn answer_calls(
+    line: Arc<Line>,
+    stream: Box<dyn ByteStream>,
+    stopping: futures::future::BoxFuture<'static, ()>,
+) {
+    let rules = config::Http {
+        cors: Vec::new(),
+        host_whitelist: Vec::new(),
+        profiles: false,
+        print_authority: false,
+        ping_interval_min: Duration::ZERO,
+        ping_interval: Duration::ZERO,
+        ping_timeout: Duration::ZERO,
+        streams_max: u32::MAX,
+    };
+    let mut paused = line.door.paused.clone();
+    let (stream, cork) = cork(stream);
+    let handler = Box::new(move |request| exchange::answer(line.clone(), request).boxed());
+    let calls = ConnectionExecutor::default();
+    let stream = Box::new(AuthorityRepair::new(stream));
+    let served =
+        http_server::serve(builder(&rules, calls.clone()), stream, handler, Some(stopping));
+    let mut served = std::pin::pin!(calls.run(cork.around(served)));
+    while paused.wait_for(|is_paused| !is_paused).await.is_ok() {
+        tokio::select! {
+            biased;
+            _ = paused.changed() => {}
+            () = &mut served => return,
+        }
+    }
+}
+
+impl Line {
+    /// When a call that arrives now began. The first one began with the connection.
+    pub fn call_began_us(&self) -> u64 {
+        match self.accepted_us.swap(0, Ordering::Relaxed) {
+            accepted_us if accepted_us > 0 && self.grpc.is_none() => accepted_us,
+            _ => self.door.hub.now_us(),
+        }
+    }
+
+    /// Closes the client's connection at once.
+    pub fn break_off(&self) {
+        self.broken.send_replace(true);
+    }
+
+    /// Whether something other than the client ends the connection.
+    pub fn is_broken(&self) -> bool {
+        *self.broken.borrow() || self.door.paused.has_changed().is_err()
+    }
+
+    /// Sends a request to the member.
+    pub async fn send(
+        &self,
+        request: Request<Body>,
+        is_grpc: bool,
+    ) -> Result<Response<Incoming>, LinkError> {
+        let Some(mut link) = self.grpc.clone().filter(|_| is_grpc) else {
+            return self.send_plain(request).await;
+        };
+        let sent = link.call(request).await;
+        if let Err(LinkError::NotSent(_)) = sent {
+            self.stopping.notify_one();
+        }
+        sent
+    }
+
+    async fn send_plain(
+        &self,
+        mut request: Request<Body>,
+    ) -> Result<Response<Incoming>, LinkError> {
+        let ended = |error: &dyn std::error::Error| LinkError::Ended(error.to_string());
+        let host = request.uri().authority().and_then(|it| HeaderValue::from_str(it.as_str()).ok());
+        if let Some(host) = host {
+            request.headers_mut().insert(header::HOST, host);
+            *request.uri_mut() =
+                request.uri().path_and_query().cloned().map(Into::into).unwrap_or_default();
+        }
+        *request.version_mut() = Version::HTTP_11;
+        let idle = self.pages.lock().take().filter(http1::SendRequest::is_ready);
+        let mut sender = match idle {
+            Some(sender) => sender,
+            None => {
+                let url = Url::parse(&self.door.url).map_err(|it| ended(&it))?;
+                let opened = self.door.members.pages.clone().open(url, CONNECT).await;
+                let opened = TokioIo::new(opened.map_err(|it| ended(&it))?);
+                let (sender, connection) =
+                    http1::handshake(opened).await.map_err(|it| ended(&it))?;
+                tokio::spawn(connection.with_upgrades());
+                sender
+            }
+        };
+        let answer = sender.send_request(request).await.map_err(|it| ended(&it));
+        *self.pages.lock() = Some(sender);
+        answer
+    }
+}
