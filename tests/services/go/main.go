@@ -247,8 +247,13 @@ func (s *service) cacheConfig(ctx context.Context) {
 		// A stream of its own: a shared one keeps the token with which it was opened.
 		watcher := clientv3.NewWatcher(s.etcd)
 		defer watcher.Close()
-		from := clientv3.WithRev(next)
-		for answer := range watcher.Watch(s.requireLeader(ctx), "/config/", clientv3.WithPrefix(), from) {
+		// Watch returns when the watch is created. Only that has a time limit.
+		ctx, cancel := context.WithCancel(s.requireLeader(ctx))
+		defer cancel()
+		limit := time.AfterFunc(timeout, cancel)
+		answers := watcher.Watch(ctx, "/config/", clientv3.WithPrefix(), clientv3.WithRev(next))
+		limit.Stop()
+		for answer := range answers {
 			if err := answer.Err(); err != nil {
 				return err
 			}
