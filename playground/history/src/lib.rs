@@ -9,7 +9,7 @@
 //! * [`replay`] follows the revisions. Every answer carries one, every write makes one, so the
 //!   order of everything is known and each answer can be compared with the state at its
 //!   revision, in `n log n`. [`watches`] and [`leases`] use the same order.
-//! * [`register`] ignores revisions. It searches for any order of the operations on a
+//! * [`register`] trusts no revision. It searches for any order of the operations on a
 //!   key that explains their results (Wing and Gong, with Lowe's memory of states).
 //!
 //! # Invariants

@@ -4,8 +4,11 @@
 //! checkers of Jepsen and porcupine: it tries every operation that may come next, goes back when a result
 //! does not fit, and never visits the same set of completed operations with the same value twice.
 //!
+//! The search is exponential in the number of concurrent operations, which is large in an outage and on
+//! a busy machine. So the order of the revisions is tried first.
+//!
 //! # Invariant
-//! Only values, results and times are used, no revisions. An operation without an answer may take effect at
+//! Only values, results and times decide whether an order is valid, no revisions. An operation without an answer may take effect at
 //! any time after it was sent, or never. To keep the search short, unique values and the final events narrow
 //! this down: a value that appears nowhere was never written, and one that a watch returned was written
 //! before that.
@@ -42,6 +45,8 @@ struct Step {
     action: Action,
     invoked: Nanos,
     finished: Option<Nanos>,
+    /// The revision that the store gave it, if that is known.
+    revision: Option<i64>,
     /// Its index in the history.
     operation: usize,
 }
@@ -60,6 +65,9 @@ pub fn check(history: &History, states_max: usize, report: &mut Report) {
     for (key, steps) in steps_by_key(history, &skipped) {
         report.keys_searched += 1;
         let start = steps.start;
+        if is_valid_by_revision(&steps.steps, start) {
+            continue;
+        }
         match search(&steps.steps, start, states_max) {
             Found::Order => {}
             Found::GaveUp => report.undecided.push(format!(
@@ -163,20 +171,29 @@ impl<'a> Written<'a> {
 
     /// For a write without an answer: `None` if it never took effect, else the latest time when it did.
     fn of(&self, request: &Request) -> Option<Option<Nanos>> {
-        let written = match request {
-            Request::Put(put) => (put.key.as_str(), put.value.as_str()),
-            Request::Txn(txn) => {
-                let (key, _, to) = as_swap(txn)?;
-                (key, to)
-            }
-            _ => return Some(None),
-        };
-        self.0.get(&written).copied()
+        put_by(request).map_or(Some(None), |written| self.0.get(&written).copied())
+    }
+}
+
+/// The key and the value that a request may write.
+fn put_by(request: &Request) -> Option<(&str, &str)> {
+    match request {
+        Request::Put(put) => Some((&put.key, &put.value)),
+        Request::Txn(txn) => as_swap(txn).map(|(key, _, to)| (key, to)),
+        _ => None,
     }
 }
 
 fn steps_by_key(history: &History, skipped: &UnsupportedKeys) -> BTreeMap<String, Steps> {
     let written = Written::new(history);
+    let revisions: HashMap<(&str, &str), i64> = history
+        .events
+        .iter()
+        .filter_map(|event| match event {
+            Event::Put(pair) => Some(((&*pair.key, &*pair.value), pair.mod_revision)),
+            Event::Delete { .. } => None,
+        })
+        .collect();
     let mut keys: BTreeMap<String, Steps> = BTreeMap::new();
     for (index, operation) in history.operations.iter().enumerate() {
         let Some(key) = key_of(&operation.request) else { continue };
@@ -198,7 +215,11 @@ fn steps_by_key(history: &History, skipped: &UnsupportedKeys) -> BTreeMap<String
                 },
             };
             let invoked = operation.invoked;
-            steps.steps.push(Step { action, invoked, finished, operation: index });
+            let revision = match &operation.outcome {
+                Outcome::Ok(response) => Some(response.revision),
+                _ => put_by(&operation.request).and_then(|put| revisions.get(&put).copied()),
+            };
+            steps.steps.push(Step { action, invoked, finished, revision, operation: index });
         }
     }
     for pair in &history.start {
@@ -260,6 +281,34 @@ fn apply(value: Value, action: Action) -> Option<Value> {
             done.is_none_or(|done| done == fits).then_some(if fits { to } else { value })
         }
     }
+}
+
+/// Whether the steps are linearizable in the order of their revisions.
+fn is_valid_by_revision(steps: &[Step], start: Value) -> bool {
+    let (mut placed, mut open): (Vec<&Step>, Vec<&Step>) =
+        steps.iter().partition(|step| step.revision.is_some());
+    // Steps without a revision are left out, which only those without an end allow.
+    if open.iter().any(|step| step.finished.is_some()) {
+        return false;
+    }
+    let only_reads = |step: &Step| {
+        use Action::*;
+        matches!(step.action, Read(_) | Delete(Some(false)) | Swap { done: Some(false), .. })
+    };
+    placed.sort_by_key(|step| (step.revision, only_reads(step), step.invoked));
+    // A delete without an answer is used where the key must have vanished; the earliest first.
+    open.retain(|step| step.action == Action::Delete(None));
+    open.sort_by_key(|step| std::cmp::Reverse(step.invoked));
+    let (mut value, mut now) = (start, 0);
+    placed.into_iter().all(|step| {
+        let after = apply(value, step.action).or_else(|| {
+            now = now.max(open.pop()?.invoked);
+            apply(0, step.action)
+        });
+        now = now.max(step.invoked);
+        value = after.unwrap_or(value);
+        after.is_some() && step.finished.is_none_or(|finished| finished >= now)
+    })
 }
 
 /// Starts and ends of operations in the order of time, as a linked list.

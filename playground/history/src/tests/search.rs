@@ -39,7 +39,7 @@ fn operation((invoked, takes, kind, a, b, luck): (u64, u64, u8, u8, u8, u8)) -> 
     };
     let is_known = luck != 7;
     let outcome = match is_known {
-        true => Outcome::Ok(Response { revision: 0, answer }),
+        true => Outcome::Ok(Response { revision: i64::from(b + luck / 3), answer }),
         false => Outcome::Unknown("no answer".into()),
     };
     let finished = is_known.then_some(invoked + takes);
@@ -91,6 +91,23 @@ fn of_many_operations_it_shows_the_few_that_matter() {
     assert!(report.breaks(Rule::Linearizability));
     let shown = report.violations[0].history.len();
     assert!(shown < 210, "{shown} operations are no explanation");
+}
+
+/// As after an outage: many writes waited together, and were applied in the opposite order.
+#[test]
+fn many_concurrent_operations_of_a_correct_store_need_no_search() {
+    let write = |number: u8| {
+        let mut write = operation((number.into(), 500, 0, number, 0, 0));
+        write.outcome =
+            Outcome::Ok(Response { revision: 99 - i64::from(number), answer: Answer::Done });
+        write
+    };
+    let mut read = operation((1000, 1, 1, 1, 0, 0));
+    read.outcome = Outcome::Ok(Response { revision: 99, answer: found(1) });
+    let operations = (0..40).map(write).chain([read]).collect();
+    let mut report = Report::default();
+    check(&History { operations, ..History::default() }, 1000, &mut report);
+    assert!(report.undecided.is_empty() && report.violations.is_empty(), "{report}");
 }
 
 #[test]
