@@ -109,6 +109,39 @@ fn the_cluster_is_restored_after_a_drill_was_stopped_or_killed() {
 }
 
 #[test]
+fn time_in_which_a_drill_did_not_run_does_not_count_against_its_limits() {
+    use nix::sys::signal::{Signal, kill};
+    let machine = Machine::alone();
+    machine.ok(&["up", "x", "--nodes", "3", "--detach"]);
+    let steps = r#"
+abort_after = "7s"
+[[step]]
+do = "kill n3"
+[[step]]
+do = "await node n3 running within 6s"
+[[expect]]
+lane = "watch"
+at = "n1"
+outage_at_most = "6s"
+says = "events continue"
+"#;
+    let file = machine.home.path().join("suspended.toml");
+    fs::write(&file, faulty_drill("machine", steps)).unwrap();
+    let mut command = machine.command(&["drill", "run", file.to_str().unwrap(), "--cluster", "x"]);
+    let mut drill = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut progress = BufReader::new(drill.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(progress.any(|line| line.contains("kill n3:")));
+    let pid = nix::unistd::Pid::from_raw(i32::try_from(drill.id()).unwrap());
+    kill(pid, Signal::SIGSTOP).unwrap();
+    // This is the fault: a suspension that is longer than every limit of the drill.
+    std::thread::sleep(std::time::Duration::from_secs(8));
+    kill(pid, Signal::SIGCONT).unwrap();
+    machine.ok(&["start", "n3", "--cluster", "x"]);
+    let said = String::from_utf8(drill.wait_with_output().unwrap().stdout).unwrap();
+    assert!(said.contains("\nPASS: ") && said.contains("while the machine ran"), "{said}");
+}
+
+#[test]
 fn an_invalid_drill_is_refused_at_once() {
     let machine = Machine::alone();
     let (status, said) = machine.run(&["drill", "run", "nonsense"]);

@@ -4,6 +4,7 @@
 //! - UNSAFE needs proof: a violation found by the history checker or by the checker of an
 //!   application. It overrides everything else. If a drill destroys data on purpose, a broken guarantee
 //!   of an application proves nothing against the cluster: then it is FAIL, unless the drill allows it.
+//! - FAIL needs a failure that the load of the machine cannot explain ([`doubts`]); else it is UNKNOWN.
 //! - PASS needs every expectation, no interruption, a successful rollback, and a history without
 //!   violations (or a drill that states why its history cannot be checked).
 
@@ -16,7 +17,9 @@ use protocol::{application::ApplicationReport, drill::Verdict};
 use crate::format::{Drill, Expectation, ExpectedRequest};
 use crate::report::{Consistency, Row};
 use crate::state_machine::{DrillMachine, Ended};
-use crate::workload::{RequestKind, RequestResult, Timeline};
+use crate::workload::{LostTime, RequestKind, RequestResult, Timeline};
+
+pub mod doubts;
 
 /// Requests that succeed within this time after a fault were probably sent before it.
 const GRACE: Nanos = 300_000_000;
@@ -32,11 +35,15 @@ pub struct Evidence<'a> {
     pub timeline: &'a Timeline,
     /// When the load began, on the clock of the state machine.
     pub load_began: Duration,
+    pub doubts: &'a doubts::Doubts,
 }
 
 impl Evidence<'_> {
     /// The table of expectations: first those of steps, then those about client requests.
     pub fn table(&self) -> Vec<Row> {
+        // If an undecided step has ended the drill, what it did not reach is undecided too.
+        let last = self.machine.records.last().filter(|_| self.machine.ended != Ended::Completed);
+        let cut_short = last.and_then(|record| self.doubts.steps.get(&record.step));
         let steps = self.drill.steps.iter().enumerate().filter_map(|(index, step)| {
             let record = self.machine.records.iter().find(|record| record.step == index);
             let says = step.says.clone();
@@ -53,11 +60,20 @@ impl Evidence<'_> {
                 }),
                 observed: record.map_or_else(|| "not reached".into(), |it| it.said.clone()),
                 ok: !failed,
+                undecided: self
+                    .doubts
+                    .steps
+                    .get(&index)
+                    .or(cut_short.filter(|_| record.is_none()))
+                    .cloned(),
                 what,
                 outage_ms: None,
             })
         });
-        let felt = self.drill.expectations.iter().map(|it| self.row(it));
+        let felt = self.drill.expectations.iter().map(|it| match self.row(it) {
+            row if row.failed() => Row { undecided: cut_short.cloned(), ..row },
+            row => row,
+        });
         steps.chain(felt).collect()
     }
 
@@ -71,6 +87,7 @@ impl Evidence<'_> {
             expected: it.says.clone(),
             observed,
             ok,
+            undecided: None,
             outage_ms,
         };
         let Some((from, to)) = self.window(it) else {
@@ -84,19 +101,34 @@ impl Evidence<'_> {
             let served: usize = places.iter().map(|kinds| self.served(kinds, from, to)).sum();
             return row(served == 0, format!("{served} requests succeeded"), None);
         }
-        let measure = |kinds: &Vec<RequestKind>| self.timeline.longest_within(kinds, from, to);
-        let worst = places.iter().map(measure).max().unwrap_or(0) / 1_000_000;
-        let best = places.iter().map(measure).min().unwrap_or(0) / 1_000_000;
-        let fits_most = it.outage_at_most.is_none_or(|limit| worst <= limit.millis());
-        let fits_least = it.outage_at_least.is_none_or(|limit| best >= limit.millis());
+        // The shortest and the longest outage of all places.
+        let measure = |lost: &LostTime| {
+            let of =
+                |kinds: &Vec<_>| self.timeline.longest_without(lost, kinds, from, to) / 1_000_000;
+            (places.iter().map(of).min().unwrap_or(0), places.iter().map(of).max().unwrap_or(0))
+        };
+        let (best, worst) = measure(&LostTime::default());
+        let (counted, surely) =
+            (measure(&self.doubts.standstills).1, measure(&self.doubts.disturbed));
+        let at_most = |millis: u64| it.outage_at_most.is_none_or(|limit| millis <= limit.millis());
+        let at_least =
+            |millis: u64| it.outage_at_least.is_none_or(|limit| millis >= limit.millis());
         let served = places.iter().all(|kinds| self.timeline.asked(kinds, from, to) > 0)
             || it.request == ExpectedRequest::Watch;
         let observed = match (served, worst) {
             (false, _) => "no requests were sent".into(),
             (true, 0) => "no outage".into(),
-            (true, ms) => format!("longest outage {ms} ms"),
+            (true, ms) if at_most(ms) || ms == counted => format!("longest outage {ms} ms"),
+            (true, ms) => format!("longest outage {ms} ms, {counted} ms while the machine ran"),
         };
-        row(fits_most && fits_least && served, observed, Some(worst))
+        let ok = served && at_most(counted) && at_least(surely.0);
+        let is_refuted = match served {
+            true => !at_most(surely.1) || !at_least(best),
+            false => !self.doubts.disturbed.is_too_slow(from, to),
+        };
+        let undecided =
+            (!ok && !is_refuted).then(|| doubts::too_slow(&self.doubts.disturbed, from, to));
+        Row { undecided, ..row(ok, observed, Some(worst)) }
     }
 
     /// The time that the expectation is about, on the clock of the load.
@@ -122,9 +154,16 @@ impl Evidence<'_> {
     fn served(&self, kinds: &[RequestKind], from: Nanos, to: Nanos) -> usize {
         // Requests sent just before the end may be answered after it.
         let timeout = self.drill.workload.timeout.0.as_nanos() as Nanos;
-        let window = from + GRACE..to.saturating_sub(timeout);
+        // A fault is in force when its step has ended, which takes long on a busy machine.
+        let nanos = |at: Duration| at.saturating_sub(self.load_began).as_nanos() as Nanos;
+        let mut records = self.machine.records.iter();
+        let fault = records
+            .find(|it| nanos(it.started) == from && self.drill.steps[it.step].action.is_fault());
+        let in_force = fault.map_or(from, |record| nanos(record.finished));
+        let window = in_force.max(from + GRACE)..to.saturating_sub(timeout);
         let samples = kinds.iter().flat_map(|kind| self.timeline.samples(*kind));
-        samples.filter(|it| window.contains(&it.made) && it.result == RequestResult::Ok).count()
+        let answered = samples.filter(|it| it.result == RequestResult::Ok && it.ended() <= to);
+        answered.filter(|it| window.contains(&it.made)).count()
     }
 
     /// `{victim}` replaced by its nodes.
@@ -185,6 +224,15 @@ pub fn verdict(
     if let Some(broken) = broken.clone().filter(|_| drill.workload.unjudged.is_none()) {
         return (Verdict::Unsafe, broken);
     }
+    let is_decided =
+        table.iter().any(Row::failed) || broken.is_some() || machine.ended == Ended::Interrupted;
+    let undecided = table.iter().find_map(|row| Some((row, row.undecided.as_ref()?)));
+    if let Some((row, why)) = undecided.filter(|_| !is_decided) {
+        return (
+            Verdict::Unknown,
+            format!("{why}, so this proves nothing: {}: {}", row.what, row.observed),
+        );
+    }
     match &machine.ended {
         Ended::Skipped(why) => return (Verdict::Skipped, why.clone()),
         Ended::Broken(why) => return (Verdict::Aborted, why.clone()),
@@ -196,7 +244,7 @@ pub fn verdict(
     if let Some(Err(why)) = &machine.rollback {
         return (Verdict::Fail, format!("the cluster could not be restored: {why}"));
     }
-    if let Some(row) = table.iter().find(|row| !row.ok) {
+    if let Some(row) = table.iter().find(|row| row.failed()) {
         let sentence =
             format!("{}: expected {}, observed {}", row.what, row.expected, row.observed);
         return (Verdict::Fail, sentence);
@@ -286,6 +334,10 @@ mod tests {
     }
 
     fn table(expectation: &str, oks: [bool; 2]) -> Vec<Row> {
+        table_despite(expectation, oks, &doubts::Doubts::default())
+    }
+
+    fn table_despite(expectation: &str, oks: [bool; 2], doubts: &doubts::Doubts) -> Vec<Row> {
         let drill = drill(expectation);
         let machine = machine(&drill, oks);
         let aliases = BTreeMap::from([("victim".to_string(), vec!["n2".to_string()])]);
@@ -297,6 +349,7 @@ mod tests {
             members: &members,
             timeline: &timeline(),
             load_began: millis(500),
+            doubts,
         };
         evidence.table()
     }
@@ -319,6 +372,55 @@ mod tests {
             let row = rows.last().unwrap();
             assert_eq!((row.ok, row.outage_ms), (ok, outage), "{expectation}: {row:?}");
         }
+    }
+
+    #[test]
+    fn lost_time_is_no_outage_and_a_slow_machine_decides_no_close_case() {
+        // 600 ms of the outage of 1001 ms are lost: at once, or in short waits.
+        let at_once = || std::iter::once(1700 * MS..2300 * MS).collect::<LostTime>();
+        let in_parts = || (15..25).map(|at| at * 100 * MS..(at * 100 + 60) * MS).collect();
+        let cases = [
+            ("outage_at_most = '500ms'", at_once(), Verdict::Pass),
+            ("outage_at_most = '300ms'", at_once(), Verdict::Fail),
+            ("outage_at_most = '500ms'", in_parts(), Verdict::Unknown),
+            ("outage_at_most = '300ms'", in_parts(), Verdict::Fail),
+            ("outage_at_least = '300ms'", at_once(), Verdict::Pass),
+            ("outage_at_least = '900ms'", at_once(), Verdict::Unknown),
+            ("outage_at_least = '2s'", at_once(), Verdict::Fail),
+        ];
+        let judged = Consistency { acknowledged_writes: 1, ..Consistency::default() };
+        for (expectation, disturbed, expected) in cases {
+            let standstills = disturbed.standstills();
+            let doubts = doubts::Doubts { standstills, disturbed, ..Default::default() };
+            let (drill, rows) =
+                (drill(expectation), table_despite(expectation, [true; 2], &doubts));
+            let (word, why) = verdict(&drill, &machine(&drill, [true; 2]), &rows, &judged, None);
+            assert_eq!(word, expected, "{expectation}: {why}");
+        }
+    }
+
+    #[test]
+    fn an_undecided_step_is_unknown_but_hides_no_failure() {
+        let steps = BTreeMap::from([(1, "the machine was too busy".to_owned())]);
+        let doubts = doubts::Doubts { steps, ..Default::default() };
+        let verdict = |expectation: &str| {
+            let (drill, rows) =
+                (drill(expectation), table_despite(expectation, [true, false], &doubts));
+            verdict(&drill, &machine(&drill, [true, false]), &rows, &Consistency::default(), None)
+        };
+        let why = "the machine was too busy, so this proves nothing: check term up: so it was";
+        assert_eq!(verdict("outage_at_most = '4s'"), (Verdict::Unknown, why.into()));
+        assert_eq!(verdict("outage_at_most = '1ms'").0, Verdict::Fail);
+    }
+
+    #[test]
+    fn requests_before_a_slow_fault_took_effect_may_be_served() {
+        // The step takes from 0.5 s to 1.5 s of the load, and nothing is served after it.
+        let rows = table(
+            "never_served = true\nat = '{victim}'\nto = 'check'\n[workload]\ntimeout = '100ms'",
+            [true, true],
+        );
+        assert!(rows[1].ok, "{rows:?}");
     }
 
     #[test]

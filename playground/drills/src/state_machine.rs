@@ -109,6 +109,9 @@ pub struct DrillMachine {
     pub rolled_back_at: Option<Duration>,
     /// Result of the rollback.
     pub rollback: Option<Result<String, String>>,
+    /// Time in which the machine did not run the drill. It postpones the time limit, by three times
+    /// its length at most.
+    pub lost: Duration,
     /// The current step and its start.
     current: Option<(usize, Duration)>,
     deadline: Option<Duration>,
@@ -128,6 +131,7 @@ impl DrillMachine {
             records: Vec::new(),
             rolled_back_at: None,
             rollback: None,
+            lost: Duration::ZERO,
             current: None,
             deadline: None,
         }
@@ -140,7 +144,8 @@ impl DrillMachine {
 
     /// The time limit; `None` from the rollback on.
     pub fn deadline(&self) -> Option<Duration> {
-        self.deadline.filter(|_| matches!(self.phase, DrillPhase::WarmUp | DrillPhase::Steps))
+        let deadline = self.deadline? + self.lost.min(self.abort_after * 3);
+        Some(deadline).filter(|_| matches!(self.phase, DrillPhase::WarmUp | DrillPhase::Steps))
     }
 
     /// Handles an event.

@@ -150,7 +150,7 @@ pub fn line(report: &Report) -> String {
 pub fn report(report: &Report) -> String {
     let mut rows = vec![["", "WHAT", "EXPECTED", "OBSERVED"].map(str::to_owned).to_vec()];
     rows.extend(report.table.iter().map(|row| {
-        let tick = if row.ok { "ok" } else { "NO" };
+        let tick = row.tick("ok", "NO");
         let cell = |text: &str| text.chars().take(70).collect::<String>();
         vec![tick.into(), cell(&row.what), cell(&row.expected), cell(&row.observed)]
     }));

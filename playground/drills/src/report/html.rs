@@ -65,7 +65,7 @@ fn page(out: &mut String, report: &Report) -> std::fmt::Result {
 fn rows(out: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(out, "<table><tr><th></th><th>what</th><th>expected</th><th>observed</th></tr>")?;
     for row in &report.table {
-        let (class, tick) = if row.ok { ("yes", "✓") } else { ("no", "✗") };
+        let (class, tick) = (if row.ok { "yes" } else { "no" }, row.tick("✓", "✗"));
         let (what, expected) = (html(&row.what), html(&row.expected));
         let observed = html(&row.observed);
         writeln!(

@@ -16,9 +16,10 @@ pub fn render(report: &Report) -> String {
 }
 
 fn suite(out: &mut String, report: &Report) -> std::fmt::Result {
-    let skipped = usize::from(report.verdict == Verdict::Skipped);
+    let skipped = usize::from(report.verdict == Verdict::Skipped)
+        + report.table.iter().filter(|row| row.undecided.is_some()).count();
     let application = report.application.as_ref();
-    let bad = report.table.iter().filter(|row| !row.ok).count()
+    let bad = report.table.iter().filter(|row| row.failed()).count()
         + usize::from(application.is_some_and(|it| !it.is_well()));
     let whole = usize::from(!matches!(report.verdict, Verdict::Pass | Verdict::Skipped));
     let seconds = report.duration_ms as f64 / 1000.0;
@@ -55,7 +56,9 @@ fn suite(out: &mut String, report: &Report) -> std::fmt::Result {
     for row in &report.table {
         let name = html(&format!("{}: {}", row.what, row.expected));
         write!(out, "  <testcase classname=\"{class}\" name=\"{name}\">")?;
-        if !row.ok {
+        if let Some(why) = &row.undecided {
+            write!(out, "<skipped message=\"{}\"/>", html(why))?;
+        } else if !row.ok {
             write!(out, "<failure message=\"{}\"/>", html(&row.observed))?;
         }
         writeln!(out, "</testcase>")?;

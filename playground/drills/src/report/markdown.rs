@@ -61,7 +61,7 @@ fn table(out: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(out, "## Expected and observed\n\n| | what | expected | observed |")?;
     writeln!(out, "|---|---|---|---|")?;
     for row in &report.table {
-        let tick = if row.ok { "✓" } else { "✗" };
+        let tick = row.tick("✓", "✗");
         let (what, expected) = (markdown(&row.what), markdown(&row.expected));
         writeln!(out, "| {tick} | {what} | {expected} | {} |", markdown(&row.observed))?;
     }

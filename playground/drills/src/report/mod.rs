@@ -71,8 +71,27 @@ pub struct Row {
     pub expected: String,
     pub observed: String,
     pub ok: bool,
+    /// Why the machine was too busy to decide; then `ok` is false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undecided: Option<String>,
     /// The longest outage, if it is about one.
     pub outage_ms: Option<u64>,
+}
+
+impl Row {
+    /// Whether it proves that the expectation was not met.
+    pub fn failed(&self) -> bool {
+        !self.ok && self.undecided.is_none()
+    }
+
+    /// One of two signs, or `?` if it is undecided.
+    pub fn tick(&self, yes: &'static str, no: &'static str) -> &'static str {
+        match (self.ok, self.failed()) {
+            (true, _) => yes,
+            (_, true) => no,
+            _ => "?",
+        }
+    }
 }
 
 /// A step that was carried out.

@@ -146,23 +146,34 @@ async fn probed(
     if names.is_empty() {
         return Err("no node is selected".into());
     }
-    let timeout = context.timeout;
+    // The clock ends the request; the limit of the call is never reached.
+    let (limit, timeout) = (context.timeout, Duration::from_secs(86_400));
     let mut asked = tokio::task::JoinSet::new();
     for name in &names {
         let Some(node) = view.node(name) else { continue };
         let (target, name) = (context.target(node)?, name.clone());
+        let clock = context.clock.clone();
         asked.spawn(async move {
             let (channel, key) = (target.channel, format!("{}probe", member_api::PREFIX));
-            let answer = match probe {
-                Probe::Put => {
-                    member_api::put(channel, "probe", b"x".to_vec(), timeout).await.map(drop)
-                }
-                Probe::Get => member_api::get(channel, &key, false, timeout).await.map(drop),
-                Probe::SerializableGet => {
-                    member_api::get(channel, &key, true, timeout).await.map(drop)
+            let answer = async {
+                match probe {
+                    Probe::Put => {
+                        member_api::put(channel, "probe", b"x".to_vec(), timeout).await.map(drop)
+                    }
+                    Probe::Get => member_api::get(channel, &key, false, timeout).await.map(drop),
+                    Probe::SerializableGet => {
+                        member_api::get(channel, &key, true, timeout).await.map(drop)
+                    }
                 }
             };
-            (name, answer)
+            let late = || Err(format!("no answer within {limit:?}"));
+            (
+                name,
+                clock
+                    .timeout(limit, answer)
+                    .await
+                    .map_or_else(late, |it| it.map_err(|why| why.to_string())),
+            )
         });
     }
     let (mut good, mut bad) = (Vec::new(), Vec::new());
@@ -243,8 +254,10 @@ fn applied(view: &ClusterView, names: &[String], target: u64) -> Result<String, 
 
 #[cfg(test)]
 mod tests {
+    use futures::future::BoxFuture;
     use health::State;
     use protocol::{NodeView, Role};
+    use tokio::sync::mpsc::Receiver;
 
     use super::*;
 
@@ -324,6 +337,45 @@ mod tests {
         let mut earlier = view();
         earlier.nodes.iter_mut().for_each(|node| node.term = Some(3));
         assert!(in_view(&Condition::TermSame(false), &earlier, &beginning()).is_err());
+    }
+
+    /// Shows these views, and then the last one.
+    #[derive(Debug)]
+    struct Views(parking_lot::Mutex<Vec<ClusterView>>);
+
+    impl super::super::Supervisor for Views {
+        fn view(&self) -> BoxFuture<'_, Result<ClusterView, String>> {
+            let mut views = self.0.lock();
+            let view = if views.len() > 1 { views.remove(0) } else { views[0].clone() };
+            Box::pin(async { Ok(view) })
+        }
+
+        fn perform(&self, _: protocol::Request) -> BoxFuture<'_, Result<Vec<String>, String>> {
+            Box::pin(async { Err("it only shows".into()) })
+        }
+
+        fn events(&self, _: u64) -> BoxFuture<'_, Option<Receiver<protocol::ClusterEvent>>> {
+            Box::pin(async { None })
+        }
+
+        fn wire(&self, _: &str) -> Result<client::Wire, client::Failure> {
+            Err(client::Failure::local("it only shows"))
+        }
+    }
+
+    #[tokio::test]
+    async fn the_term_of_a_new_leader_is_awaited_if_it_reports_the_old_one_first() {
+        let mut early = view();
+        (early.nodes[0].role, early.nodes[1].role) = (Role::Unknown, Role::Leader);
+        let mut late = early.clone();
+        late.nodes[1].term = Some(5);
+        for (condition, expected) in [("term up", true), ("term same", false)] {
+            let views = Views(vec![early.clone(), late.clone()].into());
+            let mut context = Context::without_drill(std::sync::Arc::new(views));
+            context.beginning = beginning();
+            let held = holds(&context, &condition.parse().unwrap()).await;
+            assert_eq!(held.is_ok(), expected, "{condition}: {held:?}");
+        }
     }
 
     #[test]

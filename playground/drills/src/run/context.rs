@@ -16,7 +16,7 @@ use rand::{Rng as _, SeedableRng as _};
 
 use crate::applications::Application;
 use crate::format::{Drill, WorkloadSettings};
-use crate::workload::Target;
+use crate::workload::{Clock, Target};
 
 /// The state of the cluster at the beginning of the drill.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +34,8 @@ pub struct InitialState {
 /// The context of a drill.
 pub struct Context {
     pub client: Arc<dyn Supervisor>,
+    /// For all time limits.
+    pub clock: Clock,
     /// Time limit of a request.
     pub timeout: Duration,
     /// What precedes the keys that conditions name.
@@ -64,6 +66,7 @@ impl Context {
             log_ends: view.nodes.iter().map(size).collect(),
         };
         Self {
+            clock: Clock::start(),
             timeout: drill.workload.timeout.0,
             key_prefix: super::member_api::PREFIX,
             beginning,
@@ -76,6 +79,7 @@ impl Context {
     pub fn without_drill(client: Arc<dyn Supervisor>) -> Self {
         Self {
             client,
+            clock: Clock::default(),
             timeout: WorkloadSettings::default().timeout.0,
             key_prefix: "",
             beginning: InitialState::default(),
@@ -111,7 +115,7 @@ impl Context {
 
     /// The current state of the cluster.
     pub async fn view(&self) -> Result<ClusterView, String> {
-        self.client.view().await
+        super::reports::view(&*self.client, &self.clock, &self.beginning).await
     }
 
     /// Replaces names such as `{victim}` by their nodes.

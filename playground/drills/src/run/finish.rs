@@ -9,9 +9,9 @@ use tokio::time::Instant;
 use super::observer::Observations;
 use super::progress;
 use super::{RunState, RunningLoad};
-use crate::judge::{self, Evidence};
+use crate::judge::{self, Evidence, doubts};
 use crate::report::{
-    Consistency, LogExcerpt, OutageReport, Report, SCHEMA_VERSION, SeriesReport, StepReport,
+    Consistency, LogExcerpt, OutageReport, Report, Row, SCHEMA_VERSION, SeriesReport, StepReport,
 };
 use crate::state_machine::{DrillMachine, Ended};
 use crate::workload::{self, Recording, Timeline};
@@ -146,7 +146,18 @@ fn fill(
     drop(seen);
     let Some(Recording { history, timeline }) = recording else { return };
     let aliases = load.context.aliases.lock().clone();
+    let lost = load.context.clock.lost_time(load.origin.into_std());
+    let circumstances = doubts::Circumstances {
+        drill: &state.drill,
+        records: &machine.records,
+        load_began: load.began,
+        aliases: &aliases,
+        leaders: &report.leader,
+        lost: &lost,
+        standstills: &load.context.clock.standstills(load.origin.into_std()),
+    };
     let evidence = Evidence {
+        doubts: &circumstances.doubts(),
         drill: &state.drill,
         machine,
         aliases: &aliases,
@@ -155,6 +166,7 @@ fn fill(
         load_began: load.began,
     };
     report.table = evidence.table();
+    report.table.extend(undecided_end(report, machine, &lost, load.monitor.now()));
     for row in &mut report.table {
         row.what = load.context.substitute(&row.what);
     }
@@ -167,6 +179,29 @@ fn fill(
         },
         None => consistency(&history::check(&history)),
     };
+}
+
+/// A row for a cluster or an application that did not recover while the machine was too slow.
+fn undecided_end(
+    report: &Report,
+    machine: &DrillMachine,
+    lost: &workload::LostTime,
+    now: u64,
+) -> Option<Row> {
+    let unmet = report.application.as_ref().and_then(|it| it.unmet.as_ref());
+    let observed = match (&machine.rollback, &machine.ended) {
+        (Some(Err(why)), _) | (_, Ended::Broken(why)) => why,
+        _ => unmet?,
+    };
+    let from = report.rollback_ms * 1_000_000;
+    lost.is_too_slow(from, now).then(|| Row {
+        what: "rollback".into(),
+        expected: "the cluster and its clients recover".into(),
+        observed: observed.clone(),
+        ok: false,
+        undecided: Some(doubts::too_slow(lost, from, now)),
+        outage_ms: None,
+    })
 }
 
 fn consistency(report: &history::Report) -> Consistency {

@@ -29,6 +29,7 @@ mod member_api;
 mod observer;
 mod perform;
 mod progress;
+mod reports;
 pub mod rollback;
 pub mod run_lock;
 mod supervisor;
@@ -100,6 +101,13 @@ pub(super) struct RunningLoad {
     pub engine: (String, String),
 }
 
+impl RunningLoad {
+    /// The time in which the machine did not run the drill or its nodes.
+    fn lost(&self) -> Duration {
+        self.context.clock.lost(self.origin.into_std())
+    }
+}
+
 type RunningEffect = Pin<Box<dyn Future<Output = DrillEvent> + Send>>;
 
 /// Runs a drill and returns its report. Setting `stop` to true interrupts it; `watchers` receives the
@@ -137,6 +145,7 @@ pub async fn run(
                 effect => running = Some(begin(effect, &state, &machine, started)),
             }
         }
+        machine.lost = state.load.lock().as_ref().map_or(Duration::ZERO, RunningLoad::lost);
         let deadline = [wake, machine.deadline()].into_iter().flatten().min();
         let event = tokio::select! {
             biased;
@@ -247,7 +256,7 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         Some(remote) => remote,
         None => Arc::new(Client::connect(&options.home, &state.cluster).await.map_err(broken)?),
     };
-    let view = client.view().await.map_err(CannotRun::Broken)?;
+    let view = reports::first_view(&*client).await.map_err(CannotRun::Broken)?;
     fit(drill, &view, temporary)?;
     if !temporary {
         mark.nodes = view.nodes.len();
@@ -262,6 +271,7 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         pace: drill.workload.pace.0,
         timeout: drill.workload.timeout.0,
         each: Some(EACH_PACE),
+        clock: context.clock.clone(),
     };
     let workload = Workload::start(targets.clone(), load)
         .await
@@ -272,13 +282,14 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         // It is set once, here.
         let _ = context.uses.set(Application::start(kind, setup));
     }
-    let (origin, seen) = (Instant::now(), Arc::new(Mutex::new(Observations::default())));
-    let observer = tokio::spawn(observer::run(client, origin, seen.clone()));
+    let (origin, seen) =
+        (Instant::from_std(workload.monitor().origin()), Arc::<Mutex<Observations>>::default());
+    let observer = tokio::spawn(observer::run(client, context.clock.clone(), origin, seen.clone()));
     Ok(RunningLoad {
         monitor: workload.monitor(),
         workload: Some(workload),
         members: view.nodes.iter().map(|node| node.name.clone()).collect(),
-        began: started.elapsed(),
+        began: origin.duration_since(started),
         origin,
         seen,
         observer,

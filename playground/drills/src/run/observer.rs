@@ -13,6 +13,8 @@ use protocol::{ClusterEvent, log_line};
 use tokio::time::Instant;
 
 use super::leaders::Leaders;
+use super::reports;
+use crate::workload::Clock;
 
 /// Interval between two observations.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -39,16 +41,24 @@ pub struct Observations {
 }
 
 /// Records until the task is aborted. `origin` is the start of the load.
-pub async fn run(client: Arc<dyn Supervisor>, origin: Instant, seen: Arc<Mutex<Observations>>) {
+pub async fn run(
+    client: Arc<dyn Supervisor>,
+    clock: Clock,
+    origin: Instant,
+    seen: Arc<Mutex<Observations>>,
+) {
     let Ok(view) = client.view().await else { return };
     let mut events = client.events(view.event_seq).await;
     let mut followers: BTreeMap<String, Follower> = BTreeMap::new();
     let mut ticks = tokio::time::interval(PAUSE);
+    // After a standstill, a burst of equal reports would outvote the later ones.
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             Some(event) = async { events.as_mut()?.recv().await } => note(&seen, origin, event),
             _ = ticks.tick() => {
                 let Ok(view) = client.view().await else { return };
+                reports::watch_nodes(&clock, &view);
                 let at_ms = millis(origin);
                 let now = view.running_leader().map(|node| node.name.clone());
                 let term = view.running_leader().and_then(|node| node.term).unwrap_or_else(|| view.term());

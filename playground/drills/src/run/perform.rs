@@ -47,8 +47,8 @@ pub async fn action(
 ) -> Result<String, String> {
     match action {
         Action::Wait(span) => {
-            tokio::time::sleep(span.0).await;
-            return Ok(format!("{span} passed"));
+            let passed = context.clock.sleep(span.0).await.then(|| format!("{span} passed"));
+            return passed.ok_or_else(|| format!("the nodes did not run for {span}"));
         }
         Action::Say(text) => return Ok(context.substitute(text)),
         Action::Client { action, clients } => {
@@ -230,7 +230,7 @@ async fn wait(
             Ok(said) => {
                 return Ok(format!("{said} (after {} ms)", started.elapsed().as_millis()));
             }
-            Err(said) if started.elapsed() >= within => {
+            Err(said) if context.clock.is_over(started.into_std(), within) => {
                 return Err(format!("not within {} ms: {said}", within.as_millis()));
             }
             Err(_) => tokio::time::sleep(PAUSE).await,

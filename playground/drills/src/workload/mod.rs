@@ -13,8 +13,10 @@
 //! - All keys have one prefix, so that other users of the cluster are not affected.
 
 pub mod calls;
+mod clock;
 pub mod collect;
 mod generate;
+mod lost_time;
 mod open_loops;
 pub mod outage;
 pub mod timeline;
@@ -22,15 +24,17 @@ mod watcher;
 
 use client::{Failure, FailureKind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{Session, Wire};
 use history::History;
 use history::record::{MemberHash, Nanos, Operation, Outcome, Put, Request, Watch};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+pub use clock::Clock;
+pub use lost_time::LostTime;
 pub use outage::Outage;
 pub use timeline::{RequestKind, RequestResult, Sample, Timeline};
 pub(crate) use watcher::watch_event;
@@ -67,6 +71,8 @@ pub struct WorkloadOptions {
     pub timeout: Duration,
     /// The interval for clients that use one member only; `None` for no such clients.
     pub each: Option<Duration>,
+    /// For the time limits at the end.
+    pub clock: Clock,
 }
 
 impl Default for WorkloadOptions {
@@ -77,6 +83,7 @@ impl Default for WorkloadOptions {
             pace: Duration::from_millis(20),
             timeout: Duration::from_secs(1),
             each: None,
+            clock: Clock::default(),
         }
     }
 }
@@ -84,7 +91,7 @@ impl Default for WorkloadOptions {
 /// Records the results of all clients.
 pub(crate) struct Recorder {
     origin: Instant,
-    stop: AtomicBool,
+    stop: watch::Sender<bool>,
     operations: Mutex<Vec<Operation>>,
     watches: Mutex<Vec<Watch>>,
     timeline: Mutex<Timeline>,
@@ -97,7 +104,13 @@ impl Recorder {
     }
 
     fn is_stopping(&self) -> bool {
-        self.stop.load(Ordering::Acquire)
+        *self.stop.borrow()
+    }
+
+    /// Waits this long, or until the load ends.
+    async fn pause(&self, length: Duration) {
+        // Both results mean that the pause is over.
+        let _ = tokio::time::timeout(length, self.stop.subscribe().wait_for(|stop| *stop)).await;
     }
 }
 
@@ -121,6 +134,11 @@ impl Monitor {
     /// Nanoseconds since the load began, on the clock of everything it records.
     pub fn now(&self) -> Nanos {
         self.recorder.now()
+    }
+
+    /// When the load began.
+    pub fn origin(&self) -> Instant {
+        self.recorder.origin
     }
 
     /// A copy of the results so far.
@@ -155,7 +173,7 @@ impl Workload {
         let start = collect::state(&targets, &options.prefix).await?;
         let recorder = Arc::new(Recorder {
             origin: Instant::now(),
-            stop: AtomicBool::new(false),
+            stop: watch::Sender::new(false),
             operations: Mutex::default(),
             watches: Mutex::default(),
             timeline: Mutex::new(Timeline::new(
@@ -190,7 +208,7 @@ impl Workload {
 
     /// Writes a last key and returns its revision, after which no earlier write can take effect.
     async fn settle(&self) -> Result<i64, Failure> {
-        let deadline = tokio::time::Instant::now() + collect::TIMEOUT;
+        let (began, clock) = (Instant::now(), &self.options.clock);
         for (attempt, target) in self.targets.iter().cycle().enumerate() {
             let request = Request::Put(Put {
                 key: format!("{}end", self.options.prefix),
@@ -199,7 +217,9 @@ impl Workload {
             });
             let invoked = self.now();
             let channel = target.channel.clone();
-            let outcome = calls::call(channel, &request, self.options.timeout).await;
+            // A slow machine gets more time, so that one attempt can succeed.
+            let timeout = self.options.timeout + clock.lost(began);
+            let outcome = calls::call(channel, &request, timeout).await;
             let finished = Some(self.now()).filter(|_| !matches!(outcome, Outcome::Unknown(_)));
             self.recorder.operations.lock().push(Operation {
                 client: 999,
@@ -212,7 +232,7 @@ impl Workload {
             match outcome {
                 Outcome::Ok(response) => return Ok(response.revision),
                 Outcome::Refused(why) | Outcome::Unknown(why)
-                    if tokio::time::Instant::now() >= deadline =>
+                    if clock.is_over(began, collect::TIMEOUT) =>
                 {
                     return Err(Failure::new(FailureKind::Broken, why));
                 }
@@ -224,7 +244,7 @@ impl Workload {
 
     /// Ends the load without reading the final state of the cluster.
     pub async fn abandon(mut self) -> Timeline {
-        self.recorder.stop.store(true, Ordering::Release);
+        self.recorder.stop.send_replace(true);
         self.clients.abort_all();
         self.watchers.abort_all();
         while self.clients.join_next().await.is_some() {}
@@ -237,10 +257,10 @@ impl Workload {
     /// # Errors
     /// If no member returns it.
     pub async fn finish(mut self) -> Result<Recording, Failure> {
-        self.recorder.stop.store(true, Ordering::Release);
+        self.recorder.stop.send_replace(true);
         while self.clients.join_next().await.is_some() {}
         let end = self.settle().await?;
-        watcher::catch_up(&self.recorder, &self.targets, end).await;
+        watcher::catch_up(&self.recorder, &self.targets, end, &self.options.clock).await?;
         self.watchers.abort_all();
         while self.watchers.join_next().await.is_some() {}
         let events =

@@ -198,14 +198,15 @@ async fn keep(client: LoadClient, mut requests: Generator) {
         }
         let leased = requests.leased(lease);
         client.ask(leased).await;
-        let mut ticks = tokio::time::interval(Duration::from_secs(KEPT_TTL as u64) / 5);
         while !client.recorder.is_stopping() {
-            ticks.tick().await;
+            let sent = std::time::Instant::now();
             match client.ask(Request::KeepAlive { lease }).await {
                 Outcome::Ok(response) if matches!(response.answer, Answer::Ttl(1..)) => {}
                 Outcome::Ok(_) => break,
                 _ => {}
             }
+            let interval = Duration::from_secs(KEPT_TTL as u64) / 5;
+            client.recorder.pause(interval.saturating_sub(sent.elapsed())).await;
         }
     }
 }
@@ -219,7 +220,7 @@ async fn forget(client: LoadClient, mut requests: Generator) {
             let leased = requests.leased(lease);
             client.ask(leased).await;
         }
-        tokio::time::sleep(Duration::from_secs(FORGOTTEN_TTL as u64 / 2)).await;
+        client.recorder.pause(Duration::from_secs(FORGOTTEN_TTL as u64 / 2)).await;
     }
 }
 
@@ -240,7 +241,7 @@ mod tests {
         let targets = ["n1", "n2", "n3"].map(target);
         let recorder = Recorder {
             origin: std::time::Instant::now(),
-            stop: false.into(),
+            stop: tokio::sync::watch::Sender::new(false),
             operations: Mutex::default(),
             watches: Mutex::default(),
             timeline: Mutex::new(Timeline::new(Vec::new(), Duration::ZERO)),

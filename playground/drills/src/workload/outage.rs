@@ -10,6 +10,7 @@
 
 use history::record::Nanos;
 
+use super::LostTime;
 use super::timeline::{RequestResult, Sample};
 
 /// An outage.
@@ -96,9 +97,12 @@ pub fn gaps(mut samples: Vec<Sample>, wanted: GapRule) -> Vec<Outage> {
     gaps
 }
 
-/// The longest part of a gap within a time window.
-pub fn longest(gaps: &[Outage], from: Nanos, to: Nanos) -> Nanos {
-    let within = |gap: &Outage| gap.to.min(to).saturating_sub(gap.from.max(from));
+/// The longest part of a gap within a time window, without the lost time.
+pub fn longest(gaps: &[Outage], from: Nanos, to: Nanos, lost: &LostTime) -> Nanos {
+    let within = |gap: &Outage| {
+        let (from, to) = (gap.from.max(from), gap.to.min(to));
+        to.saturating_sub(from) - lost.within(from, to)
+    };
     gaps.iter().map(within).max().unwrap_or(0)
 }
 
@@ -108,6 +112,10 @@ mod tests {
 
     fn sample(made: Nanos, took: Nanos, result: RequestResult) -> Sample {
         Sample { made, took, result }
+    }
+
+    fn longest(gaps: &[Outage], from: Nanos, to: Nanos) -> Nanos {
+        super::longest(gaps, from, to, &LostTime::default())
     }
 
     fn spans(samples: &[Sample]) -> Vec<(Nanos, Nanos)> {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use history::record::Nanos;
 use protocol::timeline::Cell;
 
+use super::LostTime;
 use super::outage::{self, GapRule, Outage};
 
 /// Shorter gaps are not outages.
@@ -163,7 +164,18 @@ impl Timeline {
     /// The longest part of an outage within a time window, for all these kinds together; 0 if there was
     /// none.
     pub fn longest_within(&self, kinds: &[RequestKind], from: Nanos, to: Nanos) -> Nanos {
-        let longest = outage::longest(&self.gaps(kinds), from, to);
+        self.longest_without(&LostTime::default(), kinds, from, to)
+    }
+
+    /// The same, if lost time is no outage.
+    pub fn longest_without(
+        &self,
+        lost: &LostTime,
+        kinds: &[RequestKind],
+        from: Nanos,
+        to: Nanos,
+    ) -> Nanos {
+        let longest = outage::longest(&self.gaps(kinds), from, to, lost);
         if longest < self.noticed { 0 } else { longest }
     }
 

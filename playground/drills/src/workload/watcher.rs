@@ -2,7 +2,7 @@
 
 use client::Failure;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use history::record::{Event, Watch, WatchEvent, WatchMessage};
 use proto::mvccpb::event::EventType;
@@ -10,7 +10,7 @@ use proto::mvccpb::event::EventType;
 use super::calls::{self, pair};
 use super::generate::Generator;
 use super::timeline::{RequestKind, RequestResult, Sample};
-use super::{Recorder, Target};
+use super::{Clock, Recorder, Target};
 
 /// How long to wait for the last events.
 const CATCH_UP: Duration = Duration::from_secs(20);
@@ -111,8 +111,16 @@ pub fn watch_event(event: proto::mvccpb::Event) -> Option<WatchEvent> {
 }
 
 /// Waits until the watch of each member has received everything up to `end`, and records that.
-pub async fn catch_up(recorder: &Recorder, targets: &[Target], end: i64) {
-    let deadline = tokio::time::Instant::now() + CATCH_UP;
+///
+/// # Errors
+/// If the machine was too slow to tell whether a watch is late or has missed events.
+pub async fn catch_up(
+    recorder: &Recorder,
+    targets: &[Target],
+    end: i64,
+    clock: &Clock,
+) -> Result<(), Failure> {
+    let began = Instant::now();
     let last = |watch: &Watch| {
         let events = watch.messages.iter().flat_map(|message| &message.events);
         events.map(|told| told.event.revision()).max().unwrap_or(0)
@@ -125,8 +133,11 @@ pub async fn catch_up(recorder: &Recorder, targets: &[Target], end: i64) {
                 !of_member.any(|watch| last(watch) >= end)
             })
         };
-        if !behind || tokio::time::Instant::now() >= deadline {
+        if !behind || clock.elapsed(began) >= CATCH_UP {
             break;
+        }
+        if clock.is_over(began, CATCH_UP) && clock.elapsed(began) < CATCH_UP {
+            return Err(Failure::local("the watches did not catch up"));
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -138,4 +149,5 @@ pub async fn catch_up(recorder: &Recorder, targets: &[Target], end: i64) {
             watch.complete_to = end;
         }
     }
+    Ok(())
 }
