@@ -204,28 +204,36 @@ impl Lease for Service {
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
         self.refuse_learner()?;
         let credentials = Credentials::of_request(&request);
+        let leader_lost = self.leader_lost(&request);
         let mut requests = request.into_inner();
         let service = self.clone();
         Ok(Response::new(ResponseStream::new(|replies| async move {
-            while let Some(request) = requests.message().await.transpose() {
-                let request = match request {
-                    Ok(request) => request,
-                    Err(error) => {
-                        return replies.send(Err(super::route::map_decode_error(error))).await;
+            let renewals = async {
+                while let Some(request) = requests.message().await.transpose() {
+                    let request = match request {
+                        Ok(request) => request,
+                        Err(error) => {
+                            return replies.send(Err(super::route::map_decode_error(error))).await;
+                        }
+                    };
+                    // As in etcd, the header is from before the renewal.
+                    let header = Some(service.header());
+                    let reply = service
+                        .renew_for(&credentials, request.id)
+                        .await
+                        .map(|ttl| LeaseKeepAliveResponse { header, id: request.id, ttl });
+                    let failed = reply.is_err();
+                    replies.send(reply).await;
+                    if failed {
+                        return;
                     }
-                };
-                // As in etcd, the header is from before the renewal.
-                let header = Some(service.header());
-                let reply = service
-                    .renew_for(&credentials, request.id)
-                    .await
-                    .map(|ttl| LeaseKeepAliveResponse { header, id: request.id, ttl });
-                let failed = reply.is_err();
-                replies.send(reply).await;
-                if failed {
-                    return;
+                    turns::pause().await;
                 }
-                turns::pause().await;
+            };
+            tokio::select! {
+                biased;
+                () = renewals => {}
+                error = crate::util::when_woken::when_woken(leader_lost) => replies.send(Err(error)).await,
             }
         })))
     }

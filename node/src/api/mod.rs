@@ -44,6 +44,7 @@ pub mod profiles;
 mod range_stream;
 mod request_body;
 pub mod request_extensions;
+mod require_leader;
 mod response_stream;
 pub mod route;
 mod rpc_call;

@@ -68,6 +68,7 @@ impl Service {
         method: &RpcMethod,
         request: Request<Body>,
     ) -> Result<Response<Body>, Status> {
+        self.check_leader(request.headers())?;
         if let Some(check) = gate::access_check(method, &request) {
             Box::pin(self.authorize(check)).await?;
         }

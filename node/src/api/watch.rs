@@ -15,13 +15,13 @@ use http::HeaderMap;
 use http_body::Frame;
 use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use tokio::sync::watch;
+
 use tonic::body::Body;
 use tonic::{Request, Status, Streaming};
 
 use super::credentials::Credentials;
 use super::{Service, check_permission, packed};
-use crate::consensus::inputs::Leadership;
+
 use crate::rpc_errors;
 use crate::state::auth::Caller;
 use crate::util::turns;
@@ -35,26 +35,19 @@ const TAKE_BYTES: usize = 32 << 10;
 const FULL_PAUSE: Duration = Duration::from_millis(20);
 /// As in etcd, a response may exceed the request size limit by this much.
 const RESPONSE_EXTRA: usize = 512 << 10;
-/// Election timeouts without a leader after which a stream with `hasleader` ends.
-const LEADERLESS_ELECTIONS: u32 = 3;
 
 /// Opens a watch stream, and returns the body of its response.
 pub fn open(service: &Service, request: Request<Streaming<WatchRequest>>) -> Result<Body, Status> {
     service.refuse_learner()?;
-    let needs_leader = wants_leader(&request);
-    if needs_leader && service.handle.leadership().leader == 0 {
-        return Err(rpc_errors::no_leader());
-    }
+    let leader_lost = service.leader_lost(&request);
     let stream = Arc::new(service.member.watchers.open());
     let creator =
         Creator { service: service.clone(), credentials: Credentials::of_request(&request) };
-    let leader = service.handle.watch_leadership();
-    let timeout = service.member.config.timing.election * LEADERLESS_ELECTIONS;
     let (requests, watched) = (request.into_inner(), stream.clone());
     let failure = when_woken(async move {
         tokio::select! {
             error = receive(requests, &creator, &watched) => error,
-            () = leader_lost(leader, timeout), if needs_leader => rpc_errors::no_leader(),
+            error = leader_lost => error,
         }
     });
     let failure = Some(failure.boxed());
@@ -136,23 +129,6 @@ impl http_body::Body for WatchBody {
             }
             Err(error) => self.end(&error),
         }))
-    }
-}
-
-fn wants_leader<T>(request: &Request<T>) -> bool {
-    request.metadata().get("hasleader").is_some_and(|value| value == "true")
-}
-
-/// Completes when there has been no leader for `timeout`.
-async fn leader_lost(mut leadership: watch::Receiver<Leadership>, timeout: Duration) {
-    loop {
-        if leadership.wait_for(|now| now.leader == 0).await.is_err() {
-            return;
-        }
-        let back = leadership.wait_for(|now| now.leader != 0);
-        if tokio::time::timeout(timeout, back).await.is_err() {
-            return;
-        }
     }
 }
 
