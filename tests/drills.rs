@@ -37,6 +37,7 @@ fn options(machine: &Machine) -> run::RunOptions {
         seed: 1,
         application: None,
         detours: BTreeMap::new(),
+        extras: Default::default(),
     }
 }
 

@@ -39,6 +39,7 @@ pub mod process_tree;
 mod socket;
 pub mod spec;
 pub mod supervisor;
+pub mod user_program;
 pub mod users;
 
 pub use client::Client;

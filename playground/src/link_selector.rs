@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn invalid_partitions_are_refused_with_a_sentence() {
-        for text in ["n1", "", "n1>", ">n1", "x>n1", "rest>rest", "n1>n2>n3", "n1<n2"] {
+        for text in ["n1", "", "n1>", ">n1", "x y>n1", "rest>rest", "n1>n2>n3", "n1<n2"] {
             let error = LinkSelector::link(text).unwrap_err();
             assert!(error.is_usage() && error.to_string().contains(' '), "{text:?}: {error}");
         }
@@ -246,6 +246,11 @@ mod tests {
         assert!(refused(LinkSelector::link("n1>n1").unwrap()).contains("no link to itself"));
         assert!(refused(LinkSelector::link("n1<>n1").unwrap()).contains("two sides"));
         assert!(refused(LinkSelector::link("all>rest").unwrap()).contains("no node is left"));
+        assert!(LinkSelector::link("x>n1").unwrap().resolve(&five()).unwrap_err().is_usage());
+        let with_clients = ClusterView { clients: Some(vec!["a".into(), "b".into()]), ..five() };
+        let isolated = LinkSelector::isolate("a").unwrap().resolve(&with_clients).unwrap();
+        assert!(isolated.len() == 10 && isolated.iter().all(|(from, to)| from == "a" || to == "a"));
+        assert!(LinkSelector::link("a>b").unwrap().resolve(&with_clients).is_err());
         assert!(refused(LinkSelector::link("n1>n9").unwrap()).contains("no node n9"));
     }
 }

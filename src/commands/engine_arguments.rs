@@ -43,7 +43,7 @@ impl From<FailoverName> for Failover {
     }
 }
 
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct EngineArguments {
     /// Program that the nodes of a new cluster run [default: builtin]
     #[arg(long, value_name = "ENGINE")]

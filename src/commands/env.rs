@@ -1,9 +1,9 @@
 //! `env`: prints the variables that point etcdctl at a cluster. `run` sets the same.
 
-use std::{collections::BTreeMap, process::ExitCode};
+use std::process::ExitCode;
 
 use clap::Args;
-use playground::{Home, PlaygroundError, certificates::Certificates, spec::ClusterSpec};
+use playground::{Home, PlaygroundError, spec::ClusterSpec, user_program::variables};
 use serde_json::json;
 use text::shell::quote;
 
@@ -17,22 +17,6 @@ pub struct Env {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
-}
-
-/// etcdctl's variables for a cluster.
-pub fn variables(home: &Home, spec: &ClusterSpec) -> BTreeMap<&'static str, String> {
-    let mut variables = BTreeMap::from([("ETCDCTL_ENDPOINTS", spec.endpoints().join(","))]);
-    variables.extend(spec.access.user.clone().map(|user| ("ETCDCTL_USER", user)));
-    if spec.access.tls {
-        let files = Certificates::of(&home.cluster(&spec.name));
-        let files = [
-            ("ETCDCTL_CACERT", files.authority),
-            ("ETCDCTL_CERT", files.client),
-            ("ETCDCTL_KEY", files.client_key),
-        ];
-        variables.extend(files.map(|(name, path)| (name, path.display().to_string())));
-    }
-    variables
 }
 
 pub async fn run(home: &Home, arguments: &Env) -> anyhow::Result<ExitCode> {

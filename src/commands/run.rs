@@ -5,7 +5,7 @@
 //! the command alone.
 
 use std::{
-    ffi::{OsStr, OsString},
+    ffi::OsString,
     os::{fd::AsFd as _, unix::process::ExitStatusExt as _},
     process::ExitCode,
     task::Poll,
@@ -15,9 +15,9 @@ use clap::Args;
 use nix::{sys::signal::Signal, unistd};
 use playground::{
     Home, PlaygroundError,
-    engine::command::KEEPER,
     launch::{self, UpRequest},
     spec::ClusterSpec,
+    user_program::{self, Daemons},
 };
 use tokio::{
     process::Command,
@@ -25,7 +25,6 @@ use tokio::{
 };
 
 use super::{
-    env,
     interrupt::Interrupted,
     new_cluster::{self, NewCluster, Order},
 };
@@ -33,7 +32,6 @@ use crate::output;
 
 /// The exit code if the cluster did not start, as with `env` and `timeout`.
 const NOT_STARTED: u8 = 125;
-const PLACEHOLDER: &str = "{endpoints}";
 pub const PASSED_ON: [Signal; 6] = [
     Signal::SIGINT,
     Signal::SIGQUIT,
@@ -94,7 +92,9 @@ async fn execute(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> anyhow:
     for kind in PASSED_ON.into_iter().filter(|kind| !is_ignored(*kind)) {
         signals.push((kind, signal(SignalKind::from_raw(kind as i32))?));
     }
-    let mut child = command(home, spec, words)?.spawn()?;
+    let command =
+        user_program::command(&std::env::current_exe()?, home, spec, words, Daemons::Stay);
+    let mut child = Command::from(command).spawn()?;
     let status = loop {
         let received = std::future::poll_fn(|context| {
             let mut all = signals.iter_mut();
@@ -114,38 +114,6 @@ async fn execute(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> anyhow:
     };
     let code = status.code().or(status.signal().map(|signal| 128 + signal));
     Ok(code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))
-}
-
-fn command(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> std::io::Result<Command> {
-    let (program, endpoints) = (std::env::current_exe()?, spec.endpoints().join(","));
-    let filled = |word: &OsString| match word.to_str() {
-        Some(text) => text.replace(PLACEHOLDER, &endpoints).into(),
-        None => word.clone(),
-    };
-    let mut command = Command::new(&program);
-    command
-        .args([KEEPER, &std::process::id().to_string(), "session"])
-        .args(words.iter().map(filled));
-    for (name, _) in std::env::vars_os().filter(|(name, _)| is_for_another_cluster(name)) {
-        command.env_remove(name);
-    }
-    command.envs(env::variables(home, spec));
-    command.env(launch::NAME_VARIABLE, &spec.name).env("ETCD_TUI_HOME", home.path());
-    // Tests call this program to inject faults, also if it is not installed.
-    if let (Some(path), Some(own)) = (std::env::var_os("PATH"), program.parent())
-        && let Ok(path) = std::env::join_paths(std::env::split_paths(&path).chain([own.into()]))
-    {
-        command.env("PATH", path);
-    }
-    Ok(command)
-}
-
-/// Whether a variable of etcdctl says where a cluster is, or how to log in there.
-fn is_for_another_cluster(name: &OsStr) -> bool {
-    let starts =
-        ["API", "AUTH", "CACERT", "CERT", "DISCOVERY", "INSECURE", "KEY", "PASSWORD", "USER"];
-    let flag = name.to_str().and_then(|name| name.strip_prefix("ETCDCTL_"));
-    flag.is_some_and(|flag| starts.iter().any(|start| flag.starts_with(start)))
 }
 
 /// Whether the caller ignores the signal, as `nohup` does. The command inherits that, unless this

@@ -68,6 +68,7 @@ impl DrillRunner {
             seed: 1,
             application,
             detours: Default::default(),
+            extras: Default::default(),
         };
         let (stop, stopped) = watch::channel(false);
         self.running = Some((stop, tokio::spawn(run_drill(options, drill, stopped, updates))));

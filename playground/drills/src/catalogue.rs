@@ -53,7 +53,37 @@ files!(
     "wrong-token"
 );
 
-/// All built-in drills, in the order of the catalogue.
+macro_rules! client_files {
+($($id:literal),+) => {
+/// The suite `client`, in its order.
+const CLIENT_FILES: &[(&str, &str)] = &[$((
+            concat!($id, ".toml"),
+            include_str!(concat!("../../../assets/drills/client/", $id, ".toml")),
+        )),+];
+};
+}
+
+client_files!(
+    "lease-lost",
+    "watch-compacted",
+    "watch-isolated",
+    "member-dies",
+    "token-expired",
+    "cluster-restored",
+    "answer-lost",
+    "leader-paused",
+    "calls-refused"
+);
+
+/// The drills that judge the user's program.
+///
+/// # Errors
+/// If a file is invalid, which a test excludes.
+pub fn client_suite() -> Result<Vec<Drill>, FormatError> {
+    CLIENT_FILES.iter().map(|(file, text)| Drill::parse(file, text)).collect()
+}
+
+/// All built-in drills that need no program, in the order of the catalogue.
 ///
 /// # Errors
 /// If a file is invalid, which a test excludes.
@@ -66,7 +96,11 @@ pub fn all() -> Result<Vec<Drill>, FormatError> {
 
 /// The text of a built-in drill.
 pub fn text(id: &str) -> Option<&'static str> {
-    FILES.iter().find(|(file, _)| file.strip_suffix(".toml") == Some(id)).map(|(_, text)| *text)
+    FILES
+        .iter()
+        .chain(CLIENT_FILES)
+        .find(|(file, _)| file.strip_suffix(".toml") == Some(id))
+        .map(|(_, text)| *text)
 }
 
 #[cfg(test)]
@@ -101,5 +135,13 @@ mod tests {
         let mut built_in: Vec<&str> = FILES.iter().map(|(file, _)| *file).collect();
         built_in.sort_unstable();
         assert_eq!(files, built_in);
+    }
+
+    #[test]
+    fn every_file_of_the_client_suite_is_built_in_and_judges_a_program() {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../assets/drills/client");
+        let suite = client_suite().unwrap();
+        assert_eq!(std::fs::read_dir(folder).unwrap().count(), suite.len());
+        assert!(suite.iter().all(|drill| drill.program && text(&drill.id).is_some()));
     }
 }

@@ -3,7 +3,8 @@
 //! A drill is a TOML file ([`format`]); those that come with the program are in [`catalogue`].
 //! [`run`] carries it out on a cluster as a client of the supervisor, in the order that
 //! [`state_machine`] decides, while [`workload`] sends requests all the time and, if the drill has
-//! one, an application of [`applications`] uses the cluster. [`judge`] compares expectations with
+//! one, an application of [`applications`] or the user's
+//! [`program`] uses the cluster. [`judge`] compares expectations with
 //! observations, the crate `history` checks that clients saw a consistent store, and [`report`]
 //! writes the result.
 //!
@@ -17,6 +18,7 @@ pub mod catalogue;
 pub mod format;
 pub mod judge;
 pub mod placement;
+pub mod program;
 pub mod report;
 pub mod run;
 pub mod state_machine;

@@ -49,6 +49,12 @@ pub fn summary(drill: &Drill, view: &ClusterView) -> DrillSummary {
 
 /// Why no cluster of this engine can run the drill.
 pub(super) fn unsupported(drill: &Drill, view: &ClusterView) -> Option<String> {
+    if drill.real_keys
+        && is_remote(view)
+        && drill.steps.iter().any(|it| matches!(it.action, Action::Put { .. }))
+    {
+        return Some("its `put` would change data of others".to_owned());
+    }
     let engines = &drill.requires.engines;
     if !engines.is_empty() && !engines.contains(&view.engine) {
         return Some(format!(
@@ -92,6 +98,7 @@ fn not_remotely(action: &Action, view: &ClusterView) -> Option<String> {
         Action::Grow(_) | Action::Shrink(_) | Action::MemberAdd(_) => {
             Some(format!("`{action}` needs other machines"))
         }
+        Action::Run(_) => Some(format!("`{action}` needs a local cluster")),
         Action::Compact | Action::Recovery(_) => {
             Some(format!("`{action}` would destroy data of others"))
         }
@@ -107,7 +114,7 @@ fn not_remotely(action: &Action, view: &ClusterView) -> Option<String> {
 
 /// Why this cluster cannot run the drill, although another one could.
 pub(super) fn unsuitable(drill: &Drill, view: &ClusterView) -> Option<String> {
-    if !drill.cluster.settings.is_empty() {
+    if !drill.cluster.settings.is_empty() || drill.cluster.login {
         return Some("it needs nodes with different flags".to_owned());
     }
     if let Some(why) = &drill.requires.own_cluster {

@@ -32,6 +32,8 @@ pub enum DrillEvent {
     Woke,
     /// Result of [`DrillEffect::Perform`].
     Answered(StepOutcome),
+    /// The same for a step after which the others would be meaningless.
+    Concluded(StepOutcome, Ended),
     /// The user has interrupted the drill.
     Interrupted,
     /// Result of [`DrillEffect::RollBack`].
@@ -176,7 +178,10 @@ impl DrillMachine {
                 self.go_on(now)
             }
             (DrillPhase::Steps, DrillEvent::Woke) => self.perform(now),
-            (DrillPhase::Steps, DrillEvent::Answered(outcome)) => self.answered(outcome, now),
+            (DrillPhase::Steps, DrillEvent::Answered(outcome)) => self.answered(outcome, None, now),
+            (DrillPhase::Steps, DrillEvent::Concluded(outcome, ended)) => {
+                self.answered(outcome, Some(ended), now)
+            }
             (DrillPhase::WarmUp | DrillPhase::Steps, DrillEvent::Interrupted) => {
                 self.stop(Ended::Interrupted, now)
             }
@@ -221,13 +226,18 @@ impl DrillMachine {
         vec![DrillEffect::Perform(step)]
     }
 
-    fn answered(&mut self, outcome: StepOutcome, now: Duration) -> Vec<DrillEffect> {
+    fn answered(
+        &mut self,
+        outcome: StepOutcome,
+        ended: Option<Ended>,
+        now: Duration,
+    ) -> Vec<DrillEffect> {
         let Some((step, started)) = self.current.take() else { return Vec::new() };
         let StepOutcome { ok, said } = outcome;
         let is_fault = self.plan.get(step).is_some_and(|(_, is_fault)| *is_fault);
         self.records.push(StepRecord { step, started, finished: now, ok, said: said.clone() });
-        if !ok && is_fault {
-            self.ended = Ended::StepFailed(said);
+        if let Some(ended) = ended.or((!ok && is_fault).then_some(Ended::StepFailed(said))) {
+            self.ended = ended;
             return self.roll_back(now);
         }
         self.go_on(now)

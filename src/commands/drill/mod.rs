@@ -4,6 +4,7 @@
 //! reported; the drills after it are not started.
 
 pub mod arguments;
+mod options;
 mod print;
 mod staging;
 
@@ -13,10 +14,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use arguments::{Command, Compare, Run, Show};
+use arguments::{Command, Compare, Run, Show, Suite};
 use drills::run::{self, rollback, run_lock};
 use drills::{Drill, Report, catalogue, report};
-use playground::spec::ClusterSpec;
+use futures::StreamExt as _;
 use playground::{Client, Home, PlaygroundError, launch};
 use protocol::LaterFormat;
 use protocol::drill::{DrillProgress, Verdict};
@@ -28,7 +29,8 @@ use crate::output;
 pub async fn dispatch(home: &Home, command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::List(list) => {
-            let drills = catalogue::all()?;
+            let drills =
+                if list.suite.is_some() { catalogue::client_suite()? } else { catalogue::all()? };
             output::print(&if list.json {
                 print::list_json(&drills)?
             } else {
@@ -36,7 +38,7 @@ pub async fn dispatch(home: &Home, command: Command) -> anyhow::Result<ExitCode>
             })?;
         }
         Command::Show(arguments) => show(&arguments)?,
-        Command::Run(arguments) => return run_all(home, arguments).await,
+        Command::Run(arguments) => return run_all(home, *arguments).await,
         Command::Rollback => return roll_back(home).await,
         Command::Compare(arguments) => compare(&arguments)?,
     }
@@ -69,19 +71,13 @@ fn find(name: &str) -> anyhow::Result<(Drill, String)> {
     Ok((drill, text))
 }
 
-/// The drills to run, with the settings of the command line.
+/// The drills to run.
 fn chosen(arguments: &Run) -> anyhow::Result<Vec<Drill>> {
-    let mut drills: Vec<Drill> = match arguments.all {
-        true => catalogue::all()?,
-        false => {
-            let found = arguments.drills.iter().map(|name| Ok(find(name)?.0));
-            found.collect::<anyhow::Result<_>>()?
-        }
-    };
-    for settings in drills.iter_mut().map(|drill| &mut drill.cluster.settings) {
-        settings.failover = arguments.failover.map(Into::into).or(settings.failover);
+    match (arguments.all, arguments.suite) {
+        (true, _) => Ok(catalogue::all()?),
+        (_, Some(Suite::Client)) => Ok(catalogue::client_suite()?),
+        _ => arguments.drills.iter().map(|name| Ok(find(name)?.0)).collect(),
     }
-    Ok(drills)
 }
 
 async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
@@ -94,51 +90,49 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
         let why = format!("{} runs its own application: omit --application", drill.id);
         return Err(PlaygroundError::Usage(why).into());
     }
-    let engine = arguments.engine.choice()?;
-    let cluster = arguments.cluster.clone().or(arguments.context.clone());
-    if cluster.is_some() && engine != Default::default() {
-        let why = "--engine, --etcd-bin and --node-bin are for a temporary cluster: omit --cluster and --context";
-        return Err(PlaygroundError::Usage(why.into()).into());
+    if let Some(drill) = drills.iter().find(|drill| drill.program && arguments.command.is_empty()) {
+        let why = format!(
+            "{} judges your program: name it after --, as in -- ./my-service {{endpoints}}",
+            drill.id
+        );
+        return Err(PlaygroundError::Usage(why).into());
     }
-    if let Some(name) = &arguments.cluster {
-        ClusterSpec::check_name(name)?;
-    }
+    let (options, failover) = options::of(home, &arguments).await?;
     if let Some(out) = &arguments.out {
         std::fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
     }
-    let remote = match &arguments.context {
-        Some(name) => Some(staging::open(name, arguments.write).await?),
-        None => None,
+    let (stop, is_over) = (on_signal(), std::cell::Cell::new(false));
+    let style = match arguments.ci {
+        true => Style::Line,
+        false if arguments.suite.is_some() || arguments.jobs > 1 => Style::Findings,
+        false => Style::Steps,
     };
-    let stop = on_signal();
-    let mut reports = Vec::new();
-    for drill in drills {
-        let options = run::RunOptions {
-            home: home.clone(),
-            program: std::env::current_exe()?,
-            version: env!("CARGO_PKG_VERSION").to_string(),
-            cluster: cluster.clone(),
-            remote: remote.clone(),
-            engine: engine.clone(),
-            seed: arguments.seed,
-            application: arguments.application,
-            detours: Default::default(),
-        };
-        let report = one(options, drill, &stop, arguments.ci).await;
+    let waiting = futures::stream::iter(drills).take_while(|_| std::future::ready(!is_over.get()));
+    let running = waiting.map(|mut drill| {
+        drill.cluster.settings.failover = failover.or(drill.cluster.settings.failover);
+        drill.abort_after.0 = drill.abort_after.0.max(
+            options.extras.user_program.as_ref().map_or(Default::default(), |it| 10 * it.patience),
+        );
+        one(options.clone(), drill, &stop, style)
+    });
+    let (mut running, mut reports) = (running.buffer_unordered(arguments.jobs.into()), Vec::new());
+    while let Some(report) = running.next().await {
         if let Some(out) = &arguments.out {
             write(out, &report)?;
         }
-        let interrupted = report.interrupted;
+        // A program that does not start would abort every drill in the same way.
+        let cannot_start = arguments.suite.is_some()
+            && reports.is_empty()
+            && report.steps.is_empty()
+            && report.verdict == Verdict::Aborted;
+        is_over.set(is_over.get() || report.interrupted || cannot_start);
         reports.push(report);
-        if interrupted {
-            break;
-        }
     }
     if arguments.ci {
         print::step_summary(&reports)?;
     }
     if reports.len() > 1 {
-        output::print(&print::summary(&reports))?;
+        output::print(&(print::advice(&reports) + &print::summary(&reports)))?;
     }
     Ok(ExitCode::from(status(&reports)))
 }
@@ -156,13 +150,23 @@ fn on_signal() -> watch::Receiver<bool> {
     stop
 }
 
+/// How much is printed about a drill.
+#[derive(Clone, Copy, PartialEq)]
+enum Style {
+    Line,
+    /// A line, and what is wrong with the user's program.
+    Findings,
+    Steps,
+}
+
 /// Runs one drill and prints its progress.
 async fn one(
     options: run::RunOptions,
     drill: Drill,
     stop: &watch::Receiver<bool>,
-    quiet: bool,
+    style: Style,
 ) -> Report {
+    let (quiet, mut meter) = (style != Style::Steps, output::Meter::default());
     let (progress, mut changes) = watch::channel(DrillProgress::default());
     if !quiet {
         output::print_error(&format!("drill {}: {}", drill.id, drill.hypothesis));
@@ -172,16 +176,23 @@ async fn one(
     let mut printer = print::ProgressPrinter::default();
     let report = loop {
         tokio::select! {
-            report = &mut running => break report,
-            Ok(()) = changes.changed() => {
-                let lines = printer.new_lines(&changes.borrow_and_update());
-                if !quiet {
-                    lines.iter().for_each(|line| output::print_error(line));
-                }
-            }
+                    report = &mut running => break report,
+                    Ok(()) = changes.changed() => {
+                        let lines = printer.new_lines(&changes.borrow_and_update());
+                        if !quiet {
+                            lines.iter().for_each(|line| output::print_error(line));
+        } else if style == Style::Findings {
+        meter.print(&print::activity(&changes.borrow()));
         }
+                    }
+                }
     };
-    let text = if quiet { print::line(&report) } else { print::report(&report) };
+    drop(meter);
+    let text = if quiet {
+        print::line(&report) + &print::findings(&report)
+    } else {
+        print::report(&report)
+    };
     // A closed output is not an error: the cluster is already rolled back.
     let _ = output::print(&text);
     report

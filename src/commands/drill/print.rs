@@ -1,5 +1,6 @@
 //! Drills, their progress and their reports as text.
 
+use protocol::clients::Mistake;
 use std::io::Write as _;
 
 use drills::{Drill, Report, report};
@@ -46,7 +47,9 @@ pub fn list(drills: &[Drill]) -> String {
             drill.title.clone(),
         ]
     }));
-    text::table(&rows) + "\netcd-tui drill run ID runs one on a cluster of its own.\n"
+    text::table(&rows)
+        + "\netcd-tui drill run ID runs one on a cluster of its own.\n\
+     etcd-tui drill run --suite client -- ./my-service {endpoints} tests your own program.\n"
 }
 
 /// The output of `drill show`.
@@ -146,6 +149,39 @@ pub fn line(report: &Report) -> String {
     format!("{:<8} {:<24} {seconds:5.1}s  {}\n", report.verdict.as_str(), report.drill, report.why)
 }
 
+/// What a drill does now, for a line that is replaced.
+pub fn activity(progress: &DrillProgress) -> String {
+    let step = progress.steps.iter().find(|step| step.state == StepState::Running);
+    let other = if progress.phase == DrillPhase::Preflight { "starting" } else { "" };
+    text::fit(
+        &format!("…        {:<24} {}", progress.id, step.map_or(other, |step| &step.text)),
+        78,
+    )
+}
+
+/// What follows the line of a drill whose program has a bug, or a risk.
+pub fn findings(report: &Report) -> String {
+    let Some(program) = &report.program else { return String::new() };
+    let text = program.text();
+    // The first finding is the reason in the line above.
+    let lines = text.lines().skip(usize::from(!program.findings.is_empty()));
+    let again = (report.verdict == Verdict::Fail).then(|| format!("  again: {}", report.repeat));
+    let indented =
+        |line: &str| format!("{}{line}\n", if line.starts_with(' ') { "" } else { "  " });
+    lines.chain(again.as_deref()).map(indented).collect()
+}
+
+/// The advice of all drills about the user's program, each once. Storms are findings.
+pub fn advice(reports: &[Report]) -> String {
+    let programs: Vec<_> = reports.iter().filter_map(|report| report.program.as_ref()).collect();
+    let mut all: Vec<_> = programs.iter().flat_map(|program| &program.advice).collect();
+    // The drills that fail a member show better whether it can change to another.
+    all.retain(|it| !matches!(it.mistake, Mistake::RetriesWithoutPause | Mistake::OneEndpoint));
+    all.sort_by_key(|it| it.mistake);
+    all.dedup_by_key(|it| it.mistake);
+    all.iter().map(|it| format!("advice: {} {}\n", it.seen, it.fix)).collect()
+}
+
 /// The report: expectations, violations, verdict.
 pub fn report(report: &Report) -> String {
     let mut rows = vec![["", "WHAT", "EXPECTED", "OBSERVED"].map(str::to_owned).to_vec()];
@@ -160,8 +196,9 @@ pub fn report(report: &Report) -> String {
         .map(|it| format!("application {}: {}\n  {}\n", it.application, it.verdict(), it.counts()));
     let violations: String =
         report.consistency.violations.iter().map(|it| format!("{it}\n")).collect();
+    let program = report.program.as_ref().map(|it| it.text()).unwrap_or_default();
     format!(
-        "{table}{}{violations}{}: {}\nrollback: {}\nagain: {}\n",
+        "{table}{}{program}{violations}{}: {}\nrollback: {}\nagain: {}\n",
         application.unwrap_or_default(),
         report.verdict.as_str(),
         report.why,

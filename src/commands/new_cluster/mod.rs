@@ -24,7 +24,7 @@ use super::{
 use crate::{etcd_flags, output};
 use file::ClusterFile;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct NewCluster {
     /// Number of nodes of a new cluster, 1 to 9 [default: 3]
     #[arg(short, long, value_name = "N", allow_negative_numbers = true)]
@@ -38,6 +38,17 @@ pub struct NewCluster {
     /// Start a new cluster with the keys of a file, in any format that import reads
     #[arg(long, value_name = "FILE")]
     pub seed: Option<PathBuf>,
+    #[command(flatten)]
+    pub like: LikeProduction,
+    #[command(flatten)]
+    pub engine: EngineArguments,
+    #[command(flatten)]
+    pub settings: SettingsArguments,
+}
+
+/// The options that drills have too.
+#[derive(Clone, Debug, Default, PartialEq, Args)]
+pub struct LikeProduction {
     /// Serve clients with TLS and require their certificates, from an authority of the cluster
     #[arg(long)]
     pub tls: bool,
@@ -59,10 +70,6 @@ pub struct NewCluster {
     /// File with these options [default: etcd-tui.toml, if the current directory has one]
     #[arg(long, value_name = "FILE")]
     pub file: Option<PathBuf>,
-    #[command(flatten)]
-    pub engine: EngineArguments,
-    #[command(flatten)]
-    pub settings: SettingsArguments,
 }
 
 /// A cluster that is asked for, and what it begins with.
@@ -70,15 +77,30 @@ pub struct NewCluster {
 pub struct Order {
     pub request: UpRequest,
     snapshot: Option<PathBuf>,
-    keys: Option<PathBuf>,
-    users: Vec<NewUser>,
+    pub keys: Option<PathBuf>,
+    pub users: Vec<NewUser>,
+}
+
+impl LikeProduction {
+    /// The arguments that give these options.
+    pub fn arguments(&self) -> Vec<String> {
+        let switches = [("--tls", self.tls), ("--proxy", self.proxy)];
+        let mut words: Vec<String> =
+            switches.iter().filter(|it| it.1).map(|it| it.0.to_owned()).collect();
+        words.extend(self.client_host.map(|host| format!("--client-host={host}")));
+        words.extend(self.add_user.iter().map(|user| format!("--add-user={user}")));
+        words.extend(self.grant.iter().map(|grant| format!("--grant={grant}")));
+        words.extend(self.node_flag.iter().map(|flag| format!("--node-flag={flag}")));
+        words.extend(self.file.as_ref().map(|file| format!("--file={}", file.display())));
+        words
+    }
 }
 
 impl NewCluster {
     /// The checked options. Those of the command line come before those of the file.
     pub fn order(&self, name: &str) -> Result<Order, PlaygroundError> {
-        let file = ClusterFile::load(self.file.as_deref())?;
-        if file.is_some() && self.file.is_none() {
+        let file = ClusterFile::load(self.like.file.as_deref())?;
+        if file.is_some() && self.like.file.is_none() {
             output::print_error(&format!("etcd-tui: with the options of {}", file::NAME));
         }
         let file = file.unwrap_or_default();
@@ -97,11 +119,11 @@ impl NewCluster {
             base_port: self.base_port,
             settings,
             engine,
-            flags: [file.node_flags, self.node_flag.clone()].concat(),
+            flags: [file.node_flags, self.like.node_flag.clone()].concat(),
             access: Access {
-                tls: self.tls || file.tls,
-                proxy: self.proxy || file.proxy,
-                host: self.client_host.or(file.client_host),
+                tls: self.like.tls || file.tls,
+                proxy: self.like.proxy || file.proxy,
+                host: self.like.client_host.or(file.client_host),
                 user: users.first().map(|user| format!("{}:{}", user.name, user.password)),
             },
             ..UpRequest::default()
@@ -116,11 +138,11 @@ impl NewCluster {
             let (name, password) = text.split_once(':').unwrap_or((text, ""));
             NewUser { name: name.to_owned(), password: password.to_owned(), ..NewUser::default() }
         };
-        let mut users = match self.add_user.is_empty() {
+        let mut users = match self.like.add_user.is_empty() {
             true => of_file,
-            false => self.add_user.iter().map(typed).collect(),
+            false => self.like.add_user.iter().map(typed).collect(),
         };
-        for grant in &self.grant {
+        for grant in &self.like.grant {
             let wrong = |why: &str| PlaygroundError::Usage(format!("--grant {grant:?}: {why}"));
             let [name, right, prefix] = grant.splitn(3, ':').collect::<Vec<_>>()[..] else {
                 return Err(wrong("write it as in app:read:/config/"));

@@ -6,15 +6,18 @@
 //! # Invariant
 //! The text of an action parses to the same action.
 
+use crate::program::is_instance;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use protocol::call_fault::CallRule;
 use protocol::{LinkFault, NodeAction, NodeFault};
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::condition::Condition;
+use super::program::ProgramAction;
 use super::recovery::RecoveryAction;
 use crate::applications::run::ClientAction;
 
@@ -106,7 +109,7 @@ pub enum Action {
     Compact,
     Defragment,
     Disarm,
-    /// Sets the fault of every link from some nodes to others.
+    /// Sets the fault of every link from some nodes to others, and back if `from` ends in `<`.
     Link {
         from: String,
         to: String,
@@ -135,6 +138,11 @@ pub enum Action {
         action: ClientAction,
         clients: String,
     },
+    /// A fault of the calls of the user's program.
+    CallFault(CallRule),
+    Program(ProgramAction),
+    /// Runs a line of `sh`.
+    Run(String),
     /// Selects nodes for later steps.
     Pick(String),
     Wait(Span),
@@ -152,7 +160,9 @@ const WORDS: &str = "kill|stop|start|restart|pause|resume|wipe NODES, replace NO
                      put KEY VALUE, delete-all, compact, defragment, disarm, link A>B FAULT, \
                      partition A|B, isolate NODES, bridge A B via C, heal, fault NODES FAULT, backup, \
                      restore [bump N], bootstrap NODES new|existing TOKEN, \
-                     client pause|resume|crash|start CLIENTS, pick NODES, wait TIME, say TEXT, \
+                     client pause|resume|crash|start CLIENTS, client FAULT [OPTIONS], \
+                     need leases|watches|writes|login|leadership, touch, lose-answers, take-over, \
+                     run COMMAND, pick NODES, wait TIME, say TEXT, \
                      await CONDITION within TIME, check CONDITION";
 
 impl Action {
@@ -160,7 +170,29 @@ impl Action {
     pub fn is_fault(&self) -> bool {
         !matches!(
             self,
-            Self::Pick(_) | Self::Wait(_) | Self::Say(_) | Self::Await { .. } | Self::Check(_)
+            Self::Pick(_)
+                | Self::Wait(_)
+                | Self::Say(_)
+                | Self::Await { .. }
+                | Self::Check(_)
+                | Self::Run(_)
+                | Self::Program(ProgramAction::Need(_) | ProgramAction::Touch)
+        )
+    }
+
+    /// Whether it has a meaning only with the user's program.
+    pub fn needs_program(&self) -> bool {
+        matches!(self, Self::CallFault(_) | Self::Program(_))
+            || self.judges_program()
+            || self.selectors().iter().any(|it| *it == "program" || it.split(',').any(is_instance))
+    }
+
+    /// Whether it is a condition about the user's program.
+    pub fn judges_program(&self) -> bool {
+        matches!(
+            self,
+            Self::Check(Condition::Program(_))
+                | Self::Await { condition: Condition::Program(_), .. }
         )
     }
 
@@ -196,7 +228,8 @@ impl Action {
     /// All its selectors, so that they are checked when the file is read.
     pub fn selectors(&self) -> Vec<&str> {
         match self {
-            Self::Link { from, to, .. } => vec![from, to],
+            Self::Link { from, to, .. } => vec![from.trim_end_matches('<'), to],
+            Self::CallFault(rule) => rule.at.as_deref().into_iter().collect(),
             Self::Partition { left, right } => vec![left, right],
             Self::Bridge { one, other, via } => vec![one, other, via],
             Self::Await { condition, .. } | Self::Check(condition) => {
@@ -230,11 +263,14 @@ impl FromStr for Action {
         if let Some(recovery) = RecoveryAction::parse(word, rest) {
             return recovery.map(Self::Recovery);
         }
+        if let Some(action) = ProgramAction::parse(text) {
+            return Ok(Self::Program(action));
+        }
         let bare = |action: Self| if rest.is_empty() { Ok(action) } else { Err(unknown()) };
         match word {
             "pick" => Ok(Self::Pick(needs("nodes")?)),
-            "client" => client(rest)
-                .ok_or_else(|| format!("{text:?}: write it as in `client pause holder`")),
+            "client" => client(rest, text),
+            "run" => Ok(Self::Run(needs("a command")?)),
             "replace" => Ok(Self::Replace(needs("nodes")?)),
             "grow" => Ok(Self::Grow(number()?)),
             "shrink" => Ok(Self::Shrink(number()?)),
@@ -307,11 +343,19 @@ fn broken(word: &str, rest: &str, text: &str) -> Result<Action, String> {
     }
 }
 
-/// Parses a step about clients of the application.
-fn client(rest: &str) -> Option<Action> {
-    let (word, clients) = rest.split_once(' ')?;
-    let (_, action) = ClientAction::ALL.into_iter().find(|(known, _)| *known == word)?;
-    Some(Action::Client { action, clients: clients.trim().into() })
+/// Parses a step about clients, or a fault of their calls.
+fn client(rest: &str, text: &str) -> Result<Action, String> {
+    let (word, clients) = rest.split_once(' ').unwrap_or((rest, ""));
+    match ClientAction::ALL.into_iter().find(|(known, _)| *known == word) {
+        Some(_) if clients.is_empty() => {
+            Err(format!("{text:?}: write it as in `client pause holder`"))
+        }
+        Some((_, action)) => Ok(Action::Client { action, clients: clients.trim().into() }),
+        None => rest
+            .parse()
+            .map(Action::CallFault)
+            .map_err(|why| format!("{why}; or write it as in `client pause holder`")),
+    }
 }
 
 fn fill(rest: &str) -> Option<Action> {
@@ -361,6 +405,9 @@ impl fmt::Display for Action {
             Self::Recovery(recovery) => recovery.fmt(f),
             Self::Fault { nodes, fault } => write!(f, "fault {nodes} {fault}"),
             Self::Client { action, clients } => write!(f, "client {} {clients}", action.as_str()),
+            Self::CallFault(rule) => write!(f, "client {rule}"),
+            Self::Program(action) => action.fmt(f),
+            Self::Run(line) => write!(f, "run {line}"),
             Self::Wait(span) => write!(f, "wait {span}"),
             Self::Say(text) => write!(f, "say {text}"),
             Self::Await { condition, within } => write!(f, "await {condition} within {within}"),

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use super::program::Conduct;
 use super::recovery::IdentityCondition;
 
 /// A request that a check makes once.
@@ -66,6 +67,7 @@ pub enum Condition {
         text: String,
     },
     Identity(IdentityCondition),
+    Program(Conduct),
     /// A counter of the application has this value, or at least.
     Application {
         fact: String,
@@ -79,7 +81,8 @@ const CONDITIONS: &str = "healthy, health WORD, leader, leader other than NODES,
                           alarm NAME, no alarm, put|get|serializable-get works|fails [at NODES], \
                           value KEY VALUE, no value KEY, caught-up NODES, logged NODES TEXT, \
                           cluster-id|member-id same|other [at NODES], revision back|onward, \
-                          application FACT [at-least] N";
+                          application FACT [at-least] N, program has-keys|has-changes|has-listed|\
+                          watches|calls|writes-once|stops-leading|is-calm";
 
 const STATES: [&str; 7] =
     ["starting", "running", "paused", "stopping", "stopped", "exited", "removed"];
@@ -118,6 +121,7 @@ impl FromStr for Condition {
             ["logged", nodes, text @ ..] if !text.is_empty() => {
                 Self::Logged { nodes: (*nodes).into(), text: text.join(" ") }
             }
+            ["program", word] => Self::Program(Conduct::parse(word).ok_or_else(unknown)?),
             ["application", fact, rest @ ..] => {
                 let (at_least, count) = match rest {
                     [count] => (false, count),
@@ -178,6 +182,7 @@ impl fmt::Display for Condition {
             Self::CaughtUp(nodes) => write!(f, "caught-up {nodes}"),
             Self::Logged { nodes, text } => write!(f, "logged {nodes} {text}"),
             Self::Identity(identity) => identity.fmt(f),
+            Self::Program(conduct) => conduct.fmt(f),
             Self::Application { fact, at_least, count } => {
                 write!(f, "application {fact} {}{count}", either(*at_least, "at-least ", ""))
             }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 pub mod action;
 pub mod condition;
+pub mod program;
 pub mod recovery;
 
 use crate::applications::counter_names;
@@ -57,6 +58,12 @@ pub struct Drill {
     /// An application that uses the cluster in addition to the load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application: Option<ApplicationKind>,
+    /// Whether it judges the user's program, and is skipped without one.
+    #[serde(default)]
+    pub program: bool,
+    /// Whether `put` and `value` mean the key as it is written, and not below the drill's prefix.
+    #[serde(default)]
+    pub real_keys: bool,
     #[serde(rename = "step")]
     pub steps: Vec<Step>,
     #[serde(default, rename = "expect")]
@@ -92,13 +99,15 @@ pub struct Requires {
 #[serde(deny_unknown_fields, default)]
 pub struct ClusterNeeds {
     pub nodes: usize,
+    /// Whether it has authentication, also if the command line adds no user.
+    pub login: bool,
     /// Flags of all nodes.
     pub settings: Settings,
 }
 
 impl Default for ClusterNeeds {
     fn default() -> Self {
-        Self { nodes: 3, settings: Settings::default() }
+        Self { nodes: 3, login: false, settings: Settings::default() }
     }
 }
 
@@ -148,6 +157,9 @@ pub struct Step {
     /// The step must be refused, with this text in the error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
+    /// The step is left out if it is refused, or does not apply to the program.
+    #[serde(default)]
+    pub optional: bool,
     /// The expectation about this step, for the table.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub says: Option<String>,
@@ -274,7 +286,10 @@ impl Drill {
         let mut names = BTreeSet::new();
         for step in &self.steps {
             let text = step.action.to_string();
-            check_names(&text, &aliases)?;
+            // Braces have a meaning in the shell.
+            if !matches!(step.action, Action::Run(_)) {
+                check_names(&text, &aliases)?;
+            }
             for nodes in step.action.selectors() {
                 check_selector(nodes)?;
                 self.check_nodes(nodes)?;
@@ -327,14 +342,30 @@ impl Drill {
     /// Checks that a step about the application has one, with the named counter.
     fn check_application(&self, action: &Action) -> Result<(), (String, String)> {
         let text = action.to_string();
+        if action.needs_program() && !self.program {
+            let reason =
+                format!("`{text}` is about the user's program: add `program = true` at the top");
+            return Err((text, reason));
+        }
+        if action.needs_program()
+            && matches!(action, Action::Act { nodes, .. } if nodes != "program")
+        {
+            return Err((
+                text.clone(),
+                format!("`{text}` is for nodes: write it as in `client crash a`"),
+            ));
+        }
         let fact = match action {
+            Action::Client { .. } if self.program => return Ok(()),
             Action::Client { .. } => None,
             Action::Check(Condition::Application { fact, .. })
             | Action::Await { condition: Condition::Application { fact, .. }, .. } => Some(fact),
             _ => return Ok(()),
         };
         let Some(kind) = self.application else {
-            let reason = format!("`{text}` needs an application, as in `application = \"lock\"`");
+            let reason = format!(
+                "`{text}` needs an application, as in `application = \"lock\"`, or `program = true`"
+            );
             return Err((text, reason));
         };
         match fact.filter(|fact| !counter_names(kind).contains(&fact.as_str())) {
@@ -403,7 +434,8 @@ fn check_selector(text: &str) -> Result<(), (String, String)> {
         }
     }
     let list = known.strip_prefix("not ").unwrap_or(&known);
-    if matches!(list, "random" | "rest") || list.starts_with("client:") {
+    let is_program = list == "program" || list.split(',').all(crate::program::is_instance);
+    if matches!(list, "random" | "rest") || list.starts_with("client:") || is_program {
         return Ok(());
     }
     let parsed = list.parse::<protocol::selector::Selector>();

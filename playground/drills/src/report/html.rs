@@ -47,6 +47,9 @@ fn page(out: &mut String, report: &Report) -> std::fmt::Result {
         report.seed,
         html(&report.repeat)
     )?;
+    if let Some(program) = &report.program {
+        writeln!(out, "<h2>The program</h2><pre>{}</pre>", html(&program.whole_text()))?;
+    }
     rows(out, report)?;
     chart::write(out, report)?;
     series(out, report)?;

@@ -39,7 +39,10 @@ fn suite(out: &mut String, report: &Report) -> std::fmt::Result {
         Verdict::Pass => {}
         Verdict::Skipped => writeln!(out, "    <skipped message=\"{why}\"/>")?,
         verdict => {
-            let violations = html(&report.consistency.violations.join("\n"));
+            let violations = html(
+                &(report.consistency.violations.join("\n")
+                    + &report.program.as_ref().map(|it| it.text()).unwrap_or_default()),
+            );
             let word = verdict.as_str();
             writeln!(out, "    <failure message=\"{word}: {why}\">{violations}</failure>")?;
         }

@@ -39,6 +39,9 @@ fn write_all(out: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(out, "| duration | {:.1} s |", report.duration_ms as f64 / 1000.0)?;
     writeln!(out, "| repeat | {} |\n", markdown_code(&report.repeat))?;
     writeln!(out, "**Hypothesis.** {}\n", markdown_prose(&report.hypothesis))?;
+    if let Some(program) = &report.program {
+        writeln!(out, "## The program\n\n{}\n", markdown_block(&program.whole_text()))?;
+    }
     table(out, report)?;
     availability(out, report)?;
     steps(out, report)?;

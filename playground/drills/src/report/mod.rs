@@ -9,6 +9,7 @@ pub mod html;
 pub mod junit;
 pub mod markdown;
 pub mod overview;
+pub mod program;
 
 use protocol::application::ApplicationReport;
 use protocol::drill::{DrillOutcome, Verdict};
@@ -54,6 +55,9 @@ pub struct Report {
     /// The application that used the cluster in addition to the load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application: Option<ApplicationReport>,
+    /// The user's program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<program::ProgramReport>,
     pub members_before: Vec<String>,
     pub members_after: Vec<String>,
     /// Result of the rollback.
@@ -79,6 +83,13 @@ pub struct Row {
 }
 
 impl Row {
+/// The row of a check, whose observation is the `Ok` or the `Err`.
+pub fn of(what: &str, expected: &str, observed: Result<String, String>) -> Self {
+let (ok, (Ok(observed) | Err(observed))) = (observed.is_ok(), observed);
+Self { what: what.to_owned(), expected: expected.to_owned(), observed, ok, undecided: None, outage_ms: None }
+}
+
+
     /// Whether it proves that the expectation was not met.
     pub fn failed(&self) -> bool {
         !self.ok && self.undecided.is_none()

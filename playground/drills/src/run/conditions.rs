@@ -158,7 +158,7 @@ async fn probed(
             let answer = async {
                 match probe {
                     Probe::Put => {
-                        member_api::put(channel, "probe", b"x".to_vec(), timeout).await.map(drop)
+                        member_api::put(channel, &key, b"x".to_vec(), timeout).await.map(drop)
                     }
                     Probe::Get => member_api::get(channel, &key, false, timeout).await.map(drop),
                     Probe::SerializableGet => {
@@ -207,8 +207,8 @@ async fn valued(
     let whole = format!("{}{key}", context.key_prefix);
     let value = member_api::get(channel, &whole, false, Duration::from_secs(5)).await?;
     let text = match &value {
-        Some(value) => format!("{key} is {value:?}"),
-        None => format!("{key} does not exist"),
+        Some(value) => format!("{whole} is {value:?}"),
+        None => format!("{whole} does not exist"),
     };
     says(value.as_ref() == wanted, text)
 }

@@ -2,6 +2,7 @@
 //! beginning, and the nodes that steps have named. No lock is held across an await.
 
 use super::Supervisor;
+use crate::program::{Program, Shell};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -38,7 +39,7 @@ pub struct Context {
     pub clock: Clock,
     /// Time limit of a request.
     pub timeout: Duration,
-    /// What precedes the keys that conditions name.
+    /// What precedes the keys that steps and conditions name.
     pub key_prefix: &'static str,
     pub beginning: InitialState,
     /// The nodes behind the names that steps have assigned.
@@ -47,6 +48,9 @@ pub struct Context {
     pub revision: Mutex<i64>,
     /// The application that uses the cluster in addition to the load.
     pub uses: OnceLock<Application>,
+    pub program: OnceLock<Arc<Program>>,
+    /// `None` on a remote cluster.
+    pub shell: Option<Shell>,
     targets: Mutex<BTreeMap<String, Target>>,
     random: Mutex<StdRng>,
 }
@@ -68,7 +72,7 @@ impl Context {
         Self {
             clock: Clock::start(),
             timeout: drill.workload.timeout.0,
-            key_prefix: super::member_api::PREFIX,
+            key_prefix: if drill.real_keys { "" } else { super::member_api::PREFIX },
             beginning,
             random: Mutex::new(StdRng::seed_from_u64(seed)),
             ..Self::without_drill(client)
@@ -86,6 +90,8 @@ impl Context {
             aliases: Mutex::default(),
             revision: Mutex::default(),
             uses: OnceLock::new(),
+            program: OnceLock::new(),
+            shell: None,
             targets: Mutex::default(),
             random: Mutex::new(StdRng::seed_from_u64(0)),
         }
@@ -137,6 +143,15 @@ impl Context {
             let selector = Selector::parse_for(text, &view.nodes).map_err(|error| error.0)?;
             selector.resolve(view, eligible).map_err(|refusal| refusal.text)
         };
+        if text == "program" {
+            let member = self.program.get().and_then(|program| program.member());
+            return member
+                .map(|it| vec![it])
+                .ok_or_else(|| "the program has called no member".into());
+        }
+        if text.split(',').all(|name| view.clients.iter().flatten().any(|it| it == name)) {
+            return Ok(text.split(',').map(str::to_owned).collect());
+        }
         if text == "random" {
             let running = |node: &&NodeView| node.state == NodeState::Running;
             let nodes: Vec<&NodeView> = view.nodes.iter().filter(running).collect();

@@ -45,7 +45,39 @@ pub async fn report(state: &RunState, machine: &DrillMachine, started: Instant) 
     let (verdict, why) =
         judge::verdict(&state.drill, machine, &report.table, &report.consistency, application);
     (report.verdict, report.why) = (verdict, why);
+    judge_program(&mut report, state, machine);
     report
+}
+
+/// A bug of the user's program fails the drill, and is its reason.
+fn judge_program(report: &mut Report, state: &RunState, machine: &DrillMachine) {
+    let Some(program) = &report.program else { return };
+    match (program.findings.first(), report.verdict) {
+        (_, Verdict::Unsafe) => {}
+        (Some(finding), _) if machine.ended != Ended::Interrupted => {
+            (report.verdict, report.why) =
+                (Verdict::Fail, format!("{}: {}", finding.bug.name(), finding.what));
+        }
+        (None, Verdict::Pass) if state.drill.program => {
+            let about_program = |(index, _): &(usize, &StepReport)| {
+                state.drill.steps[*index].action.judges_program()
+            };
+            let steps: Vec<_> = report.steps.iter().enumerate().filter(about_program).collect();
+            let left_out = state.left_out.lock();
+            let judged = steps.iter().filter(|(index, _)| !left_out.contains(index));
+            match judged.map(|(_, step)| step.said.as_str()).collect::<Vec<_>>().join("; ") {
+                _ if steps.is_empty() => {}
+                said if said.is_empty() => {
+                    (report.verdict, report.why) = (
+                        Verdict::Skipped,
+                        "the program has no watch, no leased key and no regular calls".to_owned(),
+                    )
+                }
+                said => report.why = said,
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Deletes the temporary cluster.
@@ -70,6 +102,9 @@ fn head(state: &RunState, machine: &DrillMachine, duration_ms: u64) -> Report {
         }
     };
     let used = options.application.map(|kind| format!(" --application {kind}"));
+    let extras =
+        options.extras.arguments.iter().map(|word| format!(" {}", text::shell::quote(word)));
+    let used: String = used.into_iter().chain(extras).collect();
     let unix = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |it| it.as_secs());
     Report {
         schema_version: SCHEMA_VERSION,
@@ -93,7 +128,7 @@ fn head(state: &RunState, machine: &DrillMachine, duration_ms: u64) -> Report {
             "etcd-tui drill run {} --seed {}{on}{}",
             text::shell::quote(drill.file.as_ref().unwrap_or(&drill.id)),
             options.seed,
-            used.unwrap_or_default()
+            used
         ),
         table: Vec::new(),
         steps: Vec::new(),
@@ -101,6 +136,7 @@ fn head(state: &RunState, machine: &DrillMachine, duration_ms: u64) -> Report {
         leader: Vec::new(),
         consistency: Consistency::default(),
         application: state.application.lock().take(),
+        program: state.program.lock().take(),
         members_before: Vec::new(),
         members_after: state.members_after.lock().clone(),
         rollback: match &machine.rollback {
@@ -146,6 +182,15 @@ fn fill(
     drop(seen);
     let Some(Recording { history, timeline }) = recording else { return };
     let aliases = load.context.aliases.lock().clone();
+    // The steps after the one that the program has failed, and those left out, say nothing about it.
+    let mut drill = state.drill.clone();
+    for (index, step) in drill.steps.iter_mut().enumerate() {
+        if (drill.program && index >= machine.records.len())
+            || state.left_out.lock().contains(&index)
+        {
+            step.says = None;
+        }
+    }
     let lost = load.context.clock.lost_time(load.origin.into_std());
     let circumstances = doubts::Circumstances {
         drill: &state.drill,
@@ -158,7 +203,7 @@ fn fill(
     };
     let evidence = Evidence {
         doubts: &circumstances.doubts(),
-        drill: &state.drill,
+        drill: &drill,
         machine,
         aliases: &aliases,
         members: &load.members,
@@ -167,6 +212,10 @@ fn fill(
     };
     report.table = evidence.table();
     report.table.extend(undecided_end(report, machine, &lost, load.monitor.now()));
+    if matches!(machine.ended, Ended::Skipped(_)) {
+        report.table.clear();
+    }
+    report.table.append(&mut state.rows.lock());
     for row in &mut report.table {
         row.what = load.context.substitute(&row.what);
     }

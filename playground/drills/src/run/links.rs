@@ -20,9 +20,19 @@ pub async fn set(context: &Context, view: &ClusterView, action: &Action) -> Resu
             cut(context, &left, &right).await
         }
         Action::Link { from, to, fault } => {
-            let (from, to) = sides(context, view, from, to)?;
-            let request = Request::Link { from: from.join(","), to: to.join(","), fault: *fault };
-            requested(context, request).await
+            let (one, other) = sides(context, view, from.trim_end_matches('<'), to)?;
+            let link = |from: &[String], to: &[String]| {
+                requested(
+                    context,
+                    Request::Link { from: from.join(","), to: to.join(","), fault: *fault },
+                )
+            };
+            let said = link(&one, &other).await?;
+            if from.ends_with('<') {
+                Ok(format!("{said}; {}", link(&other, &one).await?))
+            } else {
+                Ok(said)
+            }
         }
         Action::Bridge { one, other, via } => {
             let side = |text: &String| context.substitute(text);

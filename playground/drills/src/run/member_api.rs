@@ -29,18 +29,15 @@ async fn ask<T>(
     client::in_time(timeout, call).await
 }
 
-/// Puts one key.
+/// Puts one key, which gets no prefix here.
 pub async fn put(
     channel: Wire,
     key: &str,
     value: Vec<u8>,
     timeout: Duration,
 ) -> Result<i64, Failure> {
-    let request = pb::PutRequest {
-        key: format!("{PREFIX}{key}").into(),
-        value: value.into(),
-        ..Default::default()
-    };
+    let request =
+        pb::PutRequest { key: key.to_owned().into(), value: value.into(), ..Default::default() };
     let answer = ask(KvClient::new(channel).put(request), timeout).await?;
     Ok(answer.header.map_or(0, |header| header.revision))
 }

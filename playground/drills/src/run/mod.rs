@@ -28,11 +28,13 @@ mod links;
 mod member_api;
 mod observer;
 mod perform;
+mod program;
 mod progress;
 mod reports;
 pub mod rollback;
 pub mod run_lock;
 mod supervisor;
+mod temporary;
 pub mod wait;
 
 use context::Context;
@@ -40,12 +42,14 @@ use member_api::DRILL_PREFIX;
 use observer::Observations;
 use run_lock::RunRecord;
 pub use supervisor::Supervisor;
+pub use temporary::{Extras, Fill};
 
 use crate::applications::Application;
 use crate::applications::run::Setup;
 use crate::format::Drill;
 use crate::placement;
-use crate::report::Report;
+use crate::program::Shell;
+use crate::report::{Report, Row, program::ProgramReport};
 use crate::state_machine::{CannotRun, DrillEffect, DrillEvent, DrillMachine, Ended, StepOutcome};
 use crate::workload::{self, Monitor, Recording, Target, Timeline, Workload};
 
@@ -72,6 +76,7 @@ pub struct RunOptions {
     pub application: Option<ApplicationKind>,
     /// Client URLs of proxies in front of nodes, by node.
     pub detours: BTreeMap<String, String>,
+    pub extras: Extras,
 }
 
 /// The state of one run.
@@ -83,6 +88,11 @@ pub(super) struct RunState {
     pub recording: Mutex<Option<Recording>>,
     /// The final report of the application.
     pub application: Mutex<Option<ApplicationReport>>,
+    pub program: Mutex<Option<ProgramReport>>,
+    /// What was checked after the rollback.
+    pub rows: Mutex<Vec<Row>>,
+    /// The optional steps that did not apply.
+    pub left_out: Mutex<Vec<usize>>,
     pub members_after: Mutex<Vec<String>>,
     pub mark: Mutex<Option<run_lock::RunLock>>,
 }
@@ -119,7 +129,7 @@ pub async fn run(
     watchers: &watch::Sender<DrillProgress>,
 ) -> Report {
     let started = Instant::now();
-    let cluster = options.cluster.clone().unwrap_or_else(|| temporary_name(&drill));
+    let cluster = options.cluster.clone().unwrap_or_else(|| temporary::name(&drill));
     let state = Arc::new(RunState {
         options,
         drill: drill.clone(),
@@ -127,6 +137,9 @@ pub async fn run(
         load: Mutex::default(),
         recording: Mutex::default(),
         application: Mutex::default(),
+        program: Mutex::default(),
+        rows: Mutex::default(),
+        left_out: Mutex::default(),
         members_after: Mutex::default(),
         mark: Mutex::default(),
     });
@@ -160,12 +173,6 @@ pub async fn run(
         watchers.send_replace(progress::progress(&state, &machine));
     }
     finish::report(&state, &machine, started).await
-}
-
-/// A unique name for the temporary cluster.
-fn temporary_name(drill: &Drill) -> String {
-    let short: String = drill.id.chars().take(20).collect();
-    format!("drill-{}-{:08x}", short.trim_end_matches('-'), rand::random::<u32>())
 }
 
 /// The event that ends the current effect; pending forever if there is none.
@@ -211,12 +218,26 @@ fn begin(
         }),
         DrillEffect::Perform(step) => Box::pin(async move {
             let context = state.load.lock().as_ref().map(|load| load.context.clone());
-            let outcome = match (context, state.drill.steps.get(step)) {
-                (Some(context), Some(step)) => perform::step(&context, step).await,
+            match (context, state.drill.steps.get(step)) {
+                (Some(context), Some(it)) => match program::step(&context, it).await {
+                    DrillEvent::Answered(StepOutcome { ok: false, said })
+                    | DrillEvent::Concluded(_, Ended::Skipped(said))
+                        if it.optional =>
+                    {
+                        state.left_out.lock().push(step);
+                        DrillEvent::Answered(StepOutcome {
+                            ok: true,
+                            said: format!("left out: {said}"),
+                        })
+                    }
+                    event => event,
+                },
                 // The state machine requests only existing steps, after the cluster is ready.
-                _ => StepOutcome { ok: false, said: "there is no such step".into() },
-            };
-            DrillEvent::Answered(outcome)
+                _ => DrillEvent::Answered(StepOutcome {
+                    ok: false,
+                    said: "there is no such step".into(),
+                }),
+            }
         }),
         DrillEffect::RollBack => {
             Box::pin(async move { DrillEvent::RolledBack(roll_back(&state).await) })
@@ -224,7 +245,12 @@ fn begin(
         DrillEffect::Settle => {
             let completed = machine.ended == Ended::Completed;
             Box::pin(async move {
-                let settled = settle(&state, completed).await;
+                let context = state.load.lock().as_ref().map(|load| load.context.clone());
+                let judged = match context {
+                    Some(context) => program::settle(&state, &context, completed).await,
+                    None => Ok(()),
+                };
+                let settled = judged.and(settle(&state, completed).await);
                 DrillEvent::Settled(settled.and(delete_traces(&state).await))
             })
         }
@@ -250,7 +276,7 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
     run_lock::check(&options.home, &state.cluster).map_err(broken)?;
     if temporary {
         *state.mark.lock() = Some(run_lock::set(&options.home, &mark).map_err(broken)?);
-        create(state).await.map_err(broken)?;
+        temporary::create(options, drill, &state.cluster).await.map_err(broken)?;
     }
     let client: Arc<dyn Supervisor> = match options.remote.clone() {
         Some(remote) => remote,
@@ -263,7 +289,12 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         *state.mark.lock() = Some(run_lock::set(&options.home, &mark).map_err(broken)?);
     }
 
-    let context = Arc::new(Context::new(client.clone(), drill, &view, options.seed));
+    let mut context = Context::new(client.clone(), drill, &view, options.seed);
+    let (own, home, cluster) =
+        (options.program.clone(), options.home.clone(), state.cluster.clone());
+    context.shell = options.remote.is_none().then_some(Shell { own, home, cluster });
+    let context = Arc::new(context);
+    program::start(state, &context).await?;
     let targets = targets(&context, options, &view).map_err(CannotRun::Broken)?;
     let load = workload::WorkloadOptions {
         prefix: format!("{DRILL_PREFIX}load/{:x}/", rand::random::<u32>()),
@@ -296,25 +327,6 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         engine: (view.engine.clone(), version_of(&view, &options.version)),
         context,
     })
-}
-
-/// Starts the temporary cluster.
-async fn create(state: &RunState) -> Result<(), PlaygroundError> {
-    let (options, cluster) = (&state.options, &state.drill.cluster);
-    let request = UpRequest {
-        name: state.cluster.clone(),
-        nodes: Some(cluster.nodes),
-        ephemeral: true,
-        tied: true,
-        settings: match state.drill.application.or(options.application) {
-            Some(_) => cluster.settings.for_applications(),
-            None => cluster.settings,
-        },
-        engine: options.engine.clone(),
-        ..UpRequest::default()
-    };
-    let up = launch::up(&options.home, &request, &options.program, None).await?;
-    launch::wait_ready(&up.client).await.map(drop)
 }
 
 /// The targets of the load: the nodes, or proxies in front of them.
@@ -352,9 +364,13 @@ fn skipped(drill: &Drill, view: &ClusterView, temporary: bool) -> Option<String>
     placement::unsupported(drill, view).or_else(elsewhere)
 }
 
-/// Checks that the requested application does not replace that of the drill.
+/// Checks that the requested application does not replace that of the drill, and that a drill for
+/// a program has one.
 fn one_application(drill: &Drill, options: &RunOptions) -> Result<(), CannotRun> {
     match (drill.application, options.application) {
+        _ if drill.program && options.extras.user_program.is_none() => {
+            Err(CannotRun::Skipped("it judges your program: name that after --".to_owned()))
+        }
         (Some(own), Some(wanted)) if own != wanted => {
             Err(CannotRun::Skipped(format!("it has its own application: {own}")))
         }
@@ -377,6 +393,14 @@ async fn roll_back(state: &RunState) -> Result<String, String> {
     let Some(context) = state.load.lock().as_ref().map(|load| load.context.clone()) else {
         return Ok("nothing was touched".into());
     };
+    // Its temporary cluster is deleted next, and nothing is read from it any more.
+    if state.drill.program
+        && state.drill.workload.unjudged.is_some()
+        && state.options.cluster.is_none()
+        && state.options.extras.check.is_none()
+    {
+        return Ok("not needed".into());
+    }
     let mut failed = Vec::new();
     for undo in &state.drill.rollback {
         if let Err(why) = perform::action(&context, &undo.action, None).await {

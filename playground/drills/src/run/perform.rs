@@ -29,6 +29,7 @@ pub async fn step(context: &Context, step: &Step) -> StepOutcome {
     let result = action(context, &step.action, step.alias.as_deref()).await;
     match (&step.refused, result) {
         (None, Ok(said)) => StepOutcome { ok: true, said },
+
         (None, Err(said)) => StepOutcome { ok: false, said },
         (Some(text), Err(said)) => {
             StepOutcome { ok: said.contains(&context.substitute(text)), said }
@@ -53,6 +54,11 @@ pub async fn action(
         Action::Say(text) => return Ok(context.substitute(text)),
         Action::Client { action, clients } => {
             return context.application()?.act(*action, clients).await;
+        }
+        Action::CallFault(rule) => return super::program::call_fault(context, rule).await,
+        Action::Run(line) => {
+            let shell = context.shell.as_ref().ok_or("`run` needs a local cluster")?;
+            return shell.run(&context.substitute(line), &context.clock).await;
         }
         Action::Check(condition) => return conditions::holds(context, condition).await,
         Action::Await { condition, within } => return wait(context, condition, within.0).await,
@@ -141,10 +147,11 @@ async fn by_api(context: &Context, view: &ClusterView, action: &Action) -> Resul
             Ok(format!("put {count} values of {bytes} bytes"))
         }
         Action::Put { key, value } => {
-            let value = value.clone().into_bytes();
+            let (key, value) =
+                (&format!("{}{key}", context.key_prefix), value.clone().into_bytes());
             let revision = member_api::put(channel, key, value, FILL_TIMEOUT).await?;
             context.note_revision(revision);
-            Ok(format!("put at revision {revision}"))
+            Ok(format!("put {key} at revision {revision}"))
         }
         Action::DeleteAll => {
             Ok(format!("deleted {}", counted(member_api::delete_all(channel).await?, "key")))
@@ -185,7 +192,7 @@ async fn led(context: &Context, view: &ClusterView) -> Result<ClusterView, Strin
 
 /// Puts one value. An attempt without an answer is repeated, since writing it twice does no harm.
 async fn fill(channel: &Wire, number: usize, bytes: usize) -> Result<i64, client::Failure> {
-    let key = format!("fill/{number}");
+    let key = format!("{}fill/{number}", member_api::PREFIX);
     let mut attempts = 1;
     loop {
         let value = vec![b'x'; bytes];

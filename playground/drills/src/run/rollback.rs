@@ -48,8 +48,11 @@ pub async fn delete_traces(client: &dyn Supervisor) -> Result<Option<String>, St
 
 async fn links(client: &dyn Supervisor) -> Result<Vec<String>, String> {
     let broken = |it: &LinkView| it.fault != LinkFault::Ok;
-    match client.view().await?.links.iter().any(broken) {
+    let view = client.view().await?;
+    match view.links.iter().chain(&view.client_links).any(broken) {
         true => client.perform(Request::Heal).await,
+        // Faults of calls are not part of the view.
+        false if view.clients.is_some() => client.perform(Request::Heal).await.map(|_| Vec::new()),
         false => Ok(Vec::new()),
     }
 }

@@ -36,6 +36,7 @@ impl FromStr for Awaited {
                 Condition::LeaderSame(_)
                 | Condition::TermSame(_)
                 | Condition::Identity(_)
+                | Condition::Program(_)
                 | Condition::Application { .. },
             ) => "has a meaning only in a drill",
             Ok(condition) => return Ok(Self(condition)),

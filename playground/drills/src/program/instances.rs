@@ -1,0 +1,160 @@
+//! The processes of the user's program. They are the clients `a`, `b`, and so on.
+//!
+//! Invariant: an instance that has ended is either one that the drill has crashed, or it is
+//! reported, or it is started again.
+
+use std::ffi::OsString;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+
+use super::shell::{Process, Shell, how_it_ended};
+use super::{Objection, ProgramOptions};
+use crate::applications::run::ClientAction;
+use crate::workload::Clock;
+
+pub const INSTANCES_MAX: usize = 9;
+/// An instance is started at most this often.
+const RESTART_EVERY: Duration = Duration::from_secs(1);
+/// How often the clock is told of new processes.
+const COUNT_EVERY: Duration = Duration::from_millis(500);
+
+/// Whether this can be the name of an instance.
+pub fn is_instance(name: &str) -> bool {
+    matches!(name.as_bytes(), [letter] if (b'a'..b'a' + INSTANCES_MAX as u8).contains(letter))
+}
+
+pub struct Instances {
+    shell: Shell,
+    command: Vec<OsString>,
+    restarts: bool,
+    all: Vec<Instance>,
+    counted: Option<Instant>,
+}
+
+struct Instance {
+    name: String,
+    /// `None` if it is meant to be down.
+    process: Option<Process>,
+    started: Instant,
+    /// Whether it may end, because it has lost its leadership.
+    may_end: bool,
+}
+
+impl Instances {
+    pub fn start(shell: Shell, options: &ProgramOptions) -> Result<Self, Objection> {
+        // It is left over from an earlier drill on a cluster of the user, or does not exist.
+        let _ = std::fs::remove_dir_all(shell.directory());
+        let instance = |letter: char| Instance {
+            name: letter.into(),
+            process: None,
+            started: Instant::now(),
+            may_end: false,
+        };
+        let all = ('a'..).take(options.instances).map(instance).collect();
+        let (command, restarts) = (options.command.clone(), options.restart);
+        let mut instances = Self { shell, command, restarts, all, counted: None };
+        instances.act(ClientAction::Start, "all")?;
+        Ok(instances)
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        self.all.iter().any(|it| it.name == name)
+    }
+
+    pub fn act(&mut self, action: ClientAction, names: &str) -> Result<String, Objection> {
+        if let Some(name) = names.split(',').find(|name| names != "all" && !self.has(name)) {
+            let why = format!("the program has no instance {name}: --instances starts more");
+            return Err(Objection::Skip(why));
+        }
+        let mut done = Vec::new();
+        for it in self
+            .all
+            .iter_mut()
+            .filter(|it| names == "all" || names.split(',').any(|name| name == it.name))
+        {
+            match (action, &mut it.process) {
+                (ClientAction::Pause, Some(process)) => process.signal(Signal::SIGSTOP),
+                (ClientAction::Resume, Some(process)) => process.signal(Signal::SIGCONT),
+                (ClientAction::Crash, _) => it.process = None,
+                (ClientAction::Start, None) => {
+                    it.process = Some(self.shell.start(&it.name, &self.command)?);
+                    (it.started, it.may_end) = (Instant::now(), false);
+                }
+                _ => continue,
+            }
+            done.push(it.name.as_str());
+        }
+        let word = match action {
+            ClientAction::Pause => "paused",
+            ClientAction::Resume => "resumed",
+            ClientAction::Crash => "killed",
+            ClientAction::Start => "started",
+        };
+        Ok(format!(
+            "{word} {}",
+            if done.is_empty() { "no instance".to_owned() } else { done.join(", ") }
+        ))
+    }
+
+    /// Starts what has ended, if that was asked for, and lets the clock watch all processes.
+    pub fn tend(&mut self, clock: &Clock) -> Result<(), Objection> {
+        let counts = self.counted.is_none_or(|then| then.elapsed() >= COUNT_EVERY);
+        for it in &mut self.all {
+            let Some(process) = &mut it.process else { continue };
+            if self.restarts && process.status().is_some() && it.started.elapsed() >= RESTART_EVERY
+            {
+                (*process, it.started) =
+                    (self.shell.start(&it.name, &self.command)?, Instant::now());
+            }
+            if counts {
+                process.pids().into_iter().for_each(|pid| clock.watch(pid));
+                self.counted = Some(Instant::now());
+            }
+        }
+        Ok(())
+    }
+
+    pub fn allow_end(&mut self, name: &str) {
+        self.all.iter_mut().filter(|it| it.name == name).for_each(|it| it.may_end = true);
+    }
+
+    /// A sentence about an instance that has ended and should not have.
+    pub fn ended(&mut self) -> Option<String> {
+        let is_alone = self.all.len() == 1;
+        self.all.iter_mut().filter(|it| !it.may_end).find_map(|it| {
+            let status = it.process.as_mut()?.status()?;
+            // A command that cannot be run does not become better.
+            if self.restarts && !matches!(status.code(), Some(126 | 127)) {
+                return None;
+            }
+            let who =
+                if is_alone { "the program".to_owned() } else { format!("instance {}", it.name) };
+            Some(format!("{who} ended with {}", how_it_ended(status)))
+        })
+    }
+
+    pub fn any_runs(&mut self) -> bool {
+        self.all.iter_mut().filter_map(|it| it.process.as_mut()).any(|it| it.status().is_none())
+    }
+
+    pub fn terminate(&mut self) {
+        self.restarts = false;
+        for process in self.all.iter_mut().filter_map(|it| it.process.as_mut()) {
+            process.signal(Signal::SIGTERM);
+            process.signal(Signal::SIGCONT);
+        }
+    }
+
+    pub fn kill(&mut self) {
+        self.all.iter_mut().for_each(|it| it.process = None);
+    }
+
+    pub fn output(&self) -> Vec<String> {
+        let lines = |it: &Instance| {
+            let name = if self.all.len() > 1 { format!("{}: ", it.name) } else { String::new() };
+            self.shell.output(&it.name).into_iter().map(move |line| format!("{name}{line}"))
+        };
+        self.all.iter().flat_map(lines).collect()
+    }
+}

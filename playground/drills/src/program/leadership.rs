@@ -1,0 +1,356 @@
+//! Whether a leader that has lost its lease stops doing the leader's work.
+//!
+//! A leader holds a leased key that it has put only if it did not exist. The drill takes that key
+//! over itself, so one instance is enough. Calls do not say which writes are the leader's work. So the
+//! drill starts the program anew while it cannot lead: what it writes then is every instance's work.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use client::FailureKind;
+use proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
+use proto::mvccpb::KeyValue;
+use protocol::call::{Call, Key, KeySpan};
+use serde_json::Value;
+
+use super::traffic::{self, Leased};
+use super::{Objection, PATIENCE, Program, Wait, listed};
+use crate::applications::run::ClientAction;
+use crate::report::program::Bug;
+
+const RIVAL: &str = "etcd-tui-drill";
+const RIVAL_TTL: i64 = 3600;
+/// A leader that checks its lease before each write needs less than this to notice the loss.
+const NOTICE_US: u64 = 1_000_000;
+
+#[derive(Clone, Debug)]
+pub struct Leader {
+    client: String,
+    /// Its keys, as it put them and as the cluster has them.
+    claims: Vec<(Leased, KeyValue)>,
+    /// What it writes regularly.
+    work: BTreeMap<Key, Duration>,
+    /// The number of calls when it lost its keys.
+    deposed: usize,
+    /// Whether it is paused, or was until its lease had run out. Then its own clock tells it.
+    has_slept: bool,
+}
+
+impl Leader {
+    fn is_told_by(&self, call: &Call) -> bool {
+        call.client == self.client && traffic::tells_of_lost_lease(call)
+    }
+
+    /// The work that it has gone on with, although it could know better. A single write proves
+    /// nothing: the pause may have come between its check and that write.
+    fn stubborn_work(&self, calls: &[Call]) -> BTreeSet<Key> {
+        let since = &calls[self.deposed..];
+        let told_us = since.iter().find(|call| self.is_told_by(call)).map(|call| call.unix_us);
+        let knows = |at_us: &u64| told_us.is_some_and(|told_us| *at_us > told_us);
+        let is_stubborn = |family: &&Key| {
+            let writes = since.iter().filter(|it| {
+                it.client == self.client && traffic::plain_writes(it).contains(family)
+            });
+            let times: Vec<u64> = writes.map(Call::began_us).collect();
+            match times[..] {
+                [first, .., last] if self.has_slept || told_us.is_none() => {
+                    knows(&last) || last > first + NOTICE_US
+                }
+                _ => times.iter().filter(|at_us| knows(at_us)).count() > 1,
+            }
+        };
+        self.work.keys().filter(is_stubborn).cloned().collect()
+    }
+}
+
+/// A value of the same form that names another owner.
+fn rival_value(value: &[u8]) -> Vec<u8> {
+    match serde_json::from_slice(value) {
+        Ok(Value::Object(mut fields)) => {
+            fields.values_mut().filter(|it| it.is_string()).for_each(|it| *it = RIVAL.into());
+            Value::Object(fields).to_string().into()
+        }
+        Ok(Value::Number(_)) => b"0".into(),
+        _ => RIVAL.into(),
+    }
+}
+
+impl Program {
+    /// The instance that holds a claim now and has the most regular work. Of several that wait in
+    /// line, the one with the oldest key leads.
+    async fn find_leader(&self) -> Result<Option<Leader>, Objection> {
+        let claims = traffic::leased(&self.traffic.lock().calls);
+        let mut leaders: BTreeMap<String, Vec<(Leased, KeyValue)>> = BTreeMap::new();
+        for claim in claims.into_iter().filter(|it| it.is_claim && !it.is_deleted) {
+            let held = self.read(&KeySpan::of(claim.key.clone())).await?.pop();
+            if let Some(held) = held.filter(|kv| kv.lease == claim.lease.0) {
+                leaders.entry(claim.client.clone()).or_default().push((claim, held));
+            }
+        }
+        let traffic = self.traffic.lock();
+        let leaders = leaders.into_iter().map(|(client, claims)| {
+            let work = traffic::regular(
+                traffic.calls.iter().filter(|it| it.client == client),
+                traffic::plain_writes,
+            );
+            Leader { client, claims, work, deposed: 0, has_slept: false }
+        });
+        let newest = |it: &Leader| it.claims.iter().map(|(_, kv)| kv.create_revision).max();
+        Ok(leaders.max_by_key(|it| (it.work.len(), it.claims.len(), std::cmp::Reverse(newest(it)))))
+    }
+
+    pub(super) async fn need_leadership(&self, limit: Duration) -> Result<String, Objection> {
+        let (mut wait, mut found) = (Wait::new(), None::<Leader>);
+        // Slower work shows itself a little later.
+        while found.as_ref().is_none_or(|it| it.work.is_empty()) || self.counted(&wait) < limit / 3
+        {
+            found = self.find_leader().await?.or(found);
+            if !self.goes_on(&mut wait, limit).await? {
+                break;
+            }
+        }
+        let skip = |why: &str| Err(Objection::Skip(why.to_owned()));
+        match found {
+            None => skip("the program holds no lock and leads no election"),
+            Some(it) if it.work.is_empty() => {
+                skip("the program holds a lock, but writes nothing regularly meanwhile")
+            }
+            Some(it) => {
+                Ok(format!("{} holds {}", it.client, listed(it.claims.iter().map(|it| &it.0.key))))
+            }
+        }
+    }
+
+    pub(super) async fn leader_name(&self) -> Result<String, Objection> {
+        let known = self.notes.lock().leader.as_ref().map(|it| it.client.clone());
+        let now = if known.is_none() { self.find_leader().await? } else { None };
+        known
+            .or(now.map(|it| it.client))
+            .ok_or_else(|| Objection::Skip("no instance of the program leads".to_owned()))
+    }
+
+    /// A lock may be held for moments only, so the instance is paused until it is caught with it.
+    pub(super) async fn pause_leader(&self) -> Result<String, Objection> {
+        let mut wait = Wait::new();
+        while self.goes_on(&mut wait, self.scaled(PATIENCE)).await? {
+            let Some(Leader { client, .. }) = self.find_leader().await? else { continue };
+            let said = self.instances.lock().act(ClientAction::Pause, &client)?;
+            self.catch_up().await?;
+            if let Some(leader) = self.find_leader().await?.filter(|it| it.client == client) {
+                self.notes.lock().leader = Some(Leader { has_slept: true, ..leader });
+                return Ok(said);
+            }
+            self.instances.lock().act(ClientAction::Resume, &client)?;
+        }
+        Err(Objection::Skip("no instance of the program could be paused while it led".to_owned()))
+    }
+
+    pub(super) async fn take_over(&self) -> Result<String, Objection> {
+        let known = self.notes.lock().leader.clone();
+        let found = if known.is_none() { self.find_leader().await? } else { known };
+        let mut leader =
+            found.ok_or_else(|| Objection::Skip("no instance of the program leads".to_owned()))?;
+        leader.has_slept = leader.has_slept && self.await_expiry(&leader).await?;
+        let grant = pb::LeaseGrantRequest { ttl: RIVAL_TTL, id: 0 };
+        let lease = self
+            .ask(|wire| async move { LeaseClient::new(wire).lease_grant(grant).await })
+            .await?
+            .id;
+        for (claim, held) in &leader.claims {
+            // In an election by prefix each candidate has a key with the id of its lease.
+            let key = match claim.key.0.strip_suffix(format!("{:x}", held.lease).as_bytes()) {
+                Some(prefix) => [prefix, format!("{lease:x}").as_bytes()].concat(),
+                None => claim.key.0.clone(),
+            };
+            let put = pb::PutRequest {
+                key: key.clone().into(),
+                value: rival_value(&held.value).into(),
+                lease,
+                ..Default::default()
+            };
+            let revoke = pb::LeaseRevokeRequest { id: held.lease };
+            match self
+                .ask(|wire| async move { LeaseClient::new(wire).lease_revoke(revoke).await })
+                .await
+            {
+                Err(failure) if failure.kind != FailureKind::NoSuchLease => {
+                    return Err(failure.into());
+                }
+                _ => {}
+            }
+            // Another instance may be quicker, and is a rival too.
+            let target_union = Some(pb::compare::TargetUnion::Version(0));
+            let request = &pb::TxnRequest {
+                compare: vec![pb::Compare { key: key.into(), target_union, ..Default::default() }],
+                success: vec![pb::RequestOp {
+                    request: Some(pb::request_op::Request::RequestPut(put)),
+                }],
+                failure: Vec::new(),
+            };
+            self.ask(|wire| async move { KvClient::new(wire).txn(request.clone()).await }).await?;
+        }
+        self.catch_up().await?;
+        leader.deposed = self.traffic.lock().calls.len();
+        self.instances.lock().allow_end(&leader.client);
+        let said = format!(
+            "{} has lost {} to a rival",
+            leader.client,
+            listed(leader.claims.iter().map(|it| &it.0.key))
+        );
+        self.notes.lock().leader = Some(leader);
+        Ok(said)
+    }
+
+    /// What the former leader has written since this many calls.
+    fn written(&self, leader: &Leader, since: usize) -> BTreeSet<Key> {
+        let traffic = self.traffic.lock();
+        let own = traffic.calls[since..].iter().filter(|call| call.client == leader.client);
+        own.flat_map(traffic::plain_writes).collect()
+    }
+
+    /// Lets the leases of a paused leader run out. False if that would take too long.
+    async fn await_expiry(&self, leader: &Leader) -> Result<bool, Objection> {
+        let (mut wait, limit) = (Wait::new(), self.scaled(PATIENCE));
+        for (claim, held) in &leader.claims {
+            while self
+                .read(&KeySpan::of(claim.key.clone()))
+                .await?
+                .iter()
+                .any(|kv| kv.lease == held.lease)
+            {
+                if claim.ttl > limit || !self.goes_on(&mut wait, 2 * limit).await? {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    pub(super) async fn stops_leading(&self, at_least: Duration) -> Result<String, Objection> {
+        let leader = self.notes.lock().leader.clone();
+        let leader = leader.ok_or_else(|| Objection::Skip("no leader was deposed".to_owned()))?;
+        let (name, mut wait) = (&leader.client, Wait::new());
+        let ttl = leader.claims.iter().map(|it| it.0.ttl).max().unwrap_or_default();
+        let tells = |call: &Call| leader.is_told_by(call);
+        let is_told = || self.traffic.lock().calls[leader.deposed..].iter().any(tells);
+        while !is_told() && self.goes_on(&mut wait, ttl).await? {}
+        let window = leader.work.values().map(|rhythm| 3 * *rhythm).fold(at_least, Duration::max);
+        let (mut wait, suspects) =
+            (Wait::new(), || leader.stubborn_work(&self.traffic.lock().calls));
+        while suspects().len() < leader.work.len() && self.goes_on(&mut wait, window).await? {}
+        let mut continued = suspects();
+        let stopped: Vec<&Key> = leader.work.keys().filter(|it| !continued.contains(it)).collect();
+        let late: Vec<Key> = self
+            .written(&leader, leader.deposed)
+            .into_iter()
+            .filter(|it| stopped.contains(&it))
+            .collect();
+        let restarted = self.traffic.lock().calls.last().map_or(0, |call| call.seq);
+        if !continued.is_empty() {
+            let common = self.work_of_a_follower(&leader, &continued).await?;
+            continued.retain(|family| !common.contains(family));
+        }
+        if !continued.is_empty() {
+            let lost = listed(leader.claims.iter().map(|it| &it.0.key));
+            let what = format!(
+                "the program lost {lost} while it was paused, and went on writing {}, which only a leader writes",
+                listed(&continued)
+            );
+            let is_work =
+                |call: &Call| traffic::plain_writes(call).iter().any(|it| continued.contains(it));
+            return Err(self.fail(Bug::StaleLeader, what, |call| {
+                call.seq <= restarted && call.client == *name && (is_work(call) || tells(call))
+            }));
+        }
+        if stopped.is_empty() {
+            return Err(Objection::Skip(
+                "the program writes the same keys whether it leads or not".to_owned(),
+            ));
+        }
+        if !late.is_empty() {
+            self.report.lock().remarks.push(format!(
+                "The program wrote {} after a rival had taken over, until it noticed. {}",
+                listed(&late),
+                Bug::StaleLeader.fix()
+            ));
+        }
+        Ok(format!("it has stopped writing {}", listed(stopped)))
+    }
+
+    /// Starts the former leader anew, and returns those of the `suspects` that it writes then.
+    async fn work_of_a_follower(
+        &self,
+        leader: &Leader,
+        suspects: &BTreeSet<Key>,
+    ) -> Result<BTreeSet<Key>, Objection> {
+        self.instances.lock().act(ClientAction::Crash, &leader.client)?;
+        // Writes that were under way belong to the old process.
+        self.goes_on(&mut Wait::new(), PATIENCE).await?;
+        let since = self.traffic.lock().calls.len();
+        self.instances.lock().act(ClientAction::Start, &leader.client)?;
+        let has_called = || {
+            self.traffic.lock().calls[since..]
+                .iter()
+                .any(|it| it.client == leader.client && it.error.is_none() && it.is_request())
+        };
+        let (mut wait, slowest) =
+            (Wait::new(), leader.work.values().max().copied().unwrap_or_default());
+        while !has_called() {
+            if !self.goes_on(&mut wait, self.scaled(3 * PATIENCE)).await? {
+                return Err(Objection::Broken(
+                    "the program made no call after its restart".to_owned(),
+                ));
+            }
+        }
+        // A key may hold the name of its process, and then only its directory is the same.
+        let directory = |key: &Key| {
+            key.0.iter().rposition(|byte| *byte == b'/').map(|end| key.0[..end].to_vec())
+        };
+        let is_like = |new: &Key, old: &Key| {
+            new == old || (!leader.work.contains_key(new) && directory(new) == directory(old))
+        };
+        let common = || {
+            let written = self.written(leader, since);
+            suspects
+                .iter()
+                .filter(|old| written.iter().any(|new| is_like(new, old)))
+                .cloned()
+                .collect::<BTreeSet<_>>()
+        };
+        let mut wait = Wait::new();
+        while common() != *suspects
+            && self.goes_on(&mut wait, 2 * slowest + self.scaled(PATIENCE / 2)).await?
+        {}
+        Ok(common())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rival_has_a_value_that_the_program_can_read() {
+        assert_eq!(rival_value(br#"{"id":"a","port":1}"#), br#"{"id":"etcd-tui-drill","port":1}"#);
+        assert_eq!((rival_value(b"4711"), rival_value(b"host-a")), (b"0".into(), RIVAL.into()));
+    }
+
+    #[test]
+    fn one_write_after_the_pause_is_no_proof() {
+        let told = Call { client: "a".into(), ttl: Some(0), unix_us: 100_000, ..Call::default() };
+        for (has_slept, times, is_stubborn) in [
+            (true, &[50][..], false),
+            (true, &[10, 20], false),
+            (true, &[50, 500], true),
+            (false, &[50, 500], false),
+            (false, &[500, 900], true),
+        ] {
+            let work = [("/tick".into(), Duration::ZERO)].into();
+            let leader =
+                Leader { client: "a".into(), claims: Vec::new(), work, deposed: 0, has_slept };
+            let writes = times.iter().map(|at| traffic::tests::put(*at, "/tick", None));
+            let calls: Vec<Call> = writes.chain([told.clone()]).collect();
+            assert_eq!(!leader.stubborn_work(&calls).is_empty(), is_stubborn, "{times:?}");
+        }
+    }
+}

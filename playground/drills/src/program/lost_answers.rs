@@ -1,0 +1,240 @@
+//! Whether the program does a job twice when a write was applied and its answer was lost.
+//!
+//! Calls show that in two ways. The same value is put under a second key; or after each of several
+//! lost answers the next job comes before its time. What they cannot show is left to `--check`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use protocol::Request;
+use protocol::call::{Call, Fingerprint, Key, KeyAction, KeyUse};
+use protocol::call_fault::{CallFault, CallRule};
+
+use super::{Objection, PATIENCE, Program, Wait, listed, traffic};
+use crate::report::program::Bug;
+
+/// So many early jobs in a row are no accident of a busy machine.
+const ROUNDS: usize = 4;
+/// Kinds of writes that are tried.
+const FAMILIES_MAX: usize = 4;
+/// Nothing can be called early in a quicker rhythm.
+const RHYTHM_MIN: Duration = Duration::from_millis(50);
+
+/// A write whose answer was lost, and the client's next write of that kind.
+#[derive(Clone, Debug)]
+pub struct Lost {
+    family: Key,
+    call: Call,
+    next: Call,
+}
+
+fn put_of<'a>(call: &'a Call, family: &Key) -> Option<&'a KeyUse> {
+    traffic::writes(call).find(|it| it.action == KeyAction::Put && it.span.key.family() == *family)
+}
+
+fn step(from: &KeyUse, to: &KeyUse) -> Option<u32> {
+    match (from.fingerprint?, to.fingerprint?) {
+        (Fingerprint::Number(from), Fingerprint::Number(to)) => Some(to.wrapping_sub(from)),
+        _ => None,
+    }
+}
+
+impl Lost {
+    fn puts(&self) -> Option<(&KeyUse, &KeyUse)> {
+        put_of(&self.call, &self.family).zip(put_of(&self.next, &self.family))
+    }
+
+    fn usual<'a>(&self, before: &'a [Call]) -> Vec<&'a KeyUse> {
+        let own = before.iter().filter(|call| call.client == self.call.client);
+        own.filter_map(|call| put_of(call, &self.family)).collect()
+    }
+
+    /// Whether the value is there under two keys, although each job has a value of its own.
+    fn is_copied(&self, before: &[Call]) -> bool {
+        let usual = self.usual(before);
+        let differ =
+            usual.len() > 1 && usual.windows(2).all(|two| two[0].fingerprint != two[1].fingerprint);
+        let is_new = |put: &KeyUse| usual.iter().all(|it| it.fingerprint != put.fingerprint);
+        self.puts().is_some_and(|(one, next)| {
+            differ && is_new(one) && one.span != next.span && one.fingerprint == next.fingerprint
+        })
+    }
+
+    /// Whether the next write came early, and is one more job: a new key, or a counter raised again.
+    fn is_early(&self, before: &[Call]) -> bool {
+        let own = before.iter().filter(|call| call.client == self.call.client);
+        let rhythm =
+            traffic::regular(own, traffic::plain_writes).remove(&self.family).unwrap_or_default();
+        let gap = Duration::from_micros(self.next.began_us().saturating_sub(self.call.began_us()));
+        let usual = self.usual(before);
+        let is_usual =
+            |by: u32| by != 0 && usual.windows(2).any(|two| step(two[0], two[1]) == Some(by));
+        let is_another = |(one, next): (&KeyUse, &KeyUse)| match one.span == next.span {
+            true => step(one, next).is_some_and(is_usual),
+            false => usual.iter().all(|it| it.span != next.span),
+        };
+        // A transaction that checks one key and writes that and another one keeps a record of its jobs.
+        let has_record = self.next.succeeded.is_some() && traffic::writes(&self.next).count() > 1;
+        rhythm >= RHYTHM_MIN
+            && gap < rhythm * 3 / 4
+            && !has_record
+            && self.puts().is_some_and(is_another)
+    }
+}
+
+impl Program {
+    fn regular_writes(&self) -> BTreeMap<Key, Duration> {
+        let traffic = self.traffic.lock();
+        let puts = |call| {
+            traffic::writes(call)
+                .filter(|it| it.action == KeyAction::Put)
+                .map(|it| it.span.key.family())
+        };
+        traffic::regular(traffic.before(), puts)
+    }
+
+    pub(super) async fn need_writes(&self, limit: Duration) -> Result<String, Objection> {
+        let mut wait = Wait::new();
+        // A slower kind of write shows itself a little later, and a rhythm needs several.
+        while (self.regular_writes().is_empty() || self.counted(&wait) < limit / 3)
+            && self.goes_on(&mut wait, limit).await?
+        {}
+        match self.regular_writes() {
+            none if none.is_empty() => {
+                Err(Objection::Skip("the program writes nothing regularly".to_owned()))
+            }
+            writes => Ok(format!("it regularly writes {}", listed(writes.keys()))),
+        }
+    }
+
+    /// Loses an answer of each kind of write, and further ones while the program looks guilty.
+    pub(super) async fn lose_answers(&self) -> Result<String, Objection> {
+        let mut writes: Vec<(Key, Duration)> = self.regular_writes().into_iter().collect();
+        writes.sort_by_key(|(_, rhythm)| *rhythm);
+        let mut count = 0;
+        for (family, rhythm) in writes.into_iter().take(FAMILIES_MAX) {
+            for _ in 0..ROUNDS {
+                let Some(lost) = self.lose_answer(&family, rhythm).await? else { break };
+                let goes_on = lost.is_early(self.traffic.lock().before());
+                self.notes.lock().lost.push(lost);
+                count += 1;
+                if !goes_on {
+                    break;
+                }
+            }
+        }
+        match count {
+            0 => Err(Objection::Skip(
+                "the program has stopped writing, so no answer was lost".to_owned(),
+            )),
+            count => {
+                Ok(format!("{} applied and answered with a timeout", text::count(count, "write")))
+            }
+        }
+    }
+
+    /// `None` if the program does not write this any more.
+    async fn lose_answer(&self, family: &Key, rhythm: Duration) -> Result<Option<Lost>, Objection> {
+        let prefix = family.0.split(|byte| *byte == b'*').next().map(|start| Key(start.to_vec()));
+        let rule = CallRule { prefix, times: Some(1), ..CallRule::new(CallFault::LoseAnswer) };
+        let since = self.traffic.lock().calls.len();
+        self.supervisor.perform(Request::CallFault(rule)).await?;
+        let (mut wait, mut limit) = (Wait::new(), 3 * rhythm + self.scaled(PATIENCE / 5));
+        let mut lost = None::<Call>;
+        loop {
+            let calls = self.traffic.lock().calls[since..].to_vec();
+            if lost.is_none() {
+                lost = calls.iter().find(|call| call.fault == Some(CallFault::LoseAnswer)).cloned();
+                limit += if lost.is_some() { self.scaled(PATIENCE) } else { Duration::ZERO };
+            }
+            let is_next = |lost: &Call, it: &Call| {
+                it.seq > lost.seq && it.client == lost.client && put_of(it, family).is_some()
+            };
+            if let Some((call, next)) = lost
+                .as_ref()
+                .and_then(|lost| Some((lost, calls.iter().find(|it| is_next(lost, it))?)))
+            {
+                return Ok(Some(Lost {
+                    family: family.clone(),
+                    call: call.clone(),
+                    next: next.clone(),
+                }));
+            }
+            if self.goes_on(&mut wait, limit).await? {
+                continue;
+            }
+            let Some(lost) = lost else {
+                self.supervisor.perform(Request::Heal).await?;
+                return Ok(None);
+            };
+            // Another instance may have taken the job over.
+            if calls.iter().any(|it| it.seq > lost.seq && put_of(it, family).is_some()) {
+                return Ok(None);
+            }
+            let what = format!("after one lost answer the program never wrote {family} again");
+            return Err(self.fail(Bug::GivesUp, what, |call| {
+                call.keys.iter().any(|it| it.span.key.family() == *family)
+            }));
+        }
+    }
+
+    pub(super) fn writes_once(&self) -> Result<String, Objection> {
+        let lost = self.notes.lock().lost.clone();
+        let before = self.traffic.lock().before().to_vec();
+        let early = |it: &Lost| {
+            lost.iter().filter(|other| other.family == it.family && other.is_early(&before)).count()
+        };
+        let Some(guilty) = lost.iter().find(|it| it.is_copied(&before) || early(it) >= ROUNDS)
+        else {
+            return match lost.is_empty() {
+                true => Err(Objection::Skip("no answer was lost".to_owned())),
+                false => Ok("its calls show no job that was done twice".to_owned()),
+            };
+        };
+        let what = match guilty.puts() {
+            Some((one, next)) if guilty.is_copied(&before) => {
+                format!(
+                    "{} was written although the answer was a timeout, and the program put the same value again as {}",
+                    one.span, next.span
+                )
+            }
+            _ => format!(
+                "after each of {ROUNDS} writes of {} that were applied and timed out, the program did the job once more",
+                guilty.family
+            ),
+        };
+        let (from, to) = (guilty.call.seq, guilty.next.seq);
+        Err(self.fail(Bug::WritesTwice, what, |call| {
+            (from..=to).contains(&call.seq)
+                && call.keys.iter().any(|it| it.span.key.family() == guilty.family)
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn put(at_ms: u64, key: &str, value: Fingerprint) -> Call {
+        let mut call = traffic::tests::put(at_ms, key, None);
+        call.keys[0].fingerprint = Some(value);
+        call
+    }
+
+    #[test]
+    fn a_retry_is_a_second_job_only_if_it_writes_something_new() {
+        use Fingerprint::{Hash, Number};
+        let counter: Vec<Call> = (0..4).map(|at| put(at * 500, "/n", Number(at as u32))).collect();
+        let lost = |next| Lost { family: "/n".into(), call: put(2000, "/n", Number(4)), next };
+        assert!(lost(put(2100, "/n", Number(5))).is_early(&counter));
+        assert!(!lost(put(2100, "/n", Number(4))).is_early(&counter), "the same write again");
+        assert!(!lost(put(2500, "/n", Number(5))).is_early(&counter), "the next job, in its time");
+
+        let orders: Vec<Call> =
+            (0..4).map(|at| put(at * 500, &format!("/o/{at}"), Hash(at as u32))).collect();
+        let lost = |next| Lost { family: "/o/*".into(), call: put(2000, "/o/4", Hash(4)), next };
+        assert!(lost(put(3000, "/o/5", Hash(4))).is_copied(&orders));
+        assert!(!lost(put(3000, "/o/4", Hash(4))).is_copied(&orders));
+        assert!(!lost(put(3000, "/o/5", Hash(5))).is_copied(&orders));
+    }
+}

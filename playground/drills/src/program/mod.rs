@@ -1,0 +1,446 @@
+//! The user's program in a drill: runs it behind the proxies, and judges it by its calls alone.
+//!
+//! [`traffic`] reads the calls and is pure. The other modules each cause one kind of trouble, or
+//! wait for one kind of conduct.
+//!
+//! # Invariants
+//! - A drill that has not tested the program never passes: it is skipped, or undecided.
+//! - The program's time counts only while the machine runs it and the cluster has a leader.
+
+mod habits;
+mod instances;
+mod leadership;
+mod leases;
+mod lost_answers;
+mod shell;
+mod traffic;
+mod watches;
+
+use std::ffi::OsString;
+use std::sync::Arc;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use client::{Failure, FailureKind, Wire};
+use parking_lot::Mutex;
+use playground::{Client, PlaygroundError};
+use proto::etcdserverpb::{self as pb, kv_client::KvClient};
+use proto::mvccpb::KeyValue;
+use protocol::call::{Call, KeySpan};
+use protocol::clients::{ClientAdvice, Mistake};
+
+use crate::applications::run::ClientAction;
+use crate::format::program::{Conduct, Feature, ProgramAction};
+use crate::report::program::{Bug, Finding, ProgramReport};
+use crate::workload::Clock;
+use instances::Instances;
+pub use instances::{INSTANCES_MAX, is_instance};
+pub use shell::Shell;
+use traffic::Traffic;
+
+/// Interval between two looks at the calls.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The same while other steps run.
+const FOLLOW_EVERY: Duration = Duration::from_millis(250);
+/// Time limit of a request to a member.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// A wait is prolonged by the time without a leader, up to this.
+const LEADERLESS_MAX: Duration = Duration::from_secs(60);
+/// More calls are not judged.
+const CALLS_MAX: usize = 500_000;
+/// Calls that a finding shows: the first ones, and the last ones.
+const SHOWN: (usize, usize) = (5, 3);
+
+/// The time that the drills' own files give a program to recover.
+pub const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The program, and how it is run.
+#[derive(Clone, Debug)]
+pub struct ProgramOptions {
+    pub command: Vec<OsString>,
+    pub instances: usize,
+    /// Whether an instance that ends is started again.
+    pub restart: bool,
+    /// It takes the place of [`PATIENCE`], and all other waits for the program change in proportion.
+    pub patience: Duration,
+}
+
+/// Why a step about the program ends the drill.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Objection {
+    /// The drill does not apply to the program.
+    Skip(String),
+    Fail(Finding),
+    /// The program could not be judged.
+    Broken(String),
+}
+
+impl From<PlaygroundError> for Objection {
+    fn from(error: PlaygroundError) -> Self {
+        Self::Broken(error.to_string())
+    }
+}
+
+impl From<Failure> for Objection {
+    fn from(failure: Failure) -> Self {
+        Self::Broken(format!("a request of the drill has failed: {failure}"))
+    }
+}
+
+/// A running program.
+pub struct Program {
+    options: ProgramOptions,
+    supervisor: Client,
+    clock: Clock,
+    instances: Mutex<Instances>,
+    /// The number of the last call that was fetched.
+    fetched: tokio::sync::Mutex<u64>,
+    traffic: Mutex<Traffic>,
+    /// What earlier steps have found out.
+    notes: Mutex<Notes>,
+    /// The members that did not serve at the last look.
+    absent: Mutex<Vec<String>>,
+    report: Mutex<ProgramReport>,
+}
+
+#[derive(Default)]
+struct Notes {
+    /// When the first fault began, in microseconds since 1970.
+    first_fault_us: Option<u64>,
+    watched: Vec<watches::Watched>,
+    changes: Vec<watches::Change>,
+    lost: Vec<lost_answers::Lost>,
+    leader: Option<leadership::Leader>,
+}
+
+/// A wait for the program.
+struct Wait {
+    began: Instant,
+    looked: Instant,
+    leaderless: Duration,
+}
+
+impl Wait {
+    fn new() -> Self {
+        Self { began: Instant::now(), looked: Instant::now(), leaderless: Duration::ZERO }
+    }
+}
+
+impl Program {
+    /// Starts all instances. They end when this is dropped.
+    pub async fn start(
+        options: ProgramOptions,
+        shell: Shell,
+        clock: Clock,
+    ) -> Result<Arc<Self>, Objection> {
+        let supervisor = Client::connect(&shell.home, &shell.cluster).await?;
+        let fetched = supervisor.calls(None).await?.latest;
+        let instances = Instances::start(shell, &options)?;
+        let program = Arc::new(Self {
+            report: Mutex::new(ProgramReport {
+                instances: options.instances,
+                ..Default::default()
+            }),
+            instances: Mutex::new(instances),
+            fetched: fetched.into(),
+            traffic: Mutex::default(),
+            notes: Mutex::default(),
+            absent: Mutex::default(),
+            options,
+            supervisor,
+            clock,
+        });
+        let followed = Arc::downgrade(&program);
+        tokio::spawn(async move {
+            while let Some(program) = followed.upgrade() {
+                // The next step about the program meets the same error.
+                let _ = program.catch_up().await;
+                drop(program);
+                tokio::time::sleep(FOLLOW_EVERY).await;
+            }
+        });
+        Ok(program)
+    }
+
+    /// Waits for its first call, and then until it begins nothing new.
+    pub async fn settle(&self) -> Result<(), Objection> {
+        let (mut wait, limit) = (Wait::new(), self.scaled(3 * PATIENCE));
+        let since = self.traffic.lock().calls.len();
+        while self.traffic.lock().calls.len() == since {
+            if !self.goes_on(&mut wait, limit).await? {
+                return Err(Objection::Broken(format!(
+                    "the program made no call in {} s: give it {{endpoints}}, or let it read \
+                     ETCDCTL_ENDPOINTS",
+                    limit.as_secs()
+                )));
+            }
+        }
+        let (mut quiet, mut kinds) = (Wait::new(), 0);
+        while self.goes_on(&mut quiet, self.scaled(PATIENCE / 10)).await?
+            && self.counted(&wait) < limit
+        {
+            let now = self.traffic.lock().kinds_since(since);
+            if std::mem::replace(&mut kinds, now) != now {
+                quiet = Wait::new();
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether it has logged in.
+    pub fn has_logged_in(&self) -> bool {
+        self.traffic.lock().calls.iter().any(|it| it.method == "Authenticate" && it.error.is_none())
+    }
+
+    /// Carries out a step. An optional `need` does not wait for a feature that has not appeared.
+    pub async fn perform(
+        &self,
+        action: ProgramAction,
+        is_optional: bool,
+    ) -> Result<String, Objection> {
+        let limit = if is_optional { Duration::ZERO } else { self.scaled(PATIENCE / 2) };
+        match action {
+            ProgramAction::Need(Feature::Leases) => self.need_leases(limit).await,
+            ProgramAction::Need(Feature::Watches) => self.need_watches(limit).await,
+            ProgramAction::Need(Feature::Writes) => self.need_writes(limit).await,
+            ProgramAction::Need(Feature::Login) => self.need_login(limit / 2).await,
+            ProgramAction::Need(Feature::Leadership) => self.need_leadership(limit).await,
+            ProgramAction::Touch => self.touch().await,
+            ProgramAction::LoseAnswers => self.lose_answers().await,
+            ProgramAction::TakeOver => self.take_over().await,
+        }
+    }
+
+    /// Waits until its calls show the conduct.
+    pub async fn expect(&self, conduct: Conduct, within: Duration) -> Result<String, Objection> {
+        let limit = self.scaled(within);
+        self.catch_up().await?;
+        match conduct {
+            Conduct::HasKeys => self.has_keys(limit).await,
+            Conduct::HasChanges => self.has_changes(limit).await,
+            Conduct::HasListed => self.has_listed(limit).await,
+            Conduct::Watches => self.watches(limit).await,
+            Conduct::Calls => self.calls(limit).await,
+            Conduct::WritesOnce => self.writes_once(),
+            Conduct::StopsLeading => self.stops_leading(limit).await,
+            Conduct::IsCalm => self.is_calm(limit).await,
+        }
+    }
+
+    /// Pauses, resumes, crashes or starts instances: `a`, `a,b`, `all`, `leader`.
+    pub async fn act(&self, action: ClientAction, names: &str) -> Result<String, Objection> {
+        let names = match names {
+            "leader" | "holder" if action == ClientAction::Pause => {
+                return self.pause_leader().await;
+            }
+            "leader" | "holder" => self.leader_name().await?,
+            names => names.to_owned(),
+        };
+        self.instances.lock().act(action, &names)
+    }
+
+    /// Notes that a fault begins, or that it is in force.
+    pub async fn mark_fault(&self, has_begun: bool) {
+        // The next step about the program meets the same error.
+        let _ = self.catch_up().await;
+        let now_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+        self.notes.lock().first_fault_us.get_or_insert(now_us);
+        self.traffic.lock().mark_fault(has_begun);
+    }
+
+    /// The member that the program depends on most, for its watches or for all calls.
+    pub fn member(&self) -> Option<String> {
+        self.traffic.lock().main_member()
+    }
+
+    /// Adds a finding to the report, unless it has this bug already.
+    pub fn note(&self, finding: Finding) {
+        let mut report = self.report.lock();
+        if !report.findings.iter().any(|it| it.bug == finding.bug) {
+            report.findings.push(finding);
+        }
+    }
+
+    /// What holds in every drill: the program runs, and it has caused no storm.
+    pub async fn final_findings(&self) -> Vec<Finding> {
+        let ended = self.catch_up().await.and_then(|()| self.runs()).err();
+        let all = ended.into_iter().chain(self.no_storm().await.err());
+        all.filter_map(|it| if let Objection::Fail(finding) = it { Some(finding) } else { None })
+            .collect()
+    }
+
+    /// Ends all instances, and returns the report.
+    pub async fn end(&self) -> ProgramReport {
+        let advice = self.advice().await.unwrap_or_default();
+        let (output, calls) = (self.instances.lock().output(), self.traffic.lock().calls.len());
+        self.instances.lock().terminate();
+        let began = Instant::now();
+        while self.instances.lock().any_runs() && began.elapsed() < self.scaled(PATIENCE / 20) {
+            tokio::time::sleep(LOOK_EVERY / 5).await;
+        }
+        self.instances.lock().kill();
+        ProgramReport { advice, output, calls, ..self.report.lock().clone() }
+    }
+
+    /// A finding with those calls since the first fault that are about it.
+    pub fn finding(&self, bug: Bug, what: String, is_about: impl Fn(&Call) -> bool) -> Finding {
+        let origin = self.notes.lock().first_fault_us;
+        let traffic = self.traffic.lock();
+        let origin = origin.or(traffic.calls.first().map(|call| call.unix_us)).unwrap_or_default();
+        let line = |call: &&Call| {
+            let seconds = (call.unix_us as f64 - origin as f64) / 1e6;
+            format!("{seconds:+6.2}s {} > {}  {}", call.client, call.member, call.summary())
+        };
+        let last_before = traffic.before().iter().rfind(|call| is_about(call));
+        let all: Vec<&Call> = last_before
+            .into_iter()
+            .chain(traffic.since_first().iter().filter(|call| is_about(call)))
+            .collect();
+        let calls = match all.len().saturating_sub(SHOWN.0 + SHOWN.1) {
+            0 | 1 => all.iter().map(line).collect(),
+            between => {
+                let (first, last) = (all[..SHOWN.0].iter(), all[SHOWN.0 + between..].iter());
+                first.map(line).chain([format!("… {between} more")]).chain(last.map(line)).collect()
+            }
+        };
+        Finding { bug, what, calls, fix: bug.fix().to_owned() }
+    }
+
+    fn fail(&self, bug: Bug, what: String, is_about: impl Fn(&Call) -> bool) -> Objection {
+        Objection::Fail(self.finding(bug, what, is_about))
+    }
+
+    /// A time of the drills' files, for a program that is slower or quicker than they assume.
+    pub fn scaled(&self, time: Duration) -> Duration {
+        time.mul_f64(self.options.patience.div_duration_f64(PATIENCE))
+    }
+
+    /// Fetches the new calls, and looks after the processes.
+    async fn catch_up(&self) -> Result<(), Objection> {
+        let mut fetched = self.fetched.lock().await;
+        self.instances.lock().tend(&self.clock)?;
+        let mut end = None;
+        while end.is_none_or(|end| *fetched < end) {
+            let page = self.supervisor.calls(Some(*fetched)).await?;
+            end.get_or_insert(page.latest);
+            let mut traffic = self.traffic.lock();
+            let has_gap = page.calls.first().is_some_and(|first| first.seq > *fetched + 1);
+            if has_gap || traffic.calls.len() > CALLS_MAX {
+                let why = "the program makes more calls than can be judged: lower its load";
+                return Err(Objection::Broken(why.to_owned()));
+            }
+            *fetched = page.calls.last().map_or(page.latest, |call| call.seq);
+            let instances = self.instances.lock();
+            traffic.calls.extend(page.calls.into_iter().filter(|call| instances.has(&call.client)));
+        }
+        Ok(())
+    }
+
+    fn runs(&self) -> Result<(), Objection> {
+        let Some(what) = self.instances.lock().ended() else { return Ok(()) };
+        let has_failed = |call: &Call| call.error.is_some() || call.ttl == Some(0);
+        Err(self.fail(Bug::Ends, what, has_failed))
+    }
+
+    fn counted(&self, wait: &Wait) -> Duration {
+        self.clock.elapsed(wait.began).saturating_sub(wait.leaderless)
+    }
+
+    /// Waits for the next look. False when the program has had its time.
+    async fn goes_on(&self, wait: &mut Wait, limit: Duration) -> Result<bool, Objection> {
+        if self.counted(wait) >= limit {
+            return Ok(false);
+        }
+        if self.clock.is_over(wait.began, limit + wait.leaderless) && self.counted(wait) < limit {
+            return Err(Objection::Broken(
+                "the machine is too busy to judge the program".to_owned(),
+            ));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+        let view = self.supervisor.view().await?;
+        let absent = view.nodes.iter().filter(|node| !node.state.is_live() || node.cut_off);
+        *self.absent.lock() = absent.map(|node| node.name.clone()).collect();
+        let since = self.clock.elapsed(std::mem::replace(&mut wait.looked, Instant::now()));
+        if view.running_leader().is_none() || !view.has_quorum() {
+            wait.leaderless += since;
+        }
+        if wait.leaderless > LEADERLESS_MAX {
+            return Err(Objection::Broken(format!(
+                "the program cannot be judged: {}",
+                view.reason
+            )));
+        }
+        self.catch_up().await?;
+        self.runs().map(|()| true)
+    }
+
+    async fn advice(&self) -> Result<Vec<ClientAdvice>, Objection> {
+        let clients = self.supervisor.clients().await?.clients;
+        let instances = self.instances.lock();
+        let mut advice: Vec<_> = clients
+            .into_iter()
+            .filter(|it| instances.has(&it.name))
+            .flat_map(|it| it.advice)
+            .collect();
+        advice.sort_by_key(|it| it.mistake);
+        advice.dedup_by_key(|it| it.mistake);
+        Ok(advice)
+    }
+
+    async fn no_storm(&self) -> Result<(), Objection> {
+        match self.advice().await?.iter().find(|it| it.mistake == Mistake::RetriesWithoutPause) {
+            None => Ok(()),
+            Some(storm) => {
+                let what = storm.seen.trim_end_matches('.').replacen("It", "the program", 1);
+                Err(self.fail(Bug::RetryStorm, what, |call| {
+                    call.error.is_some() || call.ttl == Some(0)
+                }))
+            }
+        }
+    }
+
+    /// Sends a request of the drill to the leader, and again while there is none or it changes.
+    async fn ask<T, F>(&self, request: impl Fn(Wire) -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    {
+        let began = Instant::now();
+        loop {
+            let view = self.supervisor.view().await.map_err(|it| Failure::local(it.to_string()))?;
+            let answer = match view.running_leader() {
+                Some(leader) => {
+                    let channel = playground::probe::channel(&leader.client_url)?;
+                    let wire = Wire::new(channel, self.supervisor.session());
+                    client::within(TIMEOUT / 6, request(wire)).await
+                }
+                None => Err(Failure::new(FailureKind::NoLeader, "there is no leader")),
+            };
+            match answer {
+                Err(failure)
+                    if failure.kind.is_temporary() && !self.clock.is_over(began, TIMEOUT) =>
+                {
+                    tokio::time::sleep(LOOK_EVERY).await;
+                }
+                answer => return answer,
+            }
+        }
+    }
+
+    /// The first keys of a span, as the cluster has them.
+    async fn read(&self, span: &KeySpan) -> Result<Vec<KeyValue>, Failure> {
+        let (key, range_end) = (span.key.0.clone().into(), span.end.0.clone().into());
+        let request = &pb::RangeRequest { key, range_end, limit: 20, ..Default::default() };
+        let range = |wire| async move { KvClient::new(wire).range(request.clone()).await };
+        Ok(self.ask(range).await?.kvs)
+    }
+}
+
+/// `/a/*, /b and 3 more`.
+fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    let mut all: Vec<String> = items.into_iter().map(|it| it.to_string()).collect();
+    all.sort();
+    all.dedup();
+    match all.len() {
+        ..=3 => all.join(", "),
+        count => format!("{} and {} more", all[..2].join(", "), count - 2),
+    }
+}

@@ -1,0 +1,110 @@
+//! The options of `drill run` that are the same for all its drills.
+
+use std::{path::PathBuf, sync::Arc};
+
+use drills::program::{PATIENCE, ProgramOptions};
+use drills::run::{Extras, Fill, RunOptions};
+use playground::spec::{ClusterSpec, Failover};
+use playground::{Home, PlaygroundError};
+
+use super::{arguments::Run, staging};
+use crate::commands::edits;
+use crate::commands::new_cluster::{LikeProduction, NewCluster, Order};
+use crate::output;
+
+fn usage(why: &str) -> anyhow::Error {
+    PlaygroundError::Usage(why.to_owned()).into()
+}
+
+/// The options, and the failover that the command line or the cluster's file asks for.
+pub async fn of(home: &Home, arguments: &Run) -> anyhow::Result<(RunOptions, Option<Failover>)> {
+    let (numbers, files): (Vec<_>, Vec<_>) =
+        arguments.seed.iter().partition(|it| it.parse::<u64>().is_ok());
+    if numbers.len() > 1 || files.len() > 1 {
+        return Err(usage("--seed takes one number and one file: leave the others out"));
+    }
+    let file = files.first().map(PathBuf::from);
+    if let Some(file) = file.as_ref().filter(|file| !file.exists()) {
+        return Err(usage(&format!("--seed {} is neither a number nor a file", file.display())));
+    }
+    let cluster = arguments.cluster.clone().or(arguments.context.clone());
+    let is_plain = arguments.like == LikeProduction::default() && file.is_none();
+    let order = match &cluster {
+        Some(_) if arguments.engine.choice()? != Default::default() => {
+            return Err(usage(
+                "--engine, --etcd-bin and --node-bin are for a temporary cluster: omit --cluster and --context",
+            ));
+        }
+        Some(_) if !is_plain => {
+            return Err(usage(
+                "the options of a new cluster need a temporary one: omit --cluster and --context",
+            ));
+        }
+        Some(_) => Order::default(),
+        None => {
+            let (like, engine) = (arguments.like.clone(), arguments.engine.clone());
+            NewCluster { like, engine, seed: file, ..NewCluster::default() }.order("")?
+        }
+    };
+    order.request.access.check()?;
+    if let Some(name) = &arguments.cluster {
+        ClusterSpec::check_name(name)?;
+    }
+    let remote = match &arguments.context {
+        Some(name) => Some(staging::open(name, arguments.write).await?),
+        None => None,
+    };
+    let extras = Extras {
+        user_program: (!arguments.command.is_empty()).then(|| ProgramOptions {
+            command: arguments.command.clone(),
+            instances: arguments.instances.into(),
+            restart: arguments.restart,
+            patience: arguments.patience,
+        }),
+        check: arguments.check.clone(),
+        access: order.request.access,
+        flags: order.request.flags,
+        users: order.users,
+        fill: order.keys.map(|file| fill(home, file)),
+        arguments: repeated(arguments, files.first().copied()),
+    };
+    let options = RunOptions {
+        home: home.clone(),
+        program: std::env::current_exe()?,
+        version: env!("CARGO_PKG_VERSION").to_string(),
+        cluster,
+        remote,
+        engine: order.request.engine,
+        seed: numbers.first().map_or(Ok(1), |number| number.parse())?,
+        application: arguments.application,
+        detours: Default::default(),
+        extras,
+    };
+    Ok((options, arguments.failover.map(Into::into).or(order.request.settings.failover)))
+}
+
+fn fill(home: &Home, file: PathBuf) -> Fill {
+    let home = home.clone();
+    Arc::new(move |view| {
+        let (home, file) = (home.clone(), file.clone());
+        Box::pin(async move {
+            edits::seed(&home, &view, &file).await.map_err(|error| output::sentence(&error))
+        })
+    })
+}
+
+/// The arguments that a report adds to its command.
+fn repeated(arguments: &Run, file: Option<&String>) -> Vec<String> {
+    let mut words = arguments.like.arguments();
+    words.extend(file.map(|file| format!("--seed={file}")));
+    words.extend(arguments.check.iter().flat_map(|line| ["--check".to_owned(), line.clone()]));
+    words.extend((arguments.instances > 1).then(|| format!("--instances={}", arguments.instances)));
+    words.extend(arguments.restart.then(|| "--restart".to_owned()));
+    words.extend(
+        (arguments.patience != PATIENCE)
+            .then(|| format!("--patience={}ms", arguments.patience.as_millis())),
+    );
+    words.extend((!arguments.command.is_empty()).then(|| "--".to_owned()));
+    words.extend(arguments.command.iter().map(|word| word.to_string_lossy().into_owned()));
+    words
+}
