@@ -132,7 +132,7 @@ impl Program {
                 "the program made no call that could be refused".to_owned(),
             ));
         }
-        let mut wait = Wait::new();
+        let mut wait = Wait::observing();
         while self.goes_on(&mut wait, limit).await? {
             self.no_storm().await?;
         }

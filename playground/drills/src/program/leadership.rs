@@ -100,7 +100,7 @@ impl Program {
     }
 
     pub(super) async fn need_leadership(&self, limit: Duration) -> Result<String, Objection> {
-        let (mut wait, mut found) = (Wait::new(), None::<Leader>);
+        let (mut wait, mut found) = (Wait::observing(), None::<Leader>);
         // Slower work shows itself a little later.
         while found.as_ref().is_none_or(|it| it.work.is_empty()) || self.counted(&wait) < limit / 3
         {
@@ -236,7 +236,7 @@ impl Program {
         while !is_told() && self.goes_on(&mut wait, ttl).await? {}
         let window = leader.work.values().map(|rhythm| 3 * *rhythm).fold(at_least, Duration::max);
         let (mut wait, suspects) =
-            (Wait::new(), || leader.stubborn_work(&self.traffic.lock().calls));
+            (Wait::observing(), || leader.stubborn_work(&self.traffic.lock().calls));
         while suspects().len() < leader.work.len() && self.goes_on(&mut wait, window).await? {}
         let mut continued = suspects();
         let stopped: Vec<&Key> = leader.work.keys().filter(|it| !continued.contains(it)).collect();

@@ -94,7 +94,7 @@ impl Program {
     }
 
     pub(super) async fn need_writes(&self, limit: Duration) -> Result<String, Objection> {
-        let mut wait = Wait::new();
+        let mut wait = Wait::observing();
         // A slower kind of write shows itself a little later, and a rhythm needs several.
         while (self.regular_writes().is_empty() || self.counted(&wait) < limit / 3)
             && self.goes_on(&mut wait, limit).await?

@@ -117,11 +117,19 @@ struct Wait {
     began: Instant,
     looked: Instant,
     leaderless: Duration,
+    stretch_max: u32,
 }
 
 impl Wait {
+    /// For something that the program must do.
     fn new() -> Self {
-        Self { began: Instant::now(), looked: Instant::now(), leaderless: Duration::ZERO }
+        let now = Instant::now();
+        Self { began: now, looked: now, leaderless: Duration::ZERO, stretch_max: 4 }
+    }
+
+    /// For watching it a while. Its timers run on a busy machine too.
+    fn observing() -> Self {
+        Self { stretch_max: 2, ..Self::new() }
     }
 }
 
@@ -174,13 +182,13 @@ impl Program {
                 )));
             }
         }
-        let (mut quiet, mut kinds) = (Wait::new(), 0);
+        let (mut quiet, mut kinds) = (Wait::observing(), 0);
         while self.goes_on(&mut quiet, self.scaled(PATIENCE / 10)).await?
             && self.counted(&wait) < limit
         {
             let now = self.traffic.lock().kinds_since(since);
             if std::mem::replace(&mut kinds, now) != now {
-                quiet = Wait::new();
+                quiet = Wait::observing();
             }
         }
         Ok(())
@@ -342,7 +350,14 @@ impl Program {
     }
 
     fn counted(&self, wait: &Wait) -> Duration {
-        self.clock.elapsed(wait.began).saturating_sub(wait.leaderless)
+        self.time_since(wait.began, wait.stretch_max).saturating_sub(wait.leaderless)
+    }
+
+    /// The time that the program has had. A busy machine stretches it up to a limit, so that a program
+    /// which keeps all processors busy gets a verdict too. A standstill never counts.
+    fn time_since(&self, since: Instant, stretch_max: u32) -> Duration {
+        let still = Duration::from_nanos(self.clock.standstills(since).within(0, u64::MAX));
+        self.clock.elapsed(since).max(since.elapsed().saturating_sub(still) / stretch_max)
     }
 
     /// Waits for the next look. False when the program has had its time.
@@ -350,16 +365,12 @@ impl Program {
         if self.counted(wait) >= limit {
             return Ok(false);
         }
-        if self.clock.is_over(wait.began, limit + wait.leaderless) && self.counted(wait) < limit {
-            return Err(Objection::Broken(
-                "the machine is too busy to judge the program".to_owned(),
-            ));
-        }
         tokio::time::sleep(LOOK_EVERY).await;
         let view = self.supervisor.view().await?;
         let absent = view.nodes.iter().filter(|node| !node.state.is_live() || node.cut_off);
         *self.absent.lock() = absent.map(|node| node.name.clone()).collect();
-        let since = self.clock.elapsed(std::mem::replace(&mut wait.looked, Instant::now()));
+        let since =
+            self.time_since(std::mem::replace(&mut wait.looked, Instant::now()), wait.stretch_max);
         if view.running_leader().is_none() || !view.has_quorum() {
             wait.leaderless += since;
         }

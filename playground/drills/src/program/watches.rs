@@ -292,7 +292,8 @@ impl Program {
         if changes.is_empty() {
             return Err(Objection::Skip("no key that the program watches was changed".to_owned()));
         }
-        let said = format!("it has learnt of {}", listed(changes.iter().map(|it| &it.key)));
+        let said =
+            format!("it has missed no change in {}", listed(changes.iter().map(|it| &it.of.span)));
         loop {
             changes.retain(|change| !change.is_told(&self.traffic.lock().calls));
             let Some(change) = changes.first() else { return Ok(said) };
@@ -304,8 +305,7 @@ impl Program {
 
     pub(super) async fn watches(&self, limit: Duration) -> Result<String, Objection> {
         let (mut deaf, mut changes) = (self.watched()?, Vec::<Change>::new());
-        let said =
-            format!("it learns of new changes in {}", listed(deaf.iter().map(|it| &it.span)));
+        let said = "its watches work".to_owned();
         let (mut wait, mut touched) = (Wait::new(), None::<Wait>);
         loop {
             if touched.as_ref().is_none_or(|it| self.counted(it) >= TOUCH_EVERY) {

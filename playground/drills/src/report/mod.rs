@@ -83,12 +83,19 @@ pub struct Row {
 }
 
 impl Row {
-/// The row of a check, whose observation is the `Ok` or the `Err`.
-pub fn of(what: &str, expected: &str, observed: Result<String, String>) -> Self {
-let (ok, (Ok(observed) | Err(observed))) = (observed.is_ok(), observed);
-Self { what: what.to_owned(), expected: expected.to_owned(), observed, ok, undecided: None, outage_ms: None }
-}
-
+    /// The row of a check, whose observation is the `Ok` or the `Err`.
+    pub fn of(what: &str, expected: &str, observed: Result<String, String>) -> Self {
+        let ok = observed.is_ok();
+        let (Ok(observed) | Err(observed)) = observed;
+        Self {
+            what: what.to_owned(),
+            expected: expected.to_owned(),
+            observed,
+            ok,
+            undecided: None,
+            outage_ms: None,
+        }
+    }
 
     /// Whether it proves that the expectation was not met.
     pub fn failed(&self) -> bool {

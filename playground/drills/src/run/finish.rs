@@ -65,7 +65,13 @@ fn judge_program(report: &mut Report, state: &RunState, machine: &DrillMachine) 
             let steps: Vec<_> = report.steps.iter().enumerate().filter(about_program).collect();
             let left_out = state.left_out.lock();
             let judged = steps.iter().filter(|(index, _)| !left_out.contains(index));
-            match judged.map(|(_, step)| step.said.as_str()).collect::<Vec<_>>().join("; ") {
+            let mut said: Vec<&str> = Vec::new();
+            for (_, step) in judged {
+                // A condition that is checked twice is named where it was checked last.
+                said.retain(|it| *it != step.said);
+                said.push(&step.said);
+            }
+            match said.join("; ") {
                 _ if steps.is_empty() => {}
                 said if said.is_empty() => {
                     (report.verdict, report.why) = (

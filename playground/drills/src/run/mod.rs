@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use playground::launch::{self, UpRequest};
+
 use playground::spec::{Engine, EngineChoice};
 use playground::{Client, Home, PlaygroundError};
 use protocol::application::{ApplicationKind, ApplicationReport};
