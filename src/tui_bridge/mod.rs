@@ -4,6 +4,7 @@
 //! types of the supervisor's own protocol, so this module only passes them on. Commands that take
 //! long run in tasks of their own, so that updates continue meanwhile.
 
+mod clients;
 mod clusters;
 mod drills;
 mod load;
@@ -24,6 +25,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tui::{OpenSnapshot, Place, SupervisorCommand, SupervisorPort, SupervisorUpdate, link};
 
+use self::clients::ClientFeed;
 use self::clusters::KnownClusters;
 use self::drills::DrillRunner;
 use self::load::Load;
@@ -287,13 +289,14 @@ async fn bridge(
         return;
     }
     let mut catalogue = Vec::new();
+    let mut clients = ClientFeed::default();
     let mut interval = tokio::time::interval(VIEW_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         let sent = tokio::select! {
             command = commands.recv() => {
                 let Some(command) = command else { return };
-                match execute(command, &client, &course, drills, load, &updates) {
+                match execute(command, &client, &course, drills, load, &mut clients, &updates) {
                     Ok(()) => Ok(()),
                     Err(text) => updates.send(SupervisorUpdate::CommandFailed(text)).await,
                 }
@@ -333,6 +336,7 @@ fn execute(
     course: &Option<CourseProgress>,
     drills: &mut DrillRunner,
     load: &mut Load,
+    clients: &mut ClientFeed,
     updates: &mpsc::Sender<SupervisorUpdate>,
 ) -> Result<(), String> {
     match command {
@@ -354,6 +358,13 @@ fn execute(
         }
         SupervisorCommand::StopLoad => {
             load.stop();
+            Ok(())
+        }
+        SupervisorCommand::FollowClients(follows) => {
+            *clients = match follows {
+                true => ClientFeed::start(Arc::clone(client), updates.clone()),
+                false => ClientFeed::default(),
+            };
             Ok(())
         }
         SupervisorCommand::SaveCourse(pages) => match course {

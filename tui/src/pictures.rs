@@ -23,6 +23,7 @@ const PICTURES: &[(&str, &str, &str)] = &[
     ("keys", "keys-tree-80x24", "Keys as a tree, and the value of the selected one"),
     ("learn", "learn-explained-80x24", "A page of the course: two of three members are dead"),
     ("metrics", "metrics-120x36", "Why writes are slow: the disk of the leader"),
+    ("clients", "clients-120x36", "Two clients, one with advice and a fault of its calls"),
     ("links", "links-faulty-80x24", "Links between three members, one frozen and one slow"),
     (
         "drill",

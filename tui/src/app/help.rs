@@ -4,6 +4,7 @@ use super::model::{Model, Overlay};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::Key;
+use crate::screens::tab_key;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::text_input::TextInput;
@@ -60,7 +61,7 @@ impl Model {
 fn sections(model: &Model) -> Vec<(Mode, String)> {
     let mut sections = vec![(Mode::Global, "Everywhere".to_owned())];
     sections.extend(model.present().map(|(number, screen)| {
-        (Mode::Screen(screen.title()), format!("{} ({number})", screen.title()))
+        (Mode::Screen(screen.title()), format!("{} ({})", screen.title(), tab_key(number)))
     }));
     sections.push((Mode::Editor, "While editing a value".to_owned()));
     sections.push((Mode::Palette, "In the command palette".to_owned()));

@@ -74,13 +74,13 @@ impl Model {
         self.screens.all()[self.current]
     }
 
-    /// The screens of the header with their numbers, in the order of the keyboard: 1 to 9, then 0.
+    /// The screens of the header with their numbers, in the order of the keyboard: 1 to 9, 0, others.
     pub fn numbered(&self) -> Vec<(u8, &dyn Screen)> {
         let numbered = |screen: &'_ dyn Screen| screen.number();
         let screens = self.screens.all().into_iter();
         let mut screens: Vec<(u8, &dyn Screen)> =
             screens.filter_map(|screen| Some((numbered(screen)?, screen))).collect();
-        screens.sort_by_key(|(number, _)| (*number + 9) % 10);
+        screens.sort_by_key(|(number, _)| (*number > 9, *number == 0, *number));
         screens
     }
 

@@ -42,13 +42,14 @@ impl Model {
         self.out.send(Effect::ForgetCluster);
         let polling = self.shared.cluster.begin_anew(&why);
         self.follow(polling);
-        let Screens { logs, links, drills, learn, home, connection, file, plan, .. } =
+        let Screens { logs, links, clients, drills, learn, home, connection, file, plan, .. } =
             std::mem::take(&mut self.screens);
         let is_planned = self.shared.cluster.is_recovering();
         let plan = if is_planned { plan } else { Default::default() };
         self.screens = Screens {
             logs,
             links,
+            clients,
             drills,
             learn,
             home,

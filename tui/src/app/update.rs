@@ -161,6 +161,9 @@ impl Model {
                 Vec::new()
             }
             SupervisorUpdate::Load(progress) => return self.shared.load = progress,
+            SupervisorUpdate::Clients(report) => {
+                return self.screens.clients.take(&self.shared, report);
+            }
             SupervisorUpdate::DrillEnded(report) => {
                 self.on_drill_ended(*report);
                 vec![Polling::Now]

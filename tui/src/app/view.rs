@@ -9,8 +9,8 @@ use crate::commands::dialog::Prompt;
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::messages::clusters::Place;
-use crate::screens::Screen;
 use crate::screens::cluster::health_style;
+use crate::screens::tab_key;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::{Hit, Hits};
 use crate::widgets::layout;
@@ -188,32 +188,62 @@ fn saved(file: &SnapshotFile, offset_s: i32) -> String {
 /// Draws the screens. One that the session does not have is grey, and a click says why.
 fn tabs(model: &Model, canvas: &mut Canvas<'_>, row: Rect) {
     let shown = model.screen().title();
-    let screens = model.numbered();
-    let label =
-        |number: u8, screen: &dyn Screen, short: bool| match short && screen.title() != shown {
-            true => format!(" {number} "),
-            false => format!(" {number} {} ", screen.title()),
-        };
-    // A page has no number of its own.
-    let page = model.screen().number().is_none().then(|| format!(" {shown} "));
-    let width: usize =
-        screens.iter().map(|(number, screen)| label(*number, *screen, false).len()).sum();
-    // Without room for all names, only the current screen has one.
-    let short = width + page.as_ref().map_or(0, |page| page.len() + 1) > usize::from(row.width);
-    let mut x = row.x;
-    for (number, screen) in &screens {
-        let label = label(*number, *screen, short);
-        let tone = match model.absence(*screen) {
+    let mut tabs: Vec<Tab> = Vec::new();
+    for (number, screen) in model.numbered() {
+        let tone = match model.absence(screen) {
             _ if screen.title() == shown => Tone::TabOn,
             Some(_) => Tone::Dim,
             None => Tone::Text,
         };
-        let used = canvas.put(x, row.y, label.len() as u16, &label, tone);
-        canvas.hit(Rect { x, width: used, ..row }, Hit::Tab(*number));
+        tabs.push(Tab { number: Some(number), name: screen.title(), tone });
+    }
+    if model.screen().number().is_none() {
+        tabs.push(Tab { number: None, name: shown, tone: Tone::TabOn });
+    }
+    let width = |tabs: &[Tab], is_tight| {
+        tabs.iter().flat_map(|tab| tab.pieces(is_tight)).map(|(_, it)| it.width()).sum::<usize>()
+    };
+    // What gives way, in this order: spaces, absent screens, and names from the right.
+    let room = usize::from(row.width);
+    let is_tight = width(&tabs, false) > room;
+    while is_tight && width(&tabs, true) > room {
+        if let Some(absent) = tabs.iter().rposition(|tab| tab.tone == Tone::Dim) {
+            tabs.remove(absent);
+        } else if let Some(tab) =
+            tabs.iter_mut().rfind(|it| it.tone == Tone::Text && !it.name.is_empty())
+        {
+            tab.name = "";
+        } else {
+            break;
+        }
+    }
+    let mut x = row.x;
+    for tab in tabs {
+        let used = canvas.line(x, row.y, row.right().saturating_sub(x), &tab.pieces(is_tight));
+        canvas.hit(Rect { x, width: used, ..row }, tab.number.map_or(Hit::Nothing, Hit::Tab));
         x += used;
     }
-    if let Some(page) = page {
-        canvas.put(x + 1, row.y, row.right().saturating_sub(x + 1), &page, Tone::TabOn);
+}
+
+/// A screen in the header.
+struct Tab {
+    /// A page has none.
+    number: Option<u8>,
+    name: &'static str,
+    tone: Tone,
+}
+
+impl Tab {
+    fn pieces(&self, is_tight: bool) -> Vec<Piece> {
+        let Self { name, tone, .. } = *self;
+        let gap = (Tone::Text, " ".to_owned());
+        let key_tone = if tone == Tone::Text { Tone::Key } else { tone };
+        match (self.number.map(tab_key), is_tight) {
+            (Some(key), false) => vec![(key_tone, format!(" {key}")), (tone, format!(" {name} "))],
+            (Some(key), true) => vec![gap, (key_tone, key.to_string()), (tone, name.to_owned())],
+            (None, false) => vec![gap, (tone, format!(" {name} "))],
+            (None, true) => vec![gap, (tone, name.to_owned())],
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! Faults of the links between nodes: partitions, and what they do to the quorum.
+//! Faults of links: partitions, and what they do to the quorum. A client is an end of links like a
+//! node, but has none to other clients, and none of its links counts for the quorum.
 //!
 //! A change that cuts links is confirmed by the user. Slowing a link down and removing faults is
 //! done at once.
@@ -6,6 +7,8 @@
 use super::dialog::Question;
 use crate::cluster::partition_effect::{Network, consequence};
 use crate::cluster::shared::Shared;
+use operations::cluster::Cluster;
+use operations::cluster::quorum::{Consequence, Severity};
 use protocol::{LinkFault, Request, Role};
 
 /// New states of directed links.
@@ -19,13 +22,18 @@ pub struct LinkChange {
 
 impl LinkChange {
     /// Nothing passes between the sides of `n1|n2,n3`.
-    pub fn partition(names: &[String], typed: &str) -> Result<Self, String> {
+    pub fn partition(cluster: &Cluster, typed: &str) -> Result<Self, String> {
+        let (nodes, clients) = (cluster.node_names(), cluster.client_names());
         let usage = || "write two sides, such as n1|n2,n3".to_owned();
         let (left, right) = typed.split_once('|').ok_or_else(usage)?;
         let side = |text: &str| -> Result<Vec<String>, String> {
             let side = text.split(',').map(|name| name.trim().to_owned());
             let side: Vec<String> = side.filter(|name| !name.is_empty()).collect();
-            match side.iter().find(|name| !names.contains(name)) {
+            match side.iter().find(|name| !nodes.contains(name) && !clients.contains(name)) {
+                Some(unknown) if !clients.is_empty() => Err(format!(
+                    "there is no node or client {unknown}; the clients are {}",
+                    clients.join(", ")
+                )),
                 Some(unknown) => Err(format!("there is no node {unknown}; write n1|n2,n3")),
                 None if side.is_empty() => Err(usage()),
                 None => Ok(side),
@@ -36,24 +44,29 @@ impl LinkChange {
             return Err(format!("{both} is on both sides"));
         }
         let pairs = left.iter().flat_map(|a| right.iter().map(move |b| (a, b)));
+        let pairs = pairs.filter(|(a, b)| nodes.contains(a) || nodes.contains(b));
         let links = pairs.flat_map(|(a, b)| {
             [(a.clone(), b.clone(), LinkFault::Freeze), (b.clone(), a.clone(), LinkFault::Freeze)]
         });
-        Ok(Self { title: format!("partition {typed}"), links: links.collect() })
+        let links: Vec<_> = links.collect();
+        if links.is_empty() {
+            return Err("clients have no links to each other: name a node on one side".to_owned());
+        }
+        Ok(Self { title: format!("partition {typed}"), links })
     }
 
-    /// One node cut off from all others; `None` if there are no others.
-    pub fn isolation(names: &[String], node: &str) -> Option<Self> {
-        let others: Vec<&str> =
-            names.iter().map(String::as_str).filter(|name| *name != node).collect();
-        let change = Self::partition(names, &format!("{node}|{}", others.join(","))).ok()?;
+    /// A node or a client cut off from all other nodes; `None` if there are none.
+    pub fn isolation(cluster: &Cluster, node: &str) -> Option<Self> {
+        let mut others = cluster.node_names();
+        others.retain(|name| name != node);
+        let change = Self::partition(cluster, &format!("{node}|{}", others.join(","))).ok()?;
         Some(Self { title: format!("isolate {node}"), ..change })
     }
 
     /// `n1 n2 via n3`: two sides that are both connected to a third.
-    pub fn bridge(names: &[String], typed: &str) -> Result<Self, String> {
+    pub fn bridge(cluster: &Cluster, typed: &str) -> Result<Self, String> {
         let sides = typed.split(" via ").next().unwrap_or_default().trim();
-        let change = Self::partition(names, &sides.replacen(' ', "|", 1));
+        let change = Self::partition(cluster, &sides.replacen(' ', "|", 1));
         let change = change.map_err(|_| "write two sides and the third, such as n1 n2 via n3");
         Ok(Self { title: format!("bridge {typed}"), ..change? })
     }
@@ -117,7 +130,15 @@ pub fn question(shared: &Shared, change: &LinkChange) -> Question {
         }
     };
     let undo = "h on the screen Links heals all links. Processes and data are not touched.";
-    let effect = consequence(&before, &after);
+    let clients = shared.cluster.client_names();
+    let of_client =
+        |(from, to, _): &(String, String, _)| clients.contains(from) || clients.contains(to);
+    let effect = match change.links.iter().all(of_client) {
+        true => {
+            Consequence::new(Severity::Harmless, "the quorum is not affected: other clients go on")
+        }
+        false => consequence(&before, &after),
+    };
     let sentence = match flaps {
         true => format!("while it is frozen: {}", effect.sentence),
         false => effect.sentence,

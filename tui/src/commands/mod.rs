@@ -3,6 +3,7 @@
 //! A screen never calls another screen or the application. It puts commands and effects into an
 //! [`Outbox`], and the application executes them when the screen has returned.
 
+pub mod call_faults;
 pub mod dialog;
 pub mod drills;
 pub mod links;

@@ -6,12 +6,13 @@
 
 use super::dialog::{Confirm, Question, Subject};
 use super::links::{self, LinkChange};
-use super::{Command, Outbox, drills, node_faults, nodes};
+use super::{Command, Outbox, call_faults, drills, node_faults, nodes};
 use crate::cluster::shared::Shared;
 use crate::messages::effect::Effect;
 use crate::messages::supervisor::SupervisorCommand;
 use crate::widgets::theme::Tone;
 use operations::cluster::quorum::{MemberAction, Severity};
+use protocol::call_fault::CallRule;
 use protocol::{ApplicationKind, NodeAction, NodeFault, Request};
 
 /// The largest cluster that the supervisor creates.
@@ -29,9 +30,10 @@ pub enum Operation {
     Backup,
     /// Create the cluster again from the last backup.
     Restore,
-    /// Remove the faults of all links.
+    /// Remove the faults of all links and calls.
     Heal,
     Links(LinkChange),
+    CallFault(CallRule),
     Fault {
         node: String,
         fault: NodeFault,
@@ -50,6 +52,7 @@ impl Operation {
         match self {
             Self::Member(action, name) => return nodes::refusal(shared, *action, name),
             Self::Links(_) | Self::Heal => return links::refusal(shared),
+            Self::CallFault(_) => return call_faults::refusal(shared),
             Self::Fault { fault, .. } => return node_faults::refusal(shared, *fault),
             Self::Drill { id, own_cluster, .. } => {
                 return drills::refusal_as_confirmed(shared, id, *own_cluster);
@@ -88,6 +91,7 @@ impl Operation {
             Self::Backup | Self::Heal => true,
             Self::Links(change) => change.is_harmless(),
             Self::Fault { fault, .. } => *fault == NodeFault::None,
+            Self::CallFault(_) => false,
             Self::Grow(_) | Self::Shrink(_) | Self::Restore | Self::Drill { .. } => false,
         }
     }
@@ -106,6 +110,7 @@ impl Operation {
     fn button(&self) -> String {
         match self {
             Self::Member(MemberAction::MoveLeader, name) => format!("Make {name} leader"),
+            Self::CallFault(rule) => format!("Inject {}", rule.fault),
             Self::Drill { .. } => "Run the drill".to_owned(),
             _ => text::capitalized(&self.to_string()),
         }
@@ -118,6 +123,7 @@ impl Operation {
                 return nodes::question_about_several(shared, *action, names);
             }
             Self::Links(change) => return links::question(shared, change),
+            Self::CallFault(rule) => return call_faults::question(rule),
             Self::Fault { node, fault } => return node_faults::question(shared, node, *fault),
             Self::Drill { id, application, own_cluster } => {
                 return drills::question(shared, id, *application, *own_cluster);
@@ -171,6 +177,7 @@ impl Operation {
             Self::Backup => Request::Backup,
             Self::Restore => return restore(),
             Self::Heal => Request::Heal,
+            Self::CallFault(rule) => Request::CallFault(rule),
             Self::Links(change) => return change.requests(),
             Self::Fault { node, fault } => Request::Fault { selector: node, fault },
             Self::Drill { .. } => return Vec::new(),
@@ -189,6 +196,7 @@ impl std::fmt::Display for Operation {
             Self::Backup => f.write_str("backup"),
             Self::Restore => f.write_str("restore the last backup"),
             Self::Heal => f.write_str("heal all links"),
+            Self::CallFault(rule) => write!(f, "client {rule}"),
             Self::Links(change) => f.write_str(&change.title),
             Self::Fault { node, fault } => write!(f, "fault {node} {fault}"),
             Self::Drill { id, .. } => write!(f, "drill {id}"),

@@ -34,28 +34,31 @@ pub fn select(shared: &Shared, action: NodeAction, selector: &str) -> Result<Vec
 /// Replaces the roles in `leader|rest` by names: `n1|n2,n3`. `rest` stands for all nodes that are
 /// not named otherwise.
 pub fn with_names(shared: &Shared, typed: &str) -> Result<String, String> {
-    let is_word = |c: char| c.is_alphanumeric() || c == ':';
-    let mut out = String::new();
+    let is_word = |c: char| !c.is_whitespace() && c != ',' && c != '|';
+    let names = shared.cluster.node_names();
+    let mut out: Vec<String> = Vec::new();
     let mut rest = typed;
     while !rest.is_empty() {
         let end = rest.find(|c| !is_word(c)).unwrap_or(rest.len());
         let (word, behind) = rest.split_at(end);
         let is_role = word.parse().is_ok_and(|it| !matches!(it, Selector::Named(_)));
         match is_role {
-            true => out.push_str(&select(shared, NodeAction::Kill, word)?.join(",")),
-            false => out.push_str(word),
+            // A link can be changed while its node is down.
+            true if word == "all" => out.push(names.join(",")),
+            true => out.push(select(shared, NodeAction::Kill, word)?.join(",")),
+            false => out.push(word.to_owned()),
         }
         let next = behind.find(is_word).unwrap_or(behind.len());
-        out.push_str(&behind[..next]);
+        out.push(behind[..next].to_owned());
         rest = &behind[next..];
     }
-    let used: Vec<&str> = out.split(|c| !is_word(c)).collect();
-    let names = shared.cluster.node_names();
-    let others: Vec<&str> =
-        names.iter().map(String::as_str).filter(|name| !used.contains(name)).collect();
-    match used.contains(&"rest") {
-        true if others.is_empty() => Err("no node is left for `rest`".to_owned()),
-        true => Ok(out.replace("rest", &others.join(","))),
-        false => Ok(out),
+    let mut others = names;
+    others.retain(|name| !out.iter().flat_map(|part| part.split(',')).any(|used| used == name));
+    for part in out.iter_mut().filter(|part| *part == "rest") {
+        if others.is_empty() {
+            return Err("no node is left for `rest`".to_owned());
+        }
+        *part = others.join(",");
     }
+    Ok(out.concat())
 }

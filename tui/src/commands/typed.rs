@@ -23,10 +23,10 @@ pub fn typed(shared: &Shared, word: &str, argument: &str) -> Option<Entry> {
         "link" => link(shared, argument).map(Operation::Links),
         "isolate" => isolate(shared, argument).map(Operation::Links),
         "partition" => with_names(shared, argument)
-            .and_then(|sides| LinkChange::partition(&shared.cluster.node_names(), &sides))
+            .and_then(|sides| LinkChange::partition(&shared.cluster, &sides))
             .map(Operation::Links),
         "bridge" => with_names(shared, argument)
-            .and_then(|sides| LinkChange::bridge(&shared.cluster.node_names(), &sides))
+            .and_then(|sides| LinkChange::bridge(&shared.cluster, &sides))
             .map(Operation::Links),
         "replace" => {
             let one = select(shared, NodeAction::Kill, argument)
@@ -82,16 +82,16 @@ fn link(shared: &Shared, argument: &str) -> Result<LinkChange, String> {
         fault.parse().map_err(|error: protocol::UsageError| error.to_string())?;
     let both = link.contains("<>");
     let sides = with_names(shared, &link.replace("<>", "|").replace('>', "|"))?;
-    let cut = LinkChange::partition(&shared.cluster.node_names(), &sides)?;
+    let cut = LinkChange::partition(&shared.cluster, &sides)?;
     // A partition has the links of both directions in turn.
     let step = if both { 1 } else { 2 };
     let links = cut.links.into_iter().step_by(step).map(|(from, to, _)| (from, to, fault));
     Ok(LinkChange { title: format!("link {argument}"), links: links.collect() })
 }
 
-/// The links between the selected nodes and all others.
+/// The links between the selected nodes or clients and all other nodes.
 fn isolate(shared: &Shared, selector: &str) -> Result<LinkChange, String> {
     let sides = with_names(shared, &format!("{selector}|rest"))?;
-    let change = LinkChange::partition(&shared.cluster.node_names(), &sides)?;
+    let change = LinkChange::partition(&shared.cluster, &sides)?;
     Ok(LinkChange { title: format!("isolate {selector}"), ..change })
 }

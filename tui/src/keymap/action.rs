@@ -123,6 +123,9 @@ pub enum Action {
     Isolate,
     Partition,
     Heal,
+    // Clients
+    CallFault,
+    FaultOptions,
     // Drills
     StopDrill,
     Application,
@@ -193,6 +196,7 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::Screen(8), "screen-8", "screen", ""),
     d(Action::Screen(9), "screen-9", "screen", ""),
     d(Action::Screen(0), "screen-0", "screen", ""),
+    d(Action::Screen(10), "screen-clients", "screen", ""),
     d(Action::Palette, "palette", "command", "run a command by name"),
     d(Action::Help, "help", "help", "show every key"),
     d(Action::Filter, "filter", "filter", "filter what is shown"),
@@ -314,9 +318,16 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::Flap, "flap", "flap", "open and freeze the link in turn"),
     d(Action::LinkOk, "link-ok", "ok", "remove the fault of the link"),
     d(Action::BothWays, "both-ways", "both ways", "change both directions, or one"),
-    d(Action::Isolate, "isolate", "isolate", "cut the node of the row off from all others"),
+    d(Action::Isolate, "isolate", "isolate", "cut the node or client off from all other nodes"),
     d(Action::Partition, "partition", "partition", "cut the cluster into two sides"),
-    d(Action::Heal, "heal", "heal all", "remove the faults of all links"),
+    d(Action::Heal, "heal", "heal all", "remove the faults of all links and calls"),
+    d(Action::CallFault, "call-fault", "fault", "choose a fault for the calls of the client"),
+    d(
+        Action::FaultOptions,
+        "fault-options",
+        "options",
+        "limit the chosen fault to a method, keys, nodes or a number of calls",
+    ),
     d(
         Action::StopDrill,
         "stop-drill",

@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     const CLUSTER: Mode = Mode::Screen("Cluster");
-    const SCREENS: [&str; 21] = [
+    const SCREENS: [&str; 22] = [
         "Cluster",
         "Keys",
         "Changes",
@@ -212,6 +212,7 @@ mod tests {
         "Deleted",
         "Logs",
         "Links",
+        "Clients",
         "Drills",
         "Learn",
         "Plan",

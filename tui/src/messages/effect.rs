@@ -237,7 +237,10 @@ impl Effect {
             | Self::StartLiveRequests => true,
             Self::Maintain(_, request) => request.writes(),
             Self::Access(_, request) => request.writes(),
-            Self::Supervisor(command) => !matches!(command, SupervisorCommand::SaveCourse(_)),
+            Self::Supervisor(command) => !matches!(
+                command,
+                SupervisorCommand::SaveCourse(_) | SupervisorCommand::FollowClients(_)
+            ),
             Self::Poll(_)
             | Self::SavePlan(_)
             | Self::PollNow

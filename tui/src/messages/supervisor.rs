@@ -4,6 +4,8 @@
 //! whose hosts are not reached has no such connection, and everything that needs one is absent there.
 
 use protocol::ApplicationKind;
+use protocol::call::Call;
+use protocol::clients::ClientsView;
 use protocol::view::Measurement;
 use protocol::{ClusterEvent, ClusterView, DrillOutcome, DrillProgress, DrillSummary, Request};
 use tokio::sync::mpsc;
@@ -21,6 +23,8 @@ pub enum SupervisorCommand {
     StartLoad,
     /// Stop that, and delete its keys.
     StopLoad,
+    /// Report the clients and their calls from now on, or stop that.
+    FollowClients(bool),
     /// Save which pages of the course have been completed.
     SaveCourse(Vec<String>),
 }
@@ -43,6 +47,8 @@ pub enum SupervisorUpdate {
     Event(ClusterEvent),
     /// What the supervisor measured before this session, oldest first, one for each second.
     Measurements(Vec<Measurement>),
+    /// The clients and their calls since the last report, oldest first; or why they are not known.
+    Clients(Result<(ClientsView, Vec<Call>), String>),
     /// A command was refused or failed.
     CommandFailed(String),
 }

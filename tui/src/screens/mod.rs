@@ -9,6 +9,7 @@ pub mod access;
 pub mod backup;
 pub mod certificates;
 pub mod changes;
+pub mod clients;
 pub mod cluster;
 pub mod compare;
 pub mod connection;
@@ -73,6 +74,7 @@ screens! {
     links: links::LinksScreen,
     drills: drills::DrillsScreen,
     learn: learn::LearnScreen,
+    clients: clients::ClientsScreen,
     edit: edit::EditScreen,
     compare: compare::CompareScreen,
     journal: journal::JournalScreen,
@@ -85,14 +87,19 @@ screens! {
     connection: connection::ConnectionScreen,
 }
 
+/// What the header shows for the number of a screen: the key that it has in the shipped keymap.
+pub fn tab_key(number: u8) -> char {
+    char::from_digit(number.into(), 10).unwrap_or('#')
+}
+
 /// A screen. It owns its state, reads the shared state, and asks for everything else through the
 /// [`Outbox`].
 pub trait Screen {
     /// Its name in the header. The keymap section and `--frame` have the same name.
     fn title(&self) -> &'static str;
 
-    /// Its number in the header, which is the same in every session. `None` for a page that is
-    /// opened from another screen; its `back` leads there.
+    /// Its number in the header, which is the same in every session; see [`tab_key`]. `None`
+    /// for a page that is opened from another screen; its `back` leads there.
     fn number(&self) -> Option<u8>;
 
     /// What it shows, for the help: `show …`.

@@ -16,6 +16,7 @@ use crate::screens::access::tests::{alone, team};
 use crate::screens::backup::tests::saved;
 use crate::screens::certificates::tests::expiring;
 use crate::screens::changes::tests::change;
+use crate::screens::clients::tests::traced;
 use crate::screens::compare::tests::compared;
 use crate::screens::connection::tests::{tested, typing};
 use crate::screens::deleted::tests::deleted;
@@ -26,7 +27,7 @@ use crate::screens::history::tests::shown;
 use crate::screens::home::tests::listed;
 use crate::screens::journal::tests::journal;
 use crate::screens::keys::past_tests::past;
-use crate::screens::links::tests::{linked, links};
+use crate::screens::links::tests::{linked, links, with_clients};
 use crate::screens::metrics::tests::measured;
 use crate::screens::plan::member_tests::with_a_dead_member;
 use crate::screens::space::tests::hot_lease;
@@ -656,6 +657,19 @@ fn links_confirm() {
     check("links-confirm", &mut scene);
 }
 
+#[test]
+fn links_of_clients() {
+    let mut scene = with_clients(&["api", "worker"]);
+    scene.view(|view| view.client_links[1].fault = LinkFault::Freeze);
+    check("links-clients", scene.press(&["down", "down", "down", "down"]));
+}
+
+#[test]
+fn clients() {
+    check("clients", &mut traced());
+    check("clients-fault", traced().press(&["f"]));
+}
+
 /// Three members whose database is nearly full, and the page that frees space.
 fn full() -> Scene {
     const MIB: i64 = 1024 * 1024;
@@ -753,6 +767,9 @@ fn every_screen_can_be_drawn_at_any_size() {
     let mut access = Scene::remote(3, false);
     access.access(team(true)).press(&["end", "right", "right"]);
     scenes.push(access);
+    let mut choosing = traced();
+    choosing.press(&["tab", "f"]);
+    scenes.extend([traced(), choosing, with_clients(&["a", "b"])]);
     scenes.extend([linked(9), linked(2), drilled(), drilling(), applied()]);
     for overlay in ["X", "?", ":", "q"] {
         let mut scene = Scene::local(3);

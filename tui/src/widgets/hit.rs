@@ -20,6 +20,8 @@ pub enum Hit {
     Pane,
     /// A cell of the link matrix: row and column.
     Cell(u8, u8),
+    /// One of several panes of a screen, by index: a click gives it the focus.
+    Focus(usize),
     /// A button of the open dialog.
     Button(usize),
     /// A row of the command palette.

@@ -178,9 +178,19 @@ impl Cluster {
         names
     }
 
-    /// The directed link between two nodes.
+    /// The names of the clients that the proxies have seen.
+    pub fn client_names(&self) -> &[String] {
+        self.view.clients.as_deref().unwrap_or_default()
+    }
+
+    /// The directed links between nodes, and those between clients and nodes.
+    pub fn links(&self) -> impl Iterator<Item = &LinkView> {
+        self.view.links.iter().chain(&self.view.client_links)
+    }
+
+    /// The directed link between two nodes, or between a client and a node.
     pub fn link(&self, from: &str, to: &str) -> Option<&LinkView> {
-        self.view.links.iter().find(|link| link.from == from && link.to == to)
+        self.links().find(|link| link.from == from && link.to == to)
     }
 
     /// The valid answers to Status.

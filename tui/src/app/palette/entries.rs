@@ -7,6 +7,7 @@ use crate::commands::{Command, Entry};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::messages::effect::Outcome;
+use crate::screens::tab_key;
 use crate::widgets::theme::Theme;
 use operations::cluster::quorum::MemberAction;
 use protocol::NodeAction;
@@ -15,7 +16,8 @@ use protocol::NodeAction;
 pub fn entries(model: &Model) -> Vec<Entry> {
     let mut list: Vec<Entry> = Vec::new();
     for (number, screen) in model.present() {
-        let (text, about) = (screen.title().to_lowercase(), format!("show screen {number}"));
+        let (text, about) =
+            (screen.title().to_lowercase(), format!("show screen {}", tab_key(number)));
         list.push(Entry::new(text, about, Command::Show(screen.title())));
     }
     let has_cluster = model.shared.session.has_cluster();
@@ -106,7 +108,7 @@ pub fn keys(model: &Model, command: &Command) -> Option<String> {
     let (title, action) = match command {
         Command::Show(title) => {
             let (number, _) = model.numbered().into_iter().find(|(_, it)| it.title() == *title)?;
-            return Some(number.to_string());
+            return Some(tab_key(number).to_string());
         }
         Command::Act(action) => (model.screen().title(), *action),
         Command::ActOn(title, action) => (*title, *action),
@@ -123,7 +125,7 @@ pub fn keys(model: &Model, command: &Command) -> Option<String> {
     }
     let screens = model.numbered();
     let (number, _) = screens.into_iter().find(|(_, screen)| screen.title() == title)?;
-    Some(format!("{number} {key}"))
+    Some(format!("{} {key}", tab_key(number)))
 }
 
 /// The action that a key has for the member under the cursor.

@@ -34,7 +34,7 @@ const DESCRIBED: i32 = 200;
 const RECENT_KEPT: usize = 5;
 
 /// The commands of the command line that act on a running cluster. The palette has all of them.
-pub const CLUSTER_COMMANDS: [&str; 18] = [
+pub const CLUSTER_COMMANDS: [&str; 21] = [
     "kill",
     "stop",
     "start",
@@ -53,6 +53,9 @@ pub const CLUSTER_COMMANDS: [&str; 18] = [
     "shrink",
     "backup",
     "restore",
+    "client",
+    "clients",
+    "trace",
 ];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

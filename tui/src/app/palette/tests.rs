@@ -107,6 +107,8 @@ fn every_action_of_every_screen_is_listed_with_its_key() {
                     | Action::Close
                     | Action::Left
                     | Action::Right
+                    | Action::NextPane
+                    | Action::PreviousPane
             );
             assert!(moves || entry.is_some(), "{} {action:?}", screen.title());
             assert!(entry.is_none() || keys(&scene.model, &command).is_some(), "{action:?}");

@@ -1,5 +1,7 @@
-//! The screen Links: a matrix of the directed links between nodes, a map, and keys that break
-//! links.
+//! The screen Links: a matrix of the directed links, a map, and keys that break links.
+//!
+//! The columns of the matrix are the nodes. A node has one row, for what it sends. A client has two,
+//! for what it sends and what it receives, so that any number of clients fits.
 
 mod map;
 #[cfg(test)]
@@ -22,12 +24,44 @@ use protocol::{LinkFault, Role};
 
 #[derive(Debug, Default)]
 pub struct LinksScreen {
-    /// Row and column of the matrix: sender and receiver. A cell of the diagonal is a node.
+    /// Row and column of the matrix. A cell of the diagonal is a node.
     cursor: (usize, usize),
+    /// The row under the cursor. The cursor stays on it when rows appear above.
+    row: Option<MatrixRow>,
     /// Whether a change applies to the opposite link as well.
     both_ways: bool,
     /// What the open prompt asks for.
     prompt: LinkPrompt,
+}
+
+/// A row of the matrix.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum MatrixRow {
+    Node(String),
+    FromClient(String),
+    ToClient(String),
+}
+
+impl MatrixRow {
+    fn all(shared: &Shared) -> Vec<Self> {
+        let clients = shared.cluster.client_names().iter();
+        let clients =
+            clients.flat_map(|it| [Self::FromClient(it.clone()), Self::ToClient(it.clone())]);
+        shared.cluster.node_names().into_iter().map(Self::Node).chain(clients).collect()
+    }
+
+    fn name(&self) -> &str {
+        let (Self::Node(name) | Self::FromClient(name) | Self::ToClient(name)) = self;
+        name
+    }
+
+    /// Sender and receiver in the column of a node.
+    fn link<'a>(&'a self, node: &'a str) -> (&'a str, &'a str) {
+        match self {
+            Self::ToClient(client) => (node, client),
+            _ => (self.name(), node),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -43,14 +77,21 @@ impl LinksScreen {
     /// Sender and receiver under the cursor; the same node on the diagonal.
     fn current(&self, shared: &Shared) -> Option<(String, String)> {
         let names = shared.cluster.node_names();
-        let (row, column) = self.cursor;
-        Some((names.get(row)?.clone(), names.get(column)?.clone()))
+        let (from, to) = self.row.as_ref()?.link(names.get(self.cursor.1)?);
+        Some((from.to_owned(), to.to_owned()))
     }
 
-    fn step(&mut self, shared: &Shared, down: i64, right: i64) {
-        let last = shared.cluster.nodes().len().saturating_sub(1) as i64;
-        let moved = |at: usize, by: i64| (at as i64 + by).clamp(0, last) as usize;
-        self.cursor = (moved(self.cursor.0, down), moved(self.cursor.1, right));
+    /// Puts the cursor on the nearest cell that exists.
+    fn go_to(&mut self, shared: &Shared, row: usize, column: usize) {
+        let rows = MatrixRow::all(shared);
+        let row = row.min(rows.len().saturating_sub(1));
+        self.cursor = (row, column.min(shared.cluster.nodes().len().saturating_sub(1)));
+        self.row = rows.into_iter().nth(row);
+    }
+
+    fn step(&mut self, shared: &Shared, down: isize, right: isize) {
+        let (row, column) = self.cursor;
+        self.go_to(shared, row.saturating_add_signed(down), column.saturating_add_signed(right));
     }
 
     fn open_prompt(&mut self, shared: &Shared, out: &mut Outbox, prompt: LinkPrompt) {
@@ -84,8 +125,8 @@ impl LinksScreen {
     }
 
     fn isolate(&self, shared: &Shared, out: &mut Outbox) {
-        let Some((node, _)) = self.current(shared) else { return };
-        match LinkChange::isolation(&shared.cluster.node_names(), &node) {
+        let Some(node) = self.row.as_ref().map(MatrixRow::name) else { return };
+        match LinkChange::isolation(&shared.cluster, node) {
             Some(change) => out.run(Command::Operate(Operation::Links(change))),
             None => out.notify(Tone::Text, format!("{node} is the only node: it has no links")),
         }
@@ -146,7 +187,8 @@ impl Screen for LinksScreen {
             Action::Down => self.step(shared, 1, 0),
             Action::Left => self.step(shared, 0, -1),
             Action::Right => self.step(shared, 0, 1),
-            Action::First => self.cursor = (0, 0),
+            Action::First => self.go_to(shared, 0, 0),
+            Action::Last => self.go_to(shared, usize::MAX, self.cursor.1),
             Action::BothWays => self.both_ways ^= true,
             Action::Refresh => out.send(Effect::PollNow),
             Action::Heal => out.run(Command::Operate(Operation::Heal)),
@@ -162,9 +204,16 @@ impl Screen for LinksScreen {
         }
     }
 
-    fn click(&mut self, _shared: &Shared, _out: &mut Outbox, hit: Hit) {
+    fn click(&mut self, shared: &Shared, _out: &mut Outbox, hit: Hit) {
         if let Hit::Cell(row, column) = hit {
-            self.cursor = (usize::from(row), usize::from(column));
+            self.go_to(shared, row.into(), column.into());
+        }
+    }
+
+    fn updated(&mut self, shared: &Shared, _out: &mut Outbox, is_shown: bool) {
+        if is_shown {
+            let row = MatrixRow::all(shared).iter().position(|it| Some(it) == self.row.as_ref());
+            self.go_to(shared, row.unwrap_or(self.cursor.0), self.cursor.1);
         }
     }
 
@@ -174,14 +223,15 @@ impl Screen for LinksScreen {
         }
         let names = shared.cluster.node_names();
         let isolate = |name: &String| {
-            let change = LinkChange::isolation(&names, name)?;
+            let change = LinkChange::isolation(&shared.cluster, name)?;
             let text = format!("isolate {name}");
-            Some(entry(shared, text, "cut it off from all others", Operation::Links(change)))
+            Some(entry(shared, text, "cut it off from all other nodes", Operation::Links(change)))
         };
         let show = |text: &str, about: &str| {
             Entry::new(text, about, Command::Show("Links")).refused(refusal(shared))
         };
-        let mut list: Vec<Entry> = names.iter().filter_map(isolate).collect();
+        let mut list: Vec<Entry> =
+            names.iter().chain(shared.cluster.client_names()).filter_map(isolate).collect();
         list.push(show("partition A|B", "cut all links between two sides"));
         list.push(show("bridge A B via C", "two sides that are both connected to a third"));
         list.push(show("link A>B FAULT", "freeze, delay or limit a single link"));
@@ -197,7 +247,7 @@ impl Screen for LinksScreen {
         let fault = match self.prompt {
             LinkPrompt::Partition => {
                 let sides = with_names(shared, text)?;
-                let change = LinkChange::partition(&shared.cluster.node_names(), &sides)?;
+                let change = LinkChange::partition(&shared.cluster, &sides)?;
                 out.run(Command::Operate(Operation::Links(change)));
                 return Ok(());
             }

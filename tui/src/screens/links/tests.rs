@@ -19,6 +19,24 @@ pub fn linked(nodes: usize) -> Scene {
     scene
 }
 
+/// Three nodes behind proxies that have seen these clients.
+pub fn with_clients(clients: &[&str]) -> Scene {
+    let mut scene = linked(3);
+    let link = |(from, to): (&str, &str)| LinkView {
+        from: from.into(),
+        to: to.into(),
+        fault: LinkFault::Ok,
+        bytes_per_second: 420,
+        connections: 1,
+    };
+    let pairs = clients.iter().flat_map(|client| ["n1", "n2", "n3"].map(|node| (*client, node)));
+    scene.view(|view| {
+        view.clients = Some(clients.iter().map(ToString::to_string).collect());
+        view.client_links = pairs.flat_map(|(a, b)| [(a, b), (b, a)]).map(link).collect();
+    });
+    scene
+}
+
 /// Reports every link of a cluster, some of them in another state than ok.
 pub fn links(scene: &mut Scene, nodes: usize, faults: &[(usize, usize, LinkFault)]) {
     let state = |from, to| {
@@ -111,4 +129,41 @@ fn the_palette_lists_node_faults_with_the_reason_of_a_refusal() {
     scene.press(&[":"]).write("fault n2 slow").press(&["enter", "right", "enter"]);
     let fault = NodeFault::Slow { percent: 50 };
     assert_eq!(scene.requests(), [Request::Fault { selector: "n2".into(), fault }]);
+}
+
+#[test]
+fn a_client_has_a_row_for_each_direction_and_does_not_count_for_the_quorum() {
+    let mut scene = with_clients(&["b"]);
+    scene.press(&["end", "right"]).view(|view| view.clients = Some(vec!["a".into(), "b".into()]));
+    assert!(scene.press(&["f"]).text().contains("the quorum is not affected"));
+    assert_eq!(scene.press(&["y"]).requests(), [link("n2", "b", LinkFault::Freeze)]);
+    assert_eq!(scene.press(&["up", "o"]).requests(), [link("b", "n2", LinkFault::Ok)]);
+    assert_eq!(scene.press(&["down", "i", "y"]).requests().len(), 6);
+}
+
+#[test]
+fn typed_links_take_the_names_of_clients() {
+    let typed = |text: &str| {
+        let mut scene = with_clients(&["a", "rest-leader"]);
+        scene.press(&[":"]).write(text).press(&["enter"]);
+        if scene.asks() {
+            scene.press(&["y"]);
+        }
+        (scene.requests(), scene.toast().to_owned())
+    };
+    let both = |client, fault| -> Vec<Request> {
+        ["n1", "n2", "n3"]
+            .iter()
+            .flat_map(|node| [link(client, node, fault), link(node, client, fault)])
+            .collect()
+    };
+    assert_eq!(
+        typed("link a<>all delay 200").0,
+        both("a", LinkFault::Delay { ms: 200, jitter_ms: 0 })
+    );
+    assert_eq!(typed("isolate a").0, both("a", LinkFault::Freeze));
+    assert_eq!(typed("link rest-leader<>rest reset").0, both("rest-leader", LinkFault::Reset));
+    assert_eq!(typed("partition a,n1|rest-leader,n2").0.len(), 6);
+    assert!(typed("link a>rest-leader freeze").1.contains("no links to each other"));
+    assert!(typed("isolate c").1.contains("the clients are a, rest-leader"));
 }

@@ -1,6 +1,6 @@
 //! Draws the screen Links: the matrix, the map, and the link under the cursor in words.
 
-use super::{LinksScreen, map};
+use super::{LinksScreen, MatrixRow, map};
 use crate::cluster::shared::Shared;
 use crate::commands::links::refusal;
 use crate::widgets::canvas::{Canvas, Piece};
@@ -11,7 +11,9 @@ use protocol::{LinkFault, LinkView};
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
-const LABEL: u16 = 6;
+/// The width of the heads of rows.
+const LABEL_LEAST: u16 = 6;
+const LABEL_MOST: u16 = 18;
 const CELL_MOST: u16 = 11;
 const CELL_LEAST: u16 = 3;
 /// The smallest map that is readable.
@@ -60,36 +62,40 @@ struct Parts {
     matrix: Rect,
     map: Option<Rect>,
     detail: Rect,
+    label: u16,
     cell: u16,
 }
 
-fn parts(size: (u16, u16), count: usize) -> Parts {
+fn parts(size: (u16, u16), count: usize, rows: &[MatrixRow]) -> Parts {
+    let longest = rows.iter().map(|row| row.name().width()).max().unwrap_or(0);
+    let label = (longest as u16 + 3).clamp(LABEL_LEAST, LABEL_MOST);
     let body = layout::frame(size).body;
     let count = (count as u16).max(1);
     let detail_height = DETAIL_HEIGHT.min(body.height / 3);
     let above = Rect { height: body.height - detail_height, ..body };
     let detail = Rect { y: above.bottom(), height: detail_height, ..body };
-    let cell_in = |width: u16| (width.saturating_sub(LABEL + 4) / count).min(CELL_MOST);
-    let wanted = LABEL + 4 + count * CELL_MOST;
+    let cell_in = |width: u16| (width.saturating_sub(label + 4) / count).min(CELL_MOST);
+    let wanted = label + 4 + count * CELL_MOST;
     if above.width >= wanted + MAP_LEAST.0 {
         let matrix = Rect { width: wanted.max(above.width * 2 / 5), ..above };
         let map = Rect { x: matrix.right(), width: above.width - matrix.width, ..above };
-        return Parts { matrix, map: Some(map), detail, cell: CELL_MOST };
+        return Parts { matrix, map: Some(map), detail, label, cell: CELL_MOST };
     }
     let cell = cell_in(above.width).max(CELL_LEAST);
-    let matrix_height = (count + 3).min(above.height);
+    let matrix_height = (rows.len() as u16 + 3).min(above.height);
     let matrix = Rect { height: matrix_height, ..above };
     let map = Rect { y: matrix.bottom(), height: above.height - matrix_height, ..above };
     if map.height >= MAP_LEAST.1 {
-        return Parts { matrix, map: Some(map), detail, cell };
+        return Parts { matrix, map: Some(map), detail, label, cell };
     }
-    Parts { matrix: above, map: None, detail, cell }
+    Parts { matrix: above, map: None, detail, label, cell }
 }
 
 pub fn draw(screen: &LinksScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let names = shared.cluster.node_names();
-    let parts = parts(shared.size, names.len());
-    matrix(screen, shared, &names, canvas, (parts.matrix, parts.cell));
+    let rows = MatrixRow::all(shared);
+    let parts = parts(shared.size, names.len(), &rows);
+    matrix(screen, shared, &rows, canvas, &parts);
     if let Some(area) = parts.map {
         let inner = canvas.frame(area, &[(Tone::Title, "Map".to_owned())], false);
         map::draw(screen, shared, &names, canvas, inner);
@@ -100,25 +106,36 @@ pub fn draw(screen: &LinksScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
 fn matrix(
     screen: &LinksScreen,
     shared: &Shared,
-    names: &[String],
+    rows: &[MatrixRow],
     canvas: &mut Canvas<'_>,
-    (area, cell): (Rect, u16),
+    parts: &Parts,
 ) {
+    let Parts { matrix: area, label, cell, .. } = *parts;
+    let (names, current) = (shared.cluster.node_names(), screen.current(shared));
     let inner = canvas.frame(area, &matrix_title(screen, shared), true);
     if inner.height == 0 {
         return;
     }
-    let left = inner.x + 1 + LABEL;
+    let left = inner.x + 1 + label;
     let x_of = |column: usize| left + column as u16 * cell;
     for (column, name) in names.iter().enumerate() {
         canvas.put(x_of(column), inner.y, cell.saturating_sub(1), name, Tone::Dim);
     }
     let room = usize::from(inner.height - 1);
     let first = (screen.cursor.0 + 1).saturating_sub(room);
-    for (row, from) in names.iter().enumerate().skip(first).take(room) {
+    for (row, head) in rows.iter().enumerate().skip(first).take(room) {
         let y = inner.y + 1 + (row - first) as u16;
-        canvas.put(inner.x + 1, y, LABEL, from, Tone::Title);
-        for (column, to) in names.iter().enumerate() {
+        let width = usize::from(label - 3);
+        let name = text::fit(head.name(), width);
+        let pad = " ".repeat(width.saturating_sub(name.width()) + 1);
+        let (tone, arrow) = match head {
+            MatrixRow::Node(_) => (Tone::Title, ""),
+            MatrixRow::FromClient(_) => (Tone::Node, "→"),
+            MatrixRow::ToClient(_) => (Tone::Dim, "←"),
+        };
+        canvas.line(inner.x + 1, y, label, &[(tone, name), (Tone::Dim, pad + arrow)]);
+        for (column, node) in names.iter().enumerate() {
+            let (from, to) = head.link(node);
             let place = Rect { x: x_of(column), y, width: cell, height: 1 };
             if place.x >= inner.right() {
                 break;
@@ -129,8 +146,13 @@ fn matrix(
             };
             let width = (cell - 1).min(inner.right() - place.x);
             canvas.put(place.x, y, width, &text, tone);
-            canvas.hit(place, Hit::Cell(row as u8, column as u8));
-            if is_selected(screen, row, column) {
+            if let Ok(row) = u8::try_from(row) {
+                canvas.hit(place, Hit::Cell(row, column as u8));
+            }
+            let is_selected = |(a, b): &(String, String)| {
+                (a == from && b == to) || (screen.both_ways && a == to && b == from)
+            };
+            if current.as_ref().is_some_and(is_selected) {
                 canvas.tint(Rect { width, ..place }, Tone::Selected);
             }
         }
@@ -139,8 +161,7 @@ fn matrix(
 
 fn matrix_title(screen: &LinksScreen, shared: &Shared) -> Vec<Piece> {
     let mut title = vec![(Tone::Title, "Links".to_owned()), (Tone::Dim, " from ↓ to →".to_owned())];
-    let links = shared.cluster.view.links.iter();
-    match links.filter(|link| link.fault != LinkFault::Ok).count() {
+    match shared.cluster.links().filter(|link| link.fault != LinkFault::Ok).count() {
         0 => title.push((Tone::Good, "  all ok".to_owned())),
         faulty => title.push((Tone::Warn, format!("  {faulty} faulty"))),
     }
@@ -148,11 +169,6 @@ fn matrix_title(screen: &LinksScreen, shared: &Shared) -> Vec<Piece> {
         title.push((Tone::Accent, "  both ways".to_owned()));
     }
     title
-}
-
-fn is_selected(screen: &LinksScreen, row: usize, column: usize) -> bool {
-    let (r, c) = screen.cursor;
-    (row, column) == (r, c) || screen.both_ways && (row, column) == (c, r)
 }
 
 /// The fault or, without one, the traffic.
@@ -207,6 +223,14 @@ fn words(screen: &LinksScreen, shared: &Shared) -> (Vec<Piece>, Vec<(Tone, Strin
             let text = format!("{} over {connections}", text::rate(link.bytes_per_second));
             lines.push((Tone::Dim, text));
         }
+    }
+    match &screen.row {
+        Some(MatrixRow::FromClient(client)) => {
+            lines.push((Tone::Dim, format!("It carries the requests of the client {client}.")))
+        }
+        Some(MatrixRow::ToClient(client)) => lines
+            .push((Tone::Dim, format!("It carries answers and events to the client {client}."))),
+        _ => {}
     }
     (vec![(Tone::Title, format!("{from} → {to}"))], lines)
 }

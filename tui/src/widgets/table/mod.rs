@@ -124,6 +124,11 @@ impl<R: Row> Table<R> {
         self.rows.get(*self.shown.get(self.list.cursor)?)
     }
 
+    /// Whether the cursor is on the first row, or there is none.
+    pub fn is_at_top(&self) -> bool {
+        self.list.cursor == 0
+    }
+
     /// The rows that are visible in a table that is drawn into `area`.
     pub fn visible(&self, area: Rect) -> impl Iterator<Item = &R> {
         let height = view::body_height(area);

@@ -25,6 +25,8 @@ pub struct Look<'a> {
     pub empty: &'a str,
     /// Whether another pane has the focus.
     pub inactive: bool,
+    /// Whether the row under the cursor looks like the others.
+    pub hides_cursor: bool,
 }
 
 /// The rows that are visible in a table that is drawn into `area`.
@@ -58,13 +60,20 @@ impl<R: Row> Table<R> {
         let visible = self.shown.iter().skip(first).take(usize::from(body.height));
         let columns = self.layout(visible.map(|at| &self.rows[*at]), inner.width, now);
         self.draw_heads(canvas, inner, &columns);
-        self.list.draw(canvas, body, self.shown.len(), Hit::Row, |canvas, line, index| {
+        let draw_line = |canvas: &mut Canvas<'_>, line: Rect, index: usize| {
             let row = &self.rows[self.shown[index]];
             if !self.marks.is_empty() && self.marks.contains(&row.id()) {
                 canvas.put(line.x, line.y, 1, "✓", Tone::Accent);
             }
             draw_row(canvas, line, row, &columns, now);
-        });
+        };
+        match look.hides_cursor {
+            true => body
+                .rows()
+                .zip(first..self.shown.len())
+                .for_each(|(line, index)| draw_line(canvas, line, index)),
+            false => self.list.draw(canvas, body, self.shown.len(), Hit::Row, draw_line),
+        }
     }
 
     /// `Leases 12/340`, with the filter and the number of marks.
