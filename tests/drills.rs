@@ -134,10 +134,11 @@ says = "events continue"
     assert!(progress.any(|line| line.contains("kill n3:")));
     let pid = nix::unistd::Pid::from_raw(i32::try_from(drill.id()).unwrap());
     kill(pid, Signal::SIGSTOP).unwrap();
+    let (started, said) = machine.run(&["start", "n3", "--cluster", "x"]);
     // This is the fault: a suspension that is longer than every limit of the drill.
     std::thread::sleep(std::time::Duration::from_secs(8));
     kill(pid, Signal::SIGCONT).unwrap();
-    machine.ok(&["start", "n3", "--cluster", "x"]);
+    assert_eq!(started, 0, "{said}");
     let said = String::from_utf8(drill.wait_with_output().unwrap().stdout).unwrap();
     assert!(said.contains("\nPASS: ") && said.contains("while the machine ran"), "{said}");
 }

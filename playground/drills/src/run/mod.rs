@@ -158,16 +158,19 @@ pub async fn run(
                 effect => running = Some(begin(effect, &state, &machine, started)),
             }
         }
-        machine.lost = state.load.lock().as_ref().map_or(Duration::ZERO, RunningLoad::lost);
         let deadline = [wake, machine.deadline()].into_iter().flatten().min();
         let event = tokio::select! {
             biased;
             event = answered(&mut running) => { running = None; Some(event) }
             () = stopped(&mut stop) => Some(DrillEvent::Interrupted),
-            () = until(deadline, started) => { wake = None; Some(DrillEvent::Woke) }
+            () = until(deadline, started) => {
+                wake.take_if(|at| *at <= started.elapsed()).map(|_| DrillEvent::Woke)
+            }
             _ = tell.tick() => None,
         };
-        if let Some(event) = event {
+        machine.lost = state.load.lock().as_ref().map_or(Duration::ZERO, RunningLoad::lost);
+        let has_expired = machine.deadline().is_some_and(|at| at <= started.elapsed());
+        if let Some(event) = event.or(has_expired.then_some(DrillEvent::Woke)) {
             effects = machine.on(event, started.elapsed());
         }
         watchers.send_replace(progress::progress(&state, &machine));
