@@ -221,6 +221,7 @@ pub(super) mod tests {
             picture: Series { name: "put".into(), cells: Vec::new() },
         };
         Report {
+            program: None,
             schema_version: SCHEMA_VERSION,
             drill: drill.into(),
             title: drill.into(),
