@@ -129,11 +129,12 @@ impl Circumstances<'_> {
                 (Some((_, missed)), None) => *missed = missed.or(Some(seen)),
                 (Some((former, missed)), _) if span.term == former.term => *missed = None,
                 (Some((former, missed)), _) => {
-                    let from = missed.unwrap_or(seen).saturating_sub(2 * timeout + SECOND);
-                    if !self.deposed(former, seen)
-                        && self.lost.was_too_slow_for(timeout, from, seen)
-                    {
-                        elections.push(from..seen);
+                    let missed = missed.unwrap_or(seen);
+                    let from = missed.saturating_sub(2 * timeout + SECOND);
+                    let was_slow = self.lost.was_too_slow_for(timeout, from, missed);
+                    if was_slow && !self.deposed(former, seen) {
+                        // A longer time without a leader has another cause.
+                        elections.push(from..seen.min(missed + 2 * timeout));
                     }
                     last = Some((span, None));
                 }
@@ -152,9 +153,11 @@ impl Circumstances<'_> {
                 None => is_leader(word) || matches!(word, "leader" | "majority" | "all"),
             })
         };
+        // The first leader was there before its first report.
+        let first = self.leaders.iter().find(|span| span.node.is_some());
+        let since = if first == Some(leader) { 0 } else { leader.from_ms * MS };
         let during = |record: &&StepRecord| {
-            self.nanos(record.finished) >= leader.from_ms * MS
-                && self.nanos(record.started) <= until
+            self.nanos(record.finished) >= since && self.nanos(record.started) <= until
         };
         let steps = self.records.iter().filter(during);
         steps.filter_map(|record| self.drill.steps.get(record.step)).any(|step| {
@@ -200,7 +203,8 @@ fn is_fact(condition: &Condition) -> bool {
 mod tests {
     use super::*;
 
-    /// The doubted steps. Each step takes a second, from second 5 on; n2 follows n1 in second 6.
+    /// The doubted steps. Each step takes a second, from second 5 on; n1 is first reported after the
+    /// first step, and n2 follows it in second 6.
     fn doubted(steps: &[(&str, bool)], lost_seconds: Range<Nanos>) -> Vec<usize> {
         let text: String = steps.iter().map(|it| format!("[[step]]\ndo = {:?}\n", it.0)).collect();
         let head = "id = 'x'\ntitle = 'X'\nlevel = 'basic'\nhypothesis = 'h'\nteaches = 't'\n";
@@ -222,7 +226,7 @@ mod tests {
             records: &steps.iter().enumerate().map(record).collect::<Vec<_>>(),
             load_began: Duration::ZERO,
             aliases: &BTreeMap::new(),
-            leaders: &[span(0, Some("n1"), 2), span(6100, None, 2), span(6500, Some("n2"), 3)],
+            leaders: &[span(6050, Some("n1"), 2), span(6100, None, 2), span(6500, Some("n2"), 3)],
             standstills: &LostTime::default(),
             lost: &std::iter::once(lost).collect(),
         };
