@@ -5,19 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use protocol::call::{Call, Fingerprint, Key, KeyAction, KeySpan, KeyUse, WatchStep};
+use protocol::call::{Call, Fingerprint, KeyAction, KeySpan, KeyUse, WatchStep};
 use protocol::clients::{ClientAdvice, Mistake};
 
-use super::account::SECOND_US;
+use super::{account::SECOND_US, retries::Retries};
 
-/// Ranges and kinds of keys that are followed.
+/// Ranges that are followed.
 const FOLLOWED_MAX: usize = 256;
-/// A shorter time is no pause. etcd's own client waits 25 ms after it has tried a majority.
-const PAUSE_MIN_US: u64 = 20_000;
-/// Failures in a row that make a storm, if three quarters of them came without a pause.
-const STORM_FAILURES: u64 = 30;
-/// Failures within a second that make a storm, however many workers cause them.
-const STORM_PER_SECOND: u64 = 1000;
 /// Reads with the same result that count as polling.
 const POLLS: u64 = 4;
 /// Growth counts from this number on, once it has risen in so many seconds and never fallen.
@@ -27,23 +21,12 @@ const RISES_MIN: u64 = 3;
 #[derive(Default)]
 pub struct Mistakes {
     seen: BTreeMap<Mistake, String>,
-    /// By the family of the key.
-    failures: BTreeMap<Key, Failures>,
+    retries: Retries,
     /// The last result of each range and how often it came; `None` if the range was watched.
     reads: BTreeMap<KeySpan, Option<(Fingerprint, u64)>>,
     open_watches: u64,
     watches: Growth,
     leases: Growth,
-}
-
-/// Failures of one method in a row.
-#[derive(Default)]
-struct Failures {
-    method: String,
-    count: u64,
-    hasty: u64,
-    first_us: u64,
-    last_us: u64,
 }
 
 #[derive(Default)]
@@ -78,7 +61,12 @@ impl Mistakes {
     }
 
     pub fn record(&mut self, call: &Call) {
-        self.follow_failures(call);
+        if let Some((count, took_us)) = self.retries.storm(call) {
+            self.note(Mistake::RetriesWithoutPause, || {
+                let (took, last) = (text::latency(took_us), call.summary());
+                format!("It repeated a call without a pause, {count} times in {took}: {last}.")
+            });
+        }
         match (call.watch.map(|watch| watch.step), &call.error, call.keys.first()) {
             (Some(WatchStep::Ended), ..) => self.open_watches = self.open_watches.saturating_sub(1),
             (Some(WatchStep::Created), None, Some(KeyUse { span, .. })) => {
@@ -120,53 +108,6 @@ impl Mistakes {
             }
             None if has_room => drop(self.reads.insert(span.clone(), Some((result, 1)))),
             _ => {}
-        }
-    }
-
-    fn follow_failures(&mut self, call: &Call) {
-        let has_failed =
-            call.error.is_some() || (call.method == "LeaseKeepAlive" && call.ttl == Some(0));
-        // A watch at a compacted revision is created before it fails.
-        let proves_nothing =
-            call.watch.is_some_and(|it| !matches!(it.step, WatchStep::Events { .. }));
-        if !has_failed && (self.failures.is_empty() || proves_nothing) {
-            return;
-        }
-        let family = call
-            .keys
-            .first()
-            .map_or_else(|| call.method.as_str().into(), |it| it.span.key.family());
-        if !has_failed {
-            match self.failures.get_mut(&family) {
-                Some(failures) if failures.method == call.method => {
-                    drop(self.failures.remove(&family))
-                }
-                // An attempt may consist of a read that works and a write that fails.
-                Some(it) if call.began_us() < it.last_us + PAUSE_MIN_US => {
-                    it.last_us = call.unix_us
-                }
-                _ => {}
-            }
-            return;
-        }
-        if self.failures.len() >= FOLLOWED_MAX {
-            self.failures.pop_first();
-        }
-        let it = self.failures.entry(family).or_default();
-        if it.count == 0 {
-            (it.method, it.first_us) = (call.method.clone(), call.unix_us);
-        }
-        let pause = call.began_us().checked_sub(it.last_us);
-        it.hasty += u64::from(pause.is_some_and(|pause| pause < PAUSE_MIN_US));
-        (it.count, it.last_us) = (it.count + 1, call.unix_us);
-        let (count, took_us) = (it.count, it.last_us.saturating_sub(it.first_us));
-        let is_flood =
-            count >= 2 * STORM_PER_SECOND && count * SECOND_US >= took_us * STORM_PER_SECOND;
-        if is_flood || (count >= STORM_FAILURES && it.hasty * 4 >= count * 3) {
-            self.note(Mistake::RetriesWithoutPause, || {
-                let (took, last) = (text::latency(took_us), call.summary());
-                format!("It repeated a call without a pause: {count} failures in {took}, the last {last}.")
-            });
         }
     }
 

@@ -4,6 +4,7 @@
 
 mod account;
 mod mistakes;
+mod retries;
 
 use std::collections::{BTreeMap, VecDeque};
 

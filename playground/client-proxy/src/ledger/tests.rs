@@ -44,8 +44,18 @@ fn retries_are_a_storm_only_without_pauses() {
     };
     assert_eq!(mistakes(&BOTH, (1..50).map(failed)), [Mistake::RetriesWithoutPause]);
     assert_eq!(mistakes(&BOTH, (1..500).map(|at| failed(at * 100))), []);
+    // A client with a quick rhythm keeps it.
+    let rhythm =
+        (1..100).map(|at| Call { error: failed(0).error.filter(|_| at > 20), ..failed(at * 10) });
+    assert_eq!(mistakes(&BOTH, rhythm), []);
     // etcd's client tries two members, and then waits.
-    assert_eq!(mistakes(&BOTH, (2..200).map(|at| failed(at / 2 * 27 + at % 2))), []);
+    assert_eq!(
+        mistakes(
+            &BOTH,
+            (2..200).map(|at| Call { keys: Vec::new(), ..failed(at / 2 * 27 + at % 2) })
+        ),
+        []
+    );
     // Many workers fail at the same moment, and each of them waits.
     assert_eq!(mistakes(&BOTH, (100..600).map(|at| failed(at / 100 * 1000))), []);
 }

@@ -1,6 +1,7 @@
 //! Whether the program does a job twice when a write was applied and its answer was lost.
 //!
-//! Calls show that in two ways. The same value is put under a second key; or after each of several
+//! Calls show that in two ways. The value of a job is written again, under a second key or
+//! beside a counter that is raised again; or after each of several
 //! lost answers the next job comes before its time. What they cannot show is left to `--check`.
 
 use std::collections::BTreeMap;
@@ -44,41 +45,49 @@ impl Lost {
         put_of(&self.call, &self.family).zip(put_of(&self.next, &self.family))
     }
 
-    fn usual<'a>(&self, before: &'a [Call]) -> Vec<&'a KeyUse> {
+    fn usual<'a>(&self, family: &Key, before: &'a [Call]) -> Vec<&'a KeyUse> {
         let own = before.iter().filter(|call| call.client == self.call.client);
-        own.filter_map(|call| put_of(call, &self.family)).collect()
+        own.filter_map(|call| put_of(call, family)).collect()
     }
 
-    /// Whether the value is there under two keys, although each job has a value of its own.
-    fn is_copied(&self, before: &[Call]) -> bool {
-        let usual = self.usual(before);
-        let differ =
-            usual.len() > 1 && usual.windows(2).all(|two| two[0].fingerprint != two[1].fingerprint);
-        let is_new = |put: &KeyUse| usual.iter().all(|it| it.fingerprint != put.fingerprint);
-        self.puts().is_some_and(|(one, next)| {
-            differ && is_new(one) && one.span != next.span && one.fingerprint == next.fingerprint
+    /// Whether the next write has a value of the lost one again, of a kind that differs from job to job.
+    fn repeats_a_job(&self, before: &[Call]) -> bool {
+        traffic::writes(&self.call).any(|lost| {
+            let family = lost.span.key.family();
+            let usual = self.usual(&family, before);
+            let differ = usual.len() > 1
+                && usual.windows(2).all(|two| two[0].fingerprint != two[1].fingerprint);
+            let is_new = usual.iter().all(|it| it.fingerprint != lost.fingerprint);
+            differ
+                && is_new
+                && put_of(&self.next, &family).is_some_and(|it| it.fingerprint == lost.fingerprint)
         })
     }
 
-    /// Whether the next write came early, and is one more job: a new key, or a counter raised again.
+    /// Whether the next write adds to the lost one: it has a new key, or raises a counter again.
+    fn adds(&self, before: &[Call]) -> bool {
+        let usual = self.usual(&self.family, before);
+        let is_usual =
+            |by: u32| by != 0 && usual.windows(2).any(|two| step(two[0], two[1]) == Some(by));
+        self.puts().is_some_and(|(one, next)| match one.span == next.span {
+            true => step(one, next).is_some_and(is_usual),
+            false => usual.iter().all(|it| it.span != next.span),
+        })
+    }
+
+    fn is_copied(&self, before: &[Call]) -> bool {
+        self.repeats_a_job(before) && self.adds(before)
+    }
+
+    /// Whether the next write is one more job, and came early.
     fn is_early(&self, before: &[Call]) -> bool {
         let own = before.iter().filter(|call| call.client == self.call.client);
         let rhythm =
             traffic::regular(own, traffic::plain_writes).remove(&self.family).unwrap_or_default();
         let gap = Duration::from_micros(self.next.began_us().saturating_sub(self.call.began_us()));
-        let usual = self.usual(before);
-        let is_usual =
-            |by: u32| by != 0 && usual.windows(2).any(|two| step(two[0], two[1]) == Some(by));
-        let is_another = |(one, next): (&KeyUse, &KeyUse)| match one.span == next.span {
-            true => step(one, next).is_some_and(is_usual),
-            false => usual.iter().all(|it| it.span != next.span),
-        };
-        // A transaction that checks one key and writes that and another one keeps a record of its jobs.
-        let has_record = self.next.succeeded.is_some() && traffic::writes(&self.next).count() > 1;
-        rhythm >= RHYTHM_MIN
-            && gap < rhythm * 3 / 4
-            && !has_record
-            && self.puts().is_some_and(is_another)
+        // A transaction of several writes names its job in one of them, which shows a repetition.
+        let has_record = traffic::writes(&self.next).count() > 1;
+        rhythm >= RHYTHM_MIN && gap < rhythm * 3 / 4 && !has_record && self.adds(before)
     }
 }
 
@@ -95,8 +104,15 @@ impl Program {
 
     pub(super) async fn need_writes(&self, limit: Duration) -> Result<String, Objection> {
         let mut wait = Wait::observing();
-        // A slower kind of write shows itself a little later, and a rhythm needs several.
-        while (self.regular_writes().is_empty() || self.counted(&wait) < limit / 3)
+        // A slower kind of write shows itself later, and a rhythm needs three.
+        let is_known = || {
+            let mut counts = BTreeMap::<Key, usize>::new();
+            for family in self.traffic.lock().calls.iter().flat_map(traffic::plain_writes) {
+                *counts.entry(family).or_default() += 1;
+            }
+            !self.regular_writes().is_empty() && counts.values().all(|count| *count >= 3)
+        };
+        while (!is_known() || self.counted(&wait) < limit / 3)
             && self.goes_on(&mut wait, limit).await?
         {}
         match self.regular_writes() {
@@ -192,6 +208,12 @@ impl Program {
             };
         };
         let what = match guilty.puts() {
+            Some((one, next)) if guilty.is_copied(&before) && one.span == next.span => {
+                format!(
+                    "{} was raised although the answer was a timeout, and the program raised it again for the same job",
+                    one.span
+                )
+            }
             Some((one, next)) if guilty.is_copied(&before) => {
                 format!(
                     "{} was written although the answer was a timeout, and the program put the same value again as {}",

@@ -304,7 +304,8 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         seed: options.seed,
         pace: drill.workload.pace.0,
         timeout: drill.workload.timeout.0,
-        each: Some(EACH_PACE),
+        // A drill that judges the program alone leaves the machine to it.
+        each: (!drill.program || !drill.expectations.is_empty()).then_some(EACH_PACE),
         clock: context.clock.clone(),
     };
     let workload = Workload::start(targets.clone(), load)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use client::Wire;
+use futures::StreamExt as _;
 use protocol::selector::Eligible;
 use protocol::{ClusterView, NodeView, Request, Role};
 use tokio::time::Instant;
@@ -19,6 +20,9 @@ use crate::state_machine::StepOutcome;
 const PAUSE: Duration = Duration::from_millis(50);
 /// How long a step waits for a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// `fill` puts this many values at once, if they are this small.
+const SMALL_AT_ONCE: usize = 32;
+const SMALL_BYTES_MAX: usize = 8;
 /// Number of attempts for a write of `fill`.
 const FILL_ATTEMPTS: usize = 5;
 /// Time limit of a write of `fill`.
@@ -138,8 +142,12 @@ async fn by_api(context: &Context, view: &ClusterView, action: &Action) -> Resul
             Ok(format!("added a member with the peer URL {url}"))
         }
         Action::Fill { count, bytes } => {
-            for number in 0..*count {
-                let revision = fill(&channel, number, *bytes).await.map_err(|why| {
+            let at_once = if *bytes <= SMALL_BYTES_MAX { SMALL_AT_ONCE } else { 1 };
+            let puts =
+                futures::stream::iter(0..*count).map(|number| fill(&channel, number, *bytes));
+            let mut puts = puts.buffered(at_once).enumerate();
+            while let Some((number, put)) = puts.next().await {
+                let revision = put.map_err(|why| {
                     format!("{why} (after {number} of {count} values of {bytes} bytes)")
                 })?;
                 context.note_revision(revision);

@@ -10,7 +10,7 @@ use playground::users::{self, NewUser};
 use protocol::ClusterView;
 
 use super::RunOptions;
-use crate::format::Drill;
+use crate::format::{Drill, action::Action};
 use crate::program::ProgramOptions;
 
 /// Puts the first keys into a cluster. The error is a sentence.
@@ -56,6 +56,11 @@ pub async fn create(
     }
     let user = users.first().map(|user| format!("{}:{}", user.name, user.password));
     let has_client = user_program.is_some() || drill.application.or(options.application).is_some();
+    // A busy disk would stall the nodes, and the program would lose its leases without any fault.
+    let is_about_disks = drill.steps.iter().any(|step| matches!(step.action, Action::Fault { .. }));
+    let no_sync =
+        (drill.program && !is_about_disks).then(|| "unsafe-no-fsync=true".parse().ok()).flatten();
+    let flags = no_sync.into_iter().chain(flags).collect();
     let request = UpRequest {
         name: name.to_owned(),
         nodes: Some(drill.cluster.nodes),
