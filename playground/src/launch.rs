@@ -115,7 +115,8 @@ pub async fn up(
     request.access.check()?;
     let dirs = home.cluster(&request.name);
     // Also for an existing cluster: a new cluster could choose its ports before its nodes listen.
-    let launching = dirs::lock_launch();
+    // The lock is held across awaits, so another launcher on this thread must not block it.
+let launching = tokio::task::spawn_blocking(dirs::lock_launch).await;
     let created = create(home, &dirs, request, seed)?;
     let mut remarked = Vec::new();
     if !created {
