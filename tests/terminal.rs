@@ -168,7 +168,7 @@ fn a_full_cluster_accepts_writes_again(engine: Engine) {
     assert!(refusal.text.contains("database space exceeded"), "{refusal:?}");
 
     let mut terminal = Terminal::connect(&cluster.endpoints());
-    terminal.shows("A frees space");
+    terminal.shows("press A to free space");
     terminal.press("A");
     terminal.shows("revisions of 4 keys");
     let follower = cluster.follower();

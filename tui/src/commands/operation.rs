@@ -155,6 +155,7 @@ impl Operation {
             out.notify(Tone::Warn, reason);
             return;
         }
+        shared.cluster.history.note_action(self.to_string());
         if let Self::Member(MemberAction::MoveLeader, name) = &self {
             return nodes::move_leader(shared, out, name);
         }

@@ -39,6 +39,7 @@ pub enum Action {
     Secrets,
     // Members
     Explain,
+    Picture,
     NextMember,
     PreviousMember,
     Kill,
@@ -214,6 +215,12 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::Mouse, "mouse", "mouse", "leave the mouse to the terminal, or take it back"),
     d(Action::Secrets, "secrets", "secrets", "show the values of secrets, or mask them again"),
     d(Action::Explain, "explain", "explain", "say what is wrong with the member, and what to do"),
+    d(
+        Action::Picture,
+        "picture",
+        "table",
+        "show the table of the members alone, or their picture again",
+    ),
     d(Action::NextMember, "next-member", "member", "select the next member"),
     d(Action::PreviousMember, "previous-member", "member", "select the previous member"),
     d(Action::Kill, "kill", "kill", "kill the member's process (SIGKILL)"),

@@ -8,7 +8,7 @@ use ratatui::layout::Rect;
 const EIGHTHS: [&str; 9] = [" ", "▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"];
 
 /// The columns of the axis.
-const AXIS: u16 = 9;
+pub const AXIS: u16 = 9;
 
 /// How values become heights.
 #[derive(Clone, Copy, Debug, PartialEq)]

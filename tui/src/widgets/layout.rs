@@ -26,6 +26,14 @@ pub fn frame(size: (u16, u16)) -> Frame {
     }
 }
 
+/// Cuts rows off the top of an area.
+pub fn take(area: &mut Rect, rows: usize) -> Rect {
+    let height = rows.min(area.height.into()) as u16;
+    let taken = Rect { height, ..*area };
+    *area = Rect { y: taken.bottom(), height: area.height - height, ..*area };
+    taken
+}
+
 /// The rows inside a box.
 pub fn inner_rows(area: Rect) -> usize {
     usize::from(area.height.saturating_sub(2))

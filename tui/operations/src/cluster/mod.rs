@@ -10,6 +10,7 @@ pub mod member_row;
 mod poll_result;
 pub mod quorum;
 mod revision_times;
+pub mod rounds;
 pub mod samples;
 pub mod saved_plan;
 mod updates;
@@ -146,6 +147,7 @@ pub struct Cluster {
     pub reads: Samples,
     pub local_reads: Samples,
     pub rounds: u64,
+    pub history: rounds::Rounds,
     pub revision_times: RevisionTimes,
     pub growth: Growth,
     pub events: VecDeque<FeedEvent>,

@@ -13,7 +13,7 @@ pub enum Sample {
 }
 
 /// The widest terminal.
-const SAMPLES_KEPT: usize = 512;
+pub(super) const SAMPLES_KEPT: usize = 512;
 
 #[derive(Clone, Debug, Default)]
 pub struct Samples {

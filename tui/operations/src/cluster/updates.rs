@@ -3,6 +3,7 @@
 
 use super::{Cluster, EndpointState, Unlisted, normal_url};
 use crate::cluster::PollResult;
+use crate::cluster::rounds::Leadership;
 use crate::cluster::samples::Sample;
 use crate::level::Level;
 use crate::time::Now;
@@ -42,6 +43,7 @@ impl Cluster {
             _ => Sample::Gap,
         });
         self.writes.prepend(writes);
+        self.history.prepend(earlier.len(), now.unix_ms);
         let read = |it: &Measurement| it.read_us.map_or(Sample::Gap, |us| Sample::Value(us as f64));
         self.reads.prepend(earlier.iter().map(read));
         self.local_reads.prepend(earlier.iter().map(|_| Sample::Gap));
@@ -294,6 +296,12 @@ impl Cluster {
             self.growth.observe(now, in_use);
         }
         self.writes.push(writes);
+        let leadership = match self.leader() {
+            Some((id, term)) => Leadership::Held { name: self.member_name(id), term },
+            None if self.answers().next().is_some() => Leadership::Vacant,
+            None => Leadership::Unknown,
+        };
+        self.history.end(now.unix_ms, leadership);
         let sample = |measured: Option<Result<u64, Failure>>| match measured {
             Some(Ok(micros)) => Sample::Value(micros as f64),
             Some(Err(_)) => Sample::Failed,

@@ -5,7 +5,7 @@ use super::{ClientsScreen, Pane};
 use crate::cluster::shared::Shared;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
-use crate::widgets::layout;
+use crate::widgets::layout::{self, take};
 use crate::widgets::table::Look;
 use crate::widgets::theme::Tone;
 use ratatui::layout::Rect;
@@ -19,14 +19,6 @@ struct Parts {
     /// The names of the panes, if not all are shown.
     names: Rect,
     panes: Vec<(Pane, Rect)>,
-}
-
-/// Cuts rows off the top of an area.
-fn take(area: &mut Rect, rows: usize) -> Rect {
-    let height = rows.min(area.height.into()) as u16;
-    let taken = Rect { height, ..*area };
-    *area = Rect { y: taken.bottom(), height: area.height - height, ..*area };
-    taken
 }
 
 fn parts(screen: &ClientsScreen, shared: &Shared) -> Parts {

@@ -27,7 +27,8 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
     if let Some(alarm) = alarms.iter().find(|alarm| Some(alarm.member) == row.id) {
         let text = match alarm.kind.as_str() {
             "NOSPACE" => {
-                "it has reached its quota, so the cluster refuses writes: A frees space".to_owned()
+                "it has reached its quota, so the cluster refuses writes: press A to free space"
+                    .to_owned()
             }
             "CORRUPT" => "its data differs from the others': replace it".to_owned(),
             kind => format!("alarm {kind}: see its log"),
@@ -121,11 +122,17 @@ fn space(shared: &Shared, status: &MemberStatus) -> Option<(Tone, String)> {
     match status.quota_percent() {
         Some(percent) if percent >= QUOTA_HIGH => {
             let growth = growth.unwrap_or_default();
-            Some((Tone::Warn, format!("uses {percent} % of its quota{growth}: A frees space")))
+            Some((
+                Tone::Warn,
+                format!("uses {percent} % of its quota{growth}: press A to free space"),
+            ))
         }
         _ if free > FREE_BYTES.max(status.db_size / 2) => {
             let (free, size) = (text::size(free), text::size(status.db_size));
-            Some((Tone::Text, format!("{free} of its {size} are free pages: A gives them back")))
+            Some((
+                Tone::Text,
+                format!("{free} of its {size} are free pages: press A to give them back"),
+            ))
         }
         _ => {
             let per_hour = text::size(shared.cluster.growth.per_hour()?);

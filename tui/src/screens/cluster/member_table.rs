@@ -91,7 +91,7 @@ impl Row for MemberLine {
     }
 }
 
-fn role_cell(row: &MemberRow) -> (Tone, String) {
+pub fn role_cell(row: &MemberRow) -> (Tone, String) {
     match row.role {
         _ if row.leaderless() => (Tone::Warn, "▲ no leader".to_owned()),
         _ if row.cut_off => (Tone::Warn, "▲ cut off".to_owned()),
@@ -102,7 +102,7 @@ fn role_cell(row: &MemberRow) -> (Tone, String) {
     }
 }
 
-fn state_cell(row: &MemberRow) -> (Tone, String) {
+pub fn state_cell(row: &MemberRow) -> (Tone, String) {
     let word = row.state_label();
     let (role, glyph) = match (&row.node, row.reach) {
         (Some(node), _) if node.state == NodeState::Paused => (Tone::Warn, "‖"),
@@ -122,7 +122,8 @@ fn state_cell(row: &MemberRow) -> (Tone, String) {
 /// Cells of the quota bar.
 const BAR: usize = 8;
 
-/// The quota, and how much of it is in use (`█`) and taken up by free pages (`▒`).
+/// The quota, and how much of it is in use (`■`) and taken up by free pages (`□`). Full blocks
+/// would look empty on the selected row, whose colours are reversed.
 fn quota_cell(row: &MemberRow) -> (Tone, String) {
     let status = row.status.as_ref();
     let Some((status, quota, percent)) =
@@ -134,13 +135,13 @@ fn quota_cell(row: &MemberRow) -> (Tone, String) {
     let cells = |bytes: i64| (bytes as f64 / quota as f64 * BAR as f64).ceil() as usize;
     let size = cells(status.db_size).min(if percent < 100 { BAR - 1 } else { BAR });
     let in_use = cells(status.db_in_use).min(size);
-    let bar = ["█".repeat(in_use), "▒".repeat(size - in_use), "·".repeat(BAR - size)].concat();
+    let bar = ["■".repeat(in_use), "□".repeat(size - in_use), "·".repeat(BAR - size)].concat();
     let tone = match percent {
         ..QUOTA_HIGH => Tone::Text,
         QUOTA_HIGH..100 => Tone::Warn,
         _ => Tone::Bad,
     };
-    (tone, format!("▕{bar}▏ {}", text::size(quota)))
+    (tone, format!("[{bar}] {}", text::size(quota)))
 }
 
 fn lag_cell(row: &MemberRow) -> (Tone, String) {

@@ -1,9 +1,11 @@
-//! The screen Cluster: health, members, charts and events.
+//! The screen Cluster: health, the members as a picture and as a table, a timeline, and events.
 
 mod member_note;
 mod member_table;
+mod picture;
 #[cfg(test)]
 mod tests;
+mod time_axis;
 mod view;
 
 pub use member_note::trouble;
@@ -37,6 +39,8 @@ pub struct ClusterScreen {
     members: Table<MemberLine>,
     /// How many newer events are scrolled out of view.
     events_scroll: usize,
+    /// Whether the user wants the table alone.
+    hides_picture: bool,
 }
 
 impl ClusterScreen {
@@ -173,6 +177,7 @@ impl Screen for ClusterScreen {
             ],
             (false, true) => vec![Action::Explain, Action::Backup, Action::FreeSpace],
         };
+        hints.insert(1, Action::Picture);
         hints.push(Action::DiskUsage);
         if !shared.cluster.certificates.is_empty() {
             hints.push(Action::Certificates);
@@ -184,6 +189,9 @@ impl Screen for ClusterScreen {
         // All other keys of this screen need the member's process.
         match action {
             Action::Explain
+            | Action::Left
+            | Action::Right
+            | Action::Picture
             | Action::MoveLeader
             | Action::Replace
             | Action::Backup
@@ -200,6 +208,9 @@ impl Screen for ClusterScreen {
         match action {
             Action::PageUp => return self.scroll_events(shared, PAGE),
             Action::PageDown => return self.scroll_events(shared, -PAGE),
+            Action::Left => return self.members.step(-1, view::members_area(self, shared)),
+            Action::Right => return self.members.step(1, view::members_area(self, shared)),
+            Action::Picture => return self.hides_picture ^= true,
             Action::Back => self.events_scroll = 0,
             Action::Refresh => out.send(Effect::PollNow),
             Action::Backup => out.run(Command::Show("Backup")),
@@ -227,7 +238,7 @@ impl Screen for ClusterScreen {
     }
 
     fn table(&mut self, shared: &Shared) -> Option<(&mut dyn Tabular, Rect)> {
-        let area = view::members_area(shared, self.members.rows().len());
+        let area = view::members_area(self, shared);
         Some((&mut self.members, area))
     }
 

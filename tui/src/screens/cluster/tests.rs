@@ -1,8 +1,11 @@
-//! Keys of the screen Cluster.
+//! Keys, picture and timeline of the screen Cluster.
 
+use crate::messages::msg::Msg;
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
-use crate::testing::{Scene, act};
-use protocol::NodeAction;
+use crate::screens::links::tests::{linked, links};
+use crate::testing::{Scene, act, refused, status};
+use client::members::MemberStatus;
+use protocol::{LinkFault, NodeAction, NodeState};
 
 #[test]
 fn an_action_applies_to_the_member_that_is_shown_under_the_cursor() {
@@ -31,4 +34,60 @@ fn one_key_starts_and_stops_the_load_of_a_local_cluster() {
     assert_eq!(scene.press(&["b"]).commands(), [SupervisorCommand::StopLoad]);
     assert!(!scene.supervisor(SupervisorUpdate::Load(None)).text().contains("calls/s"));
     assert_eq!(Scene::remote(3, false).press(&["b"]).effects, []);
+}
+
+fn small(mut scene: Scene) -> Scene {
+    scene.press(&["1"]).send(Msg::Resize(80, 24));
+    scene
+}
+
+#[test]
+fn a_killed_leader_is_seen_to_go_and_its_outage_stands_above_its_cause() {
+    let mut scene = small(Scene::local(3));
+    assert!(scene.text().contains("needed ██ ██    spare ██    ● writes work"), "{}", scene.text());
+    scene.press(&["X", "y"]).nodes(&[NodeState::Exited, NodeState::Running, NodeState::Running]);
+    let text = scene.report(1, Err(refused())).up(2, 0, 3).up(3, 0, 3).round().text();
+    assert!(
+        text.contains("spare ░░") && text.contains("try to elect") && !text.contains('★'),
+        "{text}"
+    );
+    let text = scene.up(2, 2, 4).up(3, 2, 4).round().text();
+    assert!(text.contains("★ leader") && text.contains("Quorum term 4"), "{text}");
+    let column = |row: &str, mark: char| {
+        let line = text.lines().find(|line| line.starts_with(row)).expect(row);
+        line.chars().position(|it| it == mark).expect(row)
+    };
+    assert_eq!(column("│ Leader", '×'), column("│ You", '▲'));
+    assert!(text.contains("kill n1 ▲"), "{text}");
+}
+
+#[test]
+fn a_member_that_was_never_seen_is_neither_a_filled_seat_nor_an_empty_one() {
+    let mut scene = Scene::new(false, false);
+    scene.up(1, 1, 3).members(3).up(2, 1, 3).report(3, Err(refused())).round();
+    let text = small(scene).text();
+    assert!(text.contains("spare ??") && text.contains("log ?"), "{text}");
+}
+
+#[test]
+fn cards_show_faults_of_links_and_how_far_a_log_is_behind() {
+    let mut scene = small(linked(3));
+    links(&mut scene, 3, &[(2, 1, LinkFault::Freeze)]);
+    let text = scene.report(3, Ok(MemberStatus { applied_index: 34, ..status(3, 1, 3) })).text();
+    assert!(text.contains("✗ frozen ↔ n1") && text.contains("┄  -1,200"), "{text}");
+}
+
+#[test]
+fn the_table_is_one_key_away_and_takes_the_place_of_cards_that_do_not_fit() {
+    let mut scene = small(Scene::local(3));
+    assert!(!scene.text().contains("APPLIED"));
+    assert_eq!(scene.press(&["right", "X", "y"]).requests(), [act(NodeAction::Kill, "n2")]);
+    assert!(scene.press(&["t"]).text().contains("APPLIED"));
+    assert!(small(Scene::local(7)).text().contains("APPLIED"));
+}
+
+#[test]
+fn writes_are_not_said_to_work_under_a_leader_that_has_stopped_answering() {
+    let text = small(Scene::remote(3, false)).report(1, Err(refused())).text();
+    assert!(text.contains("writes may wait") && !text.contains('▼'), "{text}");
 }

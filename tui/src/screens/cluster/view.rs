@@ -1,25 +1,26 @@
 //! Draws the screen Cluster.
 
-use super::{ClusterScreen, member_table};
+use super::{ClusterScreen, member_table, picture, time_axis};
 use crate::cluster::shared::Shared;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
+use crate::widgets::layout;
+use crate::widgets::table::Tabular;
 use crate::widgets::theme::Tone;
-use crate::widgets::{chart, layout};
 use client::FailureKind;
 use health::State;
 use health::rules::QUOTA_HIGH;
 use operations::certificates::urgent;
-use operations::cluster::samples::{Sample, Samples};
-use operations::cluster::{Cluster, EndpointState};
+
+use operations::cluster::EndpointState;
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The health sentence and all other problems together.
 const HEALTH_LINES_MAX: usize = 6;
-/// Below this width the chart of reads has no room for a second number.
-const BOTH_LATENCIES_FROM: u16 = 47;
+/// The rows below the members that are worth more than a second view of them.
+const BELOW_LEAST: u16 = time_axis::HEIGHT_LEAST + 6;
 
 /// Colour and symbol of a health state.
 pub fn health_style(state: State) -> (Tone, &'static str) {
@@ -33,54 +34,72 @@ pub fn health_style(state: State) -> (Tone, &'static str) {
 
 struct Parts {
     health: Rect,
+    picture: Rect,
     members: Rect,
-    charts: [Rect; 2],
+    time_axis: Rect,
     events: Rect,
 }
 
-fn parts(size: (u16, u16), members: usize, health_lines: u16) -> Parts {
-    let body = layout::frame(size).body;
-    let health = Rect { height: health_lines.min(body.height), ..body };
-    let rest = body.height - health.height;
+/// Divides the screen. Parts without room have no rows.
+fn parts(size: (u16, u16), members: usize, health_lines: u16, wants_picture: bool) -> Parts {
+    let mut rest = layout::frame(size).body;
+    let health = layout::take(&mut rest, health_lines.into());
     // Borders, the head, the sentence about one, and at least three rows, so that the loss of a
     // member moves nothing.
-    let wanted = members.max(3) as u16 + 4;
-    let members_height = wanted.min(rest.saturating_sub(5).max(4)).min(rest);
-    let rest = rest - members_height;
-    let charts_height = match rest {
-        0..=7 => 0,
-        8..=12 => 5,
-        13..=20 => 7,
-        _ => 9,
+    let table = members.max(3) as u16 + 4;
+    let (picture, table) = match rest.height.checked_sub(picture::HEIGHT) {
+        Some(left @ 4..) if wants_picture && picture::fits(size.0, members) => {
+            match left >= table + BELOW_LEAST {
+                true => (picture::HEIGHT, table),
+                false => (picture::HEIGHT + 1, 0),
+            }
+        }
+        _ => (0, table.min(rest.height.saturating_sub(5).max(4))),
     };
-    let members = Rect { y: health.bottom(), height: members_height, ..body };
-    let charts = Rect { y: members.bottom(), height: charts_height, ..body };
-    let half = body.width / 2;
-    let events = Rect { y: charts.bottom(), height: rest - charts_height, ..body };
-    let left = Rect { width: half, ..charts };
-    let right = Rect { x: body.x + half, width: body.width - half, ..charts };
-    Parts { health, members, charts: [left, right], events }
+    let picture = layout::take(&mut rest, picture.into());
+    let members = layout::take(&mut rest, table.into());
+    let time_axis = match rest.height {
+        0..time_axis::HEIGHT_LEAST => 0,
+        // The events give way, since the timeline has the same story.
+        rows @ time_axis::HEIGHT_LEAST..=8 => rows,
+        9..=12 => time_axis::HEIGHT_LEAST,
+        rows => (rows * 3 / 5).min(13),
+    };
+    let time_axis = layout::take(&mut rest, time_axis.into());
+    Parts { health, picture, members, time_axis, events: rest }
 }
 
-/// Where the table of this many members is drawn.
-pub fn members_area(shared: &Shared, members: usize) -> Rect {
+fn parts_of(screen: &ClusterScreen, shared: &Shared, health_lines: usize) -> Parts {
+    // A filter is about the columns of the table, and only the table shows endpoints without members.
+    let wants_picture = !screen.hides_picture
+        && screen.members.filter().is_empty()
+        && (shared.session.local || !shared.cluster.members.is_empty());
+    parts(shared.size, screen.members.rows().len(), health_lines as u16, wants_picture)
+}
+
+/// Where the table is drawn, or would be.
+pub fn members_area(screen: &ClusterScreen, shared: &Shared) -> Rect {
     let health = health_lines(shared, usize::from(shared.size.0).saturating_sub(2));
-    parts(shared.size, members, health.len() as u16).members
+    let parts = parts_of(screen, shared, health.len());
+    if parts.members.is_empty() { parts.picture } else { parts.members }
 }
 
 pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let width = shared.size.0;
     let health = health_lines(shared, usize::from(width).saturating_sub(2));
-    let parts = parts(shared.size, screen.members.rows().len(), health.len() as u16);
+    let parts = parts_of(screen, shared, health.len());
     for (index, pieces) in health.iter().enumerate() {
         let y = parts.health.y + index as u16;
         if y < parts.health.bottom() {
             canvas.line(parts.health.x + 1, y, width.saturating_sub(2), pieces);
         }
     }
+    if !parts.picture.is_empty() {
+        picture::draw(&screen.members, shared, canvas, parts.picture);
+    }
     member_table::draw(&screen.members, shared, canvas, parts.members);
-    if parts.charts[0].height > 0 {
-        charts(&shared.cluster, canvas, parts.charts);
+    if !parts.time_axis.is_empty() {
+        time_axis::draw(shared, canvas, parts.time_axis);
     }
     events(screen.events_scroll, shared, canvas, parts.events);
 }
@@ -136,7 +155,7 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
     for alarm in &cluster.alarms {
         // The health sentence says what it means and what to do about it.
         let name = cluster.member_name(alarm.member);
-        let advice = if alarm.kind == "NOSPACE" { ": A frees space" } else { "" };
+        let advice = if alarm.kind == "NOSPACE" { ": press A to free space" } else { "" };
         found.push((Tone::Bad, format!("alarm {} on {name}{advice}", alarm.kind)));
     }
     let full = cluster.answers().filter_map(|it| Some((it.quota_percent()?, it.member_id))).max();
@@ -144,7 +163,7 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
         && cluster.alarms.is_empty()
     {
         let name = cluster.member_name(member);
-        let text = format!("{name} uses {percent} % of its quota: A frees space");
+        let text = format!("{name} uses {percent} % of its quota: press A to free space");
         found.push((Tone::Warn, text));
     }
     if let [first, others @ ..] = &urgent(&cluster.certificates, shared.now.unix_ms)[..] {
@@ -175,27 +194,6 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
         found.push((Tone::Accent, format!("load (b stops it) · {progress}")));
     }
     found
-}
-
-fn charts(cluster: &Cluster, canvas: &mut Canvas<'_>, areas: [Rect; 2]) {
-    let now = |series: &Samples, show: &dyn Fn(f64) -> String| match series.last() {
-        Some(Sample::Value(value)) => (Tone::Title, show(value)),
-        Some(Sample::Failed) => (Tone::Bad, "failing".to_owned()),
-        Some(Sample::Gap) | None => (Tone::Dim, "–".to_owned()),
-    };
-    let rate = |value: f64| text::number(value.round() as u64);
-    let latency = |micros: f64| text::latency(micros as u64);
-    let title = [(Tone::Title, "Writes/s ".to_owned()), now(&cluster.writes, &rate)];
-    let inner = canvas.frame(areas[0], &title, false);
-    chart::draw(canvas, inner, &cluster.writes, 10.0, rate, Tone::Chart);
-    let mut title =
-        vec![(Tone::Title, "Linearizable read ".to_owned()), now(&cluster.reads, &latency)];
-    if areas[1].width >= BOTH_LATENCIES_FROM {
-        title.push((Tone::Dim, " · local ".to_owned()));
-        title.push(now(&cluster.local_reads, &latency));
-    }
-    let inner = canvas.frame(areas[1], &title, false);
-    chart::draw(canvas, inner, &cluster.reads, 1_000.0, latency, Tone::ChartOther);
 }
 
 fn events(scroll: usize, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
@@ -235,9 +233,9 @@ mod tests {
     fn all_parts_are_inside_the_terminal_at_any_size() {
         for (width, height) in (0..140).flat_map(|width| (0..50).map(move |it| (width, it))) {
             let terminal = Rect::new(0, 0, width, height);
-            let parts = parts((width, height), 5, 1);
-            let [left, right] = parts.charts;
-            for part in [parts.health, parts.members, left, right, parts.events] {
+            let parts = parts((width, height), 5, 1, true);
+            for part in [parts.health, parts.picture, parts.members, parts.time_axis, parts.events]
+            {
                 assert_eq!(part.intersection(terminal).area(), part.area(), "{width}x{height}");
             }
         }

@@ -8,6 +8,8 @@ mod map;
 pub mod tests;
 mod view;
 
+pub use view::{brief, tone};
+
 use super::Screen;
 use crate::cluster::shared::Shared;
 use crate::commands::links::{LinkChange, refusal};

@@ -124,6 +124,11 @@ impl<R: Row> Table<R> {
         self.rows.get(*self.shown.get(self.list.cursor)?)
     }
 
+    /// The rows that pass the filter, in their order, and whether each is marked.
+    pub fn shown(&self) -> impl Iterator<Item = (&R, bool)> {
+        self.shown.iter().map(|at| (&self.rows[*at], self.marks.contains(&self.rows[*at].id())))
+    }
+
     /// Whether the cursor is on the first row, or there is none.
     pub fn is_at_top(&self) -> bool {
         self.list.cursor == 0
