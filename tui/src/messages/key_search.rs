@@ -42,7 +42,9 @@ impl KeySearch {
 
     /// What can be typed.
     pub fn hint() -> String {
-        let examples = COLUMNS.map(|(name, kind)| Known::new(name, kind).example());
+        let mut examples = COLUMNS.map(|(name, kind)| Known::new(name, kind).example());
+        // The most useful one must fit into a narrow terminal.
+        examples[..=SIZE].rotate_right(1);
         format!("text  !not  ~regex  v:text in values  {}", examples.join("  "))
     }
 

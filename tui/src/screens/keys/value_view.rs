@@ -6,9 +6,27 @@ use super::value_pane::{ValuePane, metadata_lines};
 use crate::cluster::shared::{MASKED, Shared};
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
+use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use operations::time::Now;
 use ratatui::layout::Rect;
+
+/// What can be found out about a directory, at the bottom of its pane.
+fn directory_keys(canvas: &mut Canvas<'_>, mut area: Rect) {
+    let keys = [
+        ("z", "what takes the space here"),
+        ("w", "what changes here"),
+        ("H", "what was deleted here"),
+        ("/size>100k", "large values"),
+        ("/v:text", "values with this text"),
+    ];
+    layout::take(&mut area, 4);
+    let top = usize::from(area.height).saturating_sub(keys.len());
+    for (row, (key, about)) in area.rows().skip(top).zip(keys) {
+        let pieces = [(Tone::Key, format!("{key:<12}")), (Tone::Dim, about.to_owned())];
+        canvas.line(row.x + 1, row.y, row.width.saturating_sub(2), &pieces);
+    }
+}
 
 pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
     let pane = &screen.pane;
@@ -35,6 +53,7 @@ pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area:
     }
     if let Some(prefix) = &pane.directory {
         directory(canvas, inner, pane, prefix);
+        directory_keys(canvas, inner);
         return;
     }
     if pane.key.is_none() {

@@ -68,12 +68,33 @@ fn place(at: usize, count: usize, area: Rect) -> (u16, u16) {
     (area.x + x as u16, area.y + y as u16)
 }
 
-fn glyph(fault: LinkFault) -> &'static str {
+/// The symbol of a fault. A link without one is a line.
+fn glyph(fault: LinkFault) -> Option<&'static str> {
     match fault {
-        LinkFault::Ok => "·",
-        LinkFault::Freeze | LinkFault::Reset => "×",
-        LinkFault::Delay { .. } | LinkFault::Rate { .. } => "~",
-        LinkFault::Flap { .. } => "≈",
+        LinkFault::Ok => None,
+        LinkFault::Freeze | LinkFault::Reset => Some("×"),
+        LinkFault::Delay { .. } | LinkFault::Rate { .. } => Some("~"),
+        LinkFault::Flap { .. } => Some("≈"),
+    }
+}
+
+/// Draws the half of a line that begins at `from` in Braille, which has 2×4 points in a cell.
+fn stroke(canvas: &mut Canvas<'_>, from: (u16, u16), to: (u16, u16), tone: Tone) {
+    const BLANK: u32 = 0x2800;
+    const BITS: [[u32; 4]; 2] = [[0x01, 0x02, 0x04, 0x40], [0x08, 0x10, 0x20, 0x80]];
+    let [a, b] = [from, to].map(|(x, y)| (x * 2, y * 4 + 2));
+    let steps = a.0.abs_diff(b.0).max(a.1.abs_diff(b.1)).max(1);
+    for step in 0..=steps / 2 {
+        let (x, y) = between(a, b, f64::from(step) / f64::from(steps));
+        let old = canvas.buffer.cell((x / 2, y / 4)).and_then(|cell| cell.symbol().chars().next());
+        let old = match old.map(u32::from) {
+            Some(0x20) => BLANK,
+            Some(points @ BLANK..=0x28ff) => points,
+            // The fault of another link stays visible.
+            _ => continue,
+        };
+        let new = char::from_u32(old | BITS[usize::from(x % 2)][usize::from(y % 4)]);
+        canvas.put(x / 2, y / 4, 1, &new.unwrap_or(' ').to_string(), tone);
     }
 }
 
@@ -97,14 +118,21 @@ fn half(
     let (a, b) = (places[from], places[to]);
     let steps = a.0.abs_diff(b.0).max(a.1.abs_diff(b.1)).max(1);
     let selected = screen.cursor == (from, to);
+    let tone = match link {
+        _ if selected => Tone::Accent,
+        Some(_) => tone(fault),
+        None => Tone::Dim,
+    };
+    let is_level = a.1 == b.1;
+    let glyph = glyph(fault).or(is_level.then_some("─"));
+    if glyph.is_none() {
+        stroke(canvas, a, b, tone);
+    }
     for step in 0..=steps / 2 {
-        // Every other column, so that a horizontal line is as dense as the others.
-        if a.1 == b.1 && step % 2 == 1 {
-            continue;
-        }
         let (x, y) = between(a, b, f64::from(step) / f64::from(steps));
-        let tone = if selected { Tone::Accent } else { tone(fault) };
-        canvas.put(x, y, 1, glyph(fault), tone);
+        if let Some(glyph) = glyph {
+            canvas.put(x, y, 1, glyph, tone);
+        }
         canvas.hit(Rect::new(x, y, 1, 1), Hit::Cell(from as u8, to as u8));
     }
 }

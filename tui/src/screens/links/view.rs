@@ -162,6 +162,7 @@ fn matrix(
 fn matrix_title(screen: &LinksScreen, shared: &Shared) -> Vec<Piece> {
     let mut title = vec![(Tone::Title, "Links".to_owned()), (Tone::Dim, " from ↓ to →".to_owned())];
     match shared.cluster.links().filter(|link| link.fault != LinkFault::Ok).count() {
+        _ if shared.cluster.links().next().is_none() => {}
         0 => title.push((Tone::Good, "  all ok".to_owned())),
         faulty => title.push((Tone::Warn, format!("  {faulty} faulty"))),
     }

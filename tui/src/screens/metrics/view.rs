@@ -75,8 +75,16 @@ pub fn draw(screen: &MetricsScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
 fn sentences(screen: &MetricsScreen, shared: &Shared, rows: &[MemberRow]) -> Vec<Vec<Piece>> {
     let width = usize::from(shared.size.0).saturating_sub(2);
     let writes = screen.writes(shared, rows);
-    let lines = text::wrap(&writes.text, width).into_iter();
-    let mut lines: Vec<Vec<Piece>> = lines.map(|line| vec![(writes.tone, line)]).collect();
+    // The first sentence is the finding; the others explain it.
+    let mut tone = writes.tone;
+    let mut lines: Vec<Vec<Piece>> = Vec::new();
+    for line in text::wrap(&writes.text, width) {
+        let (finding, rest) = line.split_at(line.find(". ").map_or(line.len(), |at| at + 1));
+        lines.push(vec![(tone, finding.to_owned()), (Tone::Text, rest.to_owned())]);
+        if finding.ends_with('.') {
+            tone = Tone::Text;
+        }
+    }
     let is_said = |metric: Metric, row: &MemberRow| {
         let wait = writes.wait.as_ref();
         let is_reason = |it: &Wait| it.metric == metric && it.member.as_ref() == Some(&row.name);
@@ -100,7 +108,10 @@ fn sentences(screen: &MetricsScreen, shared: &Shared, rows: &[MemberRow]) -> Vec
             let level = rule.level(value);
             let (tone, symbol) = style(level);
             let text = finding(rule, value);
-            found.push((level, vec![(tone, format!("{symbol} ")), name.clone(), (tone, text)]));
+            found.push((
+                level,
+                vec![(tone, format!("{symbol} ")), name.clone(), (Tone::Text, text)],
+            ));
         }
     }
     found.sort_by_key(|(level, _)| std::cmp::Reverse(*level));

@@ -16,6 +16,8 @@ use unicode_width::UnicodeWidthStr;
 const STEPS_LEAST: usize = 3;
 /// The same for the lines about one step.
 const DETAILS_LEAST: usize = 10;
+/// The narrowest column in which the text of a step is wrapped.
+const WRAPPED_LEAST: usize = 24;
 
 pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     let body = layout::frame(shared.size).body;
@@ -46,23 +48,57 @@ pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
         y += 1;
     }
     y += (spaced(facts_height) - facts_height) as u16;
-    let room = inner.bottom().saturating_sub(y).min(steps as u16);
-    let area = Rect { y, height: room, ..inner };
-    let names: Vec<String> = rows.iter().map(|row| row.step.title(&shared.situation())).collect();
-    let widest = names.iter().map(|name| name.width()).max().unwrap_or(0);
-    open.list.draw(canvas, area, rows.len(), Hit::Row, |canvas, line, index| {
-        let name = format!("{:>2}  {:<widest$}  ", index + 1, names[index]);
-        let (tone, glyph, result) = state(&rows[index], shared);
-        let pieces = [(tone, format!(" {glyph}")), (Tone::Text, name), (tone, result)];
-        canvas.line(line.x, line.y, line.width, &pieces);
-    });
-    y = area.bottom() + 1;
+    let spare = usize::from(inner.bottom().saturating_sub(y)).saturating_sub(details.len() + 1);
+    let whole = step_lines(open, shared, Some(width));
+    let lines = if whole.iter().map(Vec::len).sum::<usize>() <= spare {
+        whole
+    } else {
+        step_lines(open, shared, None)
+    };
+    let first = open.list.first_visible(rows.len(), steps);
+    for (index, lines) in lines.iter().enumerate().skip(first).take(steps) {
+        for pieces in lines.iter().take(usize::from(inner.bottom().saturating_sub(y))) {
+            let line = Rect { y, height: 1, ..inner };
+            canvas.line(line.x, y, line.width, pieces);
+            canvas.hit(line, Hit::Row(index));
+            if index == open.list.cursor {
+                canvas.tint(line, Tone::Selected);
+            }
+            y += 1;
+        }
+    }
+    y += 1;
     for (tone, line) in details {
         if y < inner.bottom() {
             canvas.put(inner.x, y, inner.width, &line, tone);
         }
         y += 1;
     }
+}
+
+/// The lines of each step: its text wrapped to a width, or else one line.
+fn step_lines(open: &OpenPlan, shared: &Shared, width: Option<usize>) -> Vec<Vec<Vec<Piece>>> {
+    let rows = &open.runner.rows;
+    let names: Vec<String> = rows.iter().map(|row| row.step.title(&shared.situation())).collect();
+    let widest = names.iter().map(|name| name.width()).max().unwrap_or(0);
+    let lines = |(index, row): (usize, &Row)| {
+        let name = format!("{:>2}  {:<widest$}  ", index + 1, names[index]);
+        let indent = 2 + name.width();
+        let (tone, glyph, result) = state(row, shared);
+        let mut parts = match width.map(|width| width.saturating_sub(indent)) {
+            Some(room @ WRAPPED_LEAST..) => text::wrap(&result, room),
+            _ => vec![result],
+        }
+        .into_iter();
+        let first = vec![
+            (tone, format!(" {glyph}")),
+            (Tone::Text, name),
+            (tone, parts.next().unwrap_or_default()),
+        ];
+        let rest = parts.map(|part| vec![(Tone::Text, " ".repeat(indent)), (tone, part)]);
+        std::iter::once(first).chain(rest).collect()
+    };
+    rows.iter().enumerate().map(lines).collect()
 }
 
 /// How far it is, for the title.
