@@ -246,6 +246,18 @@ impl Cluster {
             .or_else(|| without_id.find(|node| member.client_urls.contains(&node.client_url)))
             // A member that has just started has neither name nor URLs in the list.
             .or_else(|| self.nodes().iter().find(|it| self.answers_as(&it.client_url, member.id)))
+            .or_else(|| self.joining_node().filter(|_| member.name.is_empty()))
+    }
+
+    /// The node that the supervisor is adding, while the list has no name for its member.
+    fn joining_node(&self) -> Option<&NodeView> {
+        let is_listed = |node: &NodeView| {
+            self.members.iter().any(|it| Some(it.id) == node.member_id || it.name == node.name)
+        };
+        let unnamed = self.members.iter().filter(|member| member.name.is_empty()).count();
+        let mut nodes = self.nodes().iter().filter(|node| node.host.is_none() && !is_listed(node));
+        let only = nodes.next().filter(|_| nodes.next().is_none());
+        only.filter(|_| unnamed == 1 && self.view.operation.is_some())
     }
 
     fn answers_as(&self, url: &str, member: u64) -> bool {

@@ -113,6 +113,12 @@ fn is_lost_leader(row: &MemberRow) -> bool {
     row.role == Role::Leader && !row.healthy() && row.seen(true) == Seen::Lost
 }
 
+/// A node is none after its member was removed, and before one is added.
+fn is_member(cluster: &Cluster, row: &MemberRow) -> bool {
+    let is_listed = cluster.members.iter().any(|member| Some(member.id) == row.id);
+    !row.is_removed() && (is_listed || cluster.members.is_empty())
+}
+
 fn card(
     cluster: &Cluster,
     rows: &[&MemberRow],
@@ -143,7 +149,8 @@ fn card(
 
 /// How much of the committed log it has applied. Of a member that does not answer, as last seen.
 fn log(cluster: &Cluster, row: &MemberRow, width: u16) -> Vec<Piece> {
-    let status = row.status.as_ref().filter(|it| Some(it.member_id) == row.id && !row.is_removed());
+    let status =
+        row.status.as_ref().filter(|it| Some(it.member_id) == row.id && is_member(cluster, row));
     let Some((status, commit)) = status.zip(cluster.answers().map(|it| it.commit_index).max())
     else {
         return vec![(Tone::Dim, "log ?".to_owned())];
@@ -190,7 +197,7 @@ fn detail(cluster: &Cluster, rows: &[&MemberRow], row: &MemberRow, width: u16) -
     let fault = row.process.as_ref().and_then(|node| node.faults.first());
     let worst = links.iter().map(|(fault, _)| *fault).max_by_key(|fault| fault.is_cut());
     match (alarm, worst, fault, &row.status) {
-        _ if row.is_removed() => (Tone::Dim, "no member".to_owned()),
+        _ if !is_member(cluster, row) => (Tone::Dim, "no member".to_owned()),
         (Some(alarm), ..) => (Tone::Bad, format!("alarm {}", alarm.kind)),
         (_, Some(worst), ..) => {
             let ends = links.iter().filter(|(fault, _)| *fault == worst);
@@ -230,7 +237,7 @@ fn lines(cluster: &Cluster, canvas: &mut Canvas<'_>, cards: &[(&MemberRow, Rect)
         return centre(canvas, area, y, &[(Tone::Warn, text)]);
     }
     let port = |place: &Rect| place.right() - 3;
-    let is_target = |(row, _): &&(&MemberRow, Rect)| row.id != leader.id && !row.is_removed();
+    let is_target = |(row, _): &&(&MemberRow, Rect)| row.id != leader.id && is_member(cluster, row);
     let mut ports: Vec<u16> = cards.iter().filter(is_target).map(|(_, it)| port(it)).collect();
     if ports.is_empty() {
         return;

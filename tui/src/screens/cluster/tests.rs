@@ -3,8 +3,9 @@
 use crate::messages::msg::Msg;
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
 use crate::screens::links::tests::{linked, links};
-use crate::testing::{Scene, act, refused, status};
-use client::members::MemberStatus;
+use crate::testing::{Scene, act, id, refused, status};
+use client::members::{Member, MemberStatus};
+use operations::cluster::PollResult;
 use protocol::{LinkFault, NodeAction, NodeState};
 
 #[test]
@@ -90,4 +91,19 @@ fn the_table_is_one_key_away_and_takes_the_place_of_cards_that_do_not_fit() {
 fn writes_are_not_said_to_work_under_a_leader_that_has_stopped_answering() {
     let text = small(Scene::remote(3, false)).report(1, Err(refused())).text();
     assert!(text.contains("writes may wait") && !text.contains('▼'), "{text}");
+}
+
+#[test]
+fn a_replaced_node_has_one_card_from_its_removal_to_its_return() {
+    let mut scene = small(Scene::local(3));
+    scene.view(|view| {
+        (view.nodes[2].member_id, view.nodes[2].state) = (Some(id(3)), NodeState::Starting);
+        view.operation = Some("replacing n3: add n3 as a learner".to_owned().into());
+    });
+    let text = scene.report(3, Err(refused())).members(2).text();
+    assert!(text.contains("no member") && text.contains("log ?"), "{text}");
+    let mut members = scene.model.shared.cluster.members.clone();
+    members.push(Member { id: id(4), learner: true, ..Member::default() });
+    let text = scene.send(Msg::Poll(PollResult::Members { from: id(1), members })).text();
+    assert!(text.contains("no vote yet") && !text.contains("not start"), "{text}");
 }
