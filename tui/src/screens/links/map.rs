@@ -64,7 +64,10 @@ fn place(at: usize, count: usize, area: Rect) -> (u16, u16) {
     // A wider ring would look like a line.
     let rx = rx.clamp(1.0, (ry * 3.2).max(12.0));
     let x = (cx + rx * angle.cos()).round().clamp(0.0, f64::from(area.width - 1));
-    let y = (cy + ry * angle.sin()).round().clamp(0.0, f64::from(area.height - 1));
+    // Nodes that mirror each other must be rounded to the same row.
+    let y = (cy + ry * (angle.sin() * 1e6).round() / 1e6)
+        .round()
+        .clamp(0.0, f64::from(area.height - 1));
     (area.x + x as u16, area.y + y as u16)
 }
 

@@ -210,7 +210,7 @@ fn words(screen: &LinksScreen, shared: &Shared) -> (Vec<Piece>, Vec<(Tone, Strin
         let of_node = links.iter().filter(|link| link.from == from || link.to == from);
         let text = match of_node.filter(|link| link.fault.is_cut()).count() {
             0 => "is connected to all other nodes; i cuts it off from them".to_owned(),
-            cut => format!("{cut} of its directed links are cut"),
+            cut => format!("is cut off on {}", text::count(cut, "directed link")),
         };
         lines.push((Tone::Text, format!("{from} {text}")));
         return (vec![(Tone::Title, from)], lines);
