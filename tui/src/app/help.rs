@@ -1,4 +1,5 @@
-//! The help: all keys of this session, generated from the keymap.
+//! The help: the keys of the current screen and those for all, generated from the keymap. Its filter
+//! searches the other screens too.
 
 use super::model::{Model, Overlay};
 use crate::keymap::Mode;
@@ -99,7 +100,12 @@ fn keys(model: &Model, mode: Mode) -> Vec<(String, String)> {
 fn lines(model: &Model, filter: &str) -> Vec<Vec<Piece>> {
     let room = usize::from(area(model.shared.size).width.saturating_sub(4));
     let mut lines = Vec::new();
-    for (mode, title) in sections(model) {
+    let mut sections = sections(model);
+    if filter.is_empty() {
+        let shown = model.screen().title();
+        sections.retain(|(mode, _)| [Mode::Screen(shown), Mode::Global].contains(mode));
+    }
+    for (mode, title) in sections {
         let mut keys = keys(model, mode);
         keys.retain(|(names, text)| text::passes(&format!("{names} {text}"), filter));
         if keys.is_empty() {
@@ -120,7 +126,8 @@ fn lines(model: &Model, filter: &str) -> Vec<Vec<Piece>> {
     }
     if filter.is_empty() {
         lines.push(Vec::new());
-        let note = text::wrap("Keys that are not text are shown and typed as \\xNN.", room);
+        let note = "/ searches the keys of all screens. Keys of etcd that are not text are shown and typed as \\xNN.";
+        let note = text::wrap(note, room);
         lines.extend(note.into_iter().map(|line| vec![(Tone::Dim, line)]));
     } else if lines.is_empty() {
         lines.push(vec![(Tone::Dim, "no key matches; esc shows all".to_owned())]);

@@ -410,3 +410,11 @@ fn a_secret_is_masked_and_is_deleted_only_by_its_name() {
     assert!(scene.press(&["esc"]).text().contains("not confirmed"), "{}", scene.text());
     assert!(edits(scene.press(&["d"]).write("db").press(&["enter"])));
 }
+
+#[test]
+fn the_help_has_the_keys_of_this_screen_and_finds_those_of_others() {
+    let mut scene = Scene::local(3);
+    let text = scene.press(&["?", "end"]).text();
+    assert!(text.contains("undo the last change"), "{text}");
+    assert!(scene.press(&["/"]).write("revoke").text().contains("Leases (4)"));
+}
