@@ -177,6 +177,16 @@ fn a_follower_that_receives_nothing_does_not_disturb_the_cluster(engine: Engine)
         (_, leader) => Err(format!("it follows {leader:x}")),
     });
     load.wait_for(SOME);
+    // A call that requires a leader is refused at once. Others wait for their deadline.
+    let client = rig.client(deaf);
+    let mut request = tonic::Request::new(proto::etcdserverpb::RangeRequest {
+        key: "k".into(),
+        ..Default::default()
+    });
+    request.metadata_mut().insert("hasleader", "true".parse().unwrap());
+    let refusal =
+        client.wait(proto::etcdserverpb::kv_client::KvClient::new(client.channel()).range(request));
+    assert_eq!(refusal.unwrap_err().text, "etcdserver: no leader");
     assert!(rig.client(deaf).put("unheard", "x").is_err());
     rig.assert_intact(load);
 }

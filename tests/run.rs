@@ -120,8 +120,12 @@ fn runs_side_by_side_have_clusters_of_their_own_and_get_their_signals() {
 #[test]
 fn nothing_outlives_a_killed_run() {
     let machine = Machine::new();
-    let (mut child, command) = begin(&machine, "echo $$; exec sleep 600");
-    let pids = [processes(&machine), vec![command.parse().unwrap()]].concat();
+    let (mut child, command) = begin(
+        &machine,
+        "orphan=$(sleep 600 > /dev/null & echo $!); sleep 600 & echo $$ $! $orphan; wait",
+    );
+    let pids = [processes(&machine), command.split(' ').map(|pid| pid.parse().unwrap()).collect()]
+        .concat();
     kill(child.id().into());
     await_nothing_left(&machine, &pids);
     child.wait().unwrap();

@@ -116,7 +116,7 @@ pub async fn up(
     let dirs = home.cluster(&request.name);
     // Also for an existing cluster: a new cluster could choose its ports before its nodes listen.
     // The lock is held across awaits, so another launcher on this thread must not block it.
-let launching = tokio::task::spawn_blocking(dirs::lock_launch).await;
+    let launching = tokio::task::spawn_blocking(dirs::lock_launch).await;
     let created = create(home, &dirs, request, seed)?;
     let mut remarked = Vec::new();
     if !created {

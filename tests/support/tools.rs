@@ -87,6 +87,11 @@ pub fn etcdutl37() -> Result<PathBuf, String> {
     from_build("etcdutl")
 }
 
+/// The Go service of `tests/services`.
+pub fn go_service() -> Result<PathBuf, String> {
+    from_tools("go-service", "services", "ETCD_TUI_SERVICES_DIR")
+}
+
 /// OpenSSL's command, or why it is missing.
 pub fn openssl() -> Result<PathBuf, String> {
     let program = PathBuf::from("openssl");

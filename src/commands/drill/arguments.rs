@@ -87,7 +87,7 @@ pub struct Run {
     #[arg(long, value_name = "COMMAND", conflicts_with = "context")]
     pub check: Option<String>,
     /// Instances of your program, named a, b, …
-    #[arg(long, value_name = "N", default_value_t = 1, requires = "command", value_parser = clap::value_parser!(u8).range(1..=drills::program::INSTANCES_MAX as i64))]
+    #[arg(long, value_name = "N", default_value_t = 1, requires = "command", value_parser = clap::value_parser!(u8).range(1..=drills::format::program::INSTANCES_MAX as i64))]
     pub instances: u8,
     /// Start your program again when it ends, as a service manager does
     #[arg(long, requires = "command")]

@@ -6,7 +6,7 @@
 //! # Invariant
 //! The text of an action parses to the same action.
 
-use crate::program::is_instance;
+use crate::format::program::is_instance;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;

@@ -434,7 +434,7 @@ fn check_selector(text: &str) -> Result<(), (String, String)> {
         }
     }
     let list = known.strip_prefix("not ").unwrap_or(&known);
-    let is_program = list == "program" || list.split(',').all(crate::program::is_instance);
+    let is_program = list == "program" || list.split(',').all(crate::format::program::is_instance);
     if matches!(list, "random" | "rest") || list.starts_with("client:") || is_program {
         return Ok(());
     }

@@ -2,6 +2,13 @@
 
 use std::fmt;
 
+pub const INSTANCES_MAX: usize = 9;
+
+/// Whether this can be the name of an instance.
+pub fn is_instance(name: &str) -> bool {
+    matches!(name.as_bytes(), [letter] if (b'a'..b'a' + INSTANCES_MAX as u8).contains(letter))
+}
+
 /// What a program must do for a drill to apply to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {

@@ -13,16 +13,10 @@ use super::{Objection, ProgramOptions};
 use crate::applications::run::ClientAction;
 use crate::workload::Clock;
 
-pub const INSTANCES_MAX: usize = 9;
 /// An instance is started at most this often.
 const RESTART_EVERY: Duration = Duration::from_secs(1);
 /// How often the clock is told of new processes.
 const COUNT_EVERY: Duration = Duration::from_millis(500);
-
-/// Whether this can be the name of an instance.
-pub fn is_instance(name: &str) -> bool {
-    matches!(name.as_bytes(), [letter] if (b'a'..b'a' + INSTANCES_MAX as u8).contains(letter))
-}
 
 pub struct Instances {
     shell: Shell,

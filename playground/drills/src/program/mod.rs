@@ -33,7 +33,7 @@ use crate::format::program::{Conduct, Feature, ProgramAction};
 use crate::report::program::{Bug, Finding, ProgramReport};
 use crate::workload::Clock;
 use instances::Instances;
-pub use instances::{INSTANCES_MAX, is_instance};
+
 pub use shell::Shell;
 use traffic::Traffic;
 
