@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
+use proto::etcdserverpb::{MemberListRequest, cluster_client::ClusterClient};
 use serde_json::Value;
 
 use crate::support::client::Client;
@@ -153,11 +154,14 @@ fn a_trace_keeps_the_clients_of_a_remote_cluster_behind_it() {
     let url =
         notes.find_map(|line| Some(line.strip_prefix("ETCDCTL_ENDPOINTS=")?.to_owned())).unwrap();
     let client = Client::new(&url);
-    let (revision, members) = (client.put("k", "v"), client.members());
+    let (revision, members) = (
+        client.put("k", "v"),
+        client.wait(ClusterClient::new(client.channel()).member_list(MemberListRequest::default())),
+    );
     let first = BufReader::new(trace.stdout.take().unwrap()).lines().next();
     trace.kill().unwrap();
     trace.wait().unwrap();
     let call: Value = serde_json::from_str(&first.unwrap().unwrap()).unwrap();
     assert_eq!((&call["keys"][0]["key"], call["revision"].as_i64()), (&"k".into(), revision.ok()));
-    assert_eq!(members.unwrap()[0].client_ur_ls, [url]);
+    assert_eq!(members.unwrap().members[0].client_ur_ls, [url]);
 }

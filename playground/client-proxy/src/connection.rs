@@ -33,6 +33,7 @@ use crate::proxies::Members;
 use crate::{exchange, process};
 
 const HTTP2_PREFACE: &[u8] = b"PRI ";
+const OPENING_MAX_US: u64 = 500_000;
 const CONNECT: Duration = Duration::from_secs(5);
 /// A stream that its client does not read holds this much at most, and 64 of them stop the others.
 const WINDOWS: Windows = Windows { connection: 16 << 20, stream: 256 << 10 };
@@ -173,12 +174,11 @@ async fn answer_calls(
 }
 
 impl Line {
-    /// When a call that arrives now began. The first one began with the connection.
+    /// When a call that arrives now began. The first one began with the connection, unless that was idle.
     pub fn call_began_us(&self) -> u64 {
-        match self.accepted_us.swap(0, Ordering::Relaxed) {
-            accepted_us if accepted_us > 0 && self.grpc.is_none() => accepted_us,
-            _ => self.door.hub.now_us(),
-        }
+        let (now_us, accepted_us) =
+            (self.door.hub.now_us(), self.accepted_us.swap(0, Ordering::Relaxed));
+        if now_us - accepted_us < OPENING_MAX_US { accepted_us } else { now_us }
     }
 
     /// Closes the client's connection at once.

@@ -21,6 +21,13 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// It is written and deleted, so that a compaction has revisions to remove.
 const SCRATCH_KEY: &str = "etcd-tui-drill/compaction";
 
+/// A fault, and what is needed to cause it outside the main task.
+struct Injection {
+    rule: CallRule,
+    proxies: Arc<dyn ClientProxies>,
+    leader: Option<Wire>,
+}
+
 impl Supervisor {
     /// Starts the proxies, if the cluster has any.
     pub(super) fn start_client_proxies(&mut self) -> Result<(), PlaygroundError> {
@@ -55,7 +62,7 @@ impl Supervisor {
         let inbox = self.inbox.clone();
         tokio::spawn(async move {
             let said = match begun {
-                Ok((rule, proxies, leader)) => inject(&rule, &*proxies, leader).await,
+                Ok(Injection { rule, proxies, leader }) => inject(&rule, &*proxies, leader).await,
                 Err(refusal) => Err(refusal),
             };
             // The supervisor may have ended, and the client may have gone.
@@ -66,17 +73,14 @@ impl Supervisor {
         });
     }
 
-    fn begin_call_fault(
-        &self,
-        mut rule: CallRule,
-    ) -> Result<(CallRule, Arc<dyn ClientProxies>, Option<Wire>), Refusal> {
+    fn begin_call_fault(&self, mut rule: CallRule) -> Result<Injection, Refusal> {
         rule.check()?;
         let (proxies, view) = (self.client_proxies()?.clone(), self.view());
         if let Some(at) = &mut rule.at {
             *at = at.parse::<Selector>()?.resolve(&view, Eligible::Any)?.join(",");
         }
         let leader = view.running_leader().and_then(|node| self.channels.get(&node.name));
-        Ok((rule, proxies, leader.cloned()))
+        Ok(Injection { rule, proxies, leader: leader.cloned() })
     }
 }
 

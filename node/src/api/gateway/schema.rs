@@ -36,7 +36,7 @@ pub fn schema() -> &'static Schema {
 }
 
 impl Schema {
-    pub fn new() -> Self {
+    pub(super) fn new() -> Self {
         // The build generates the descriptors; a test checks that they can be decoded.
         let pool = DescriptorPool::decode(proto::DESCRIPTORS).unwrap_or_default();
         Self { pool }

@@ -35,6 +35,8 @@ struct Family {
     failing: Option<String>,
     failures: u64,
     hasty: u64,
+    /// The sum of the pauses. A long one may be a stall of the machine, and counts in part.
+    paused_us: u64,
     first_us: u64,
     last_us: u64,
 }
@@ -90,14 +92,11 @@ impl Family {
         let is_unavailable =
             call.error.as_ref().is_some_and(|it| it.code == Code::Unavailable as i32);
         let is_repeated = call.method != "Watch" && !call.keys.iter().any(KeyUse::is_write);
-        let gap_max_us = if is_unavailable && is_repeated && !call.gateway {
-            GAP_OF_LIBRARY_US
-        } else {
-            2 * PAUSE_MIN_US
-        };
+        let is_of_library = is_unavailable && is_repeated && !call.gateway;
         // Calls that overlap come from several workers, and no pause lies between them.
         let pause_us = call.began_us().checked_sub(self.last_us);
         self.hasty += u64::from(pause_us.is_some_and(|pause_us| pause_us < PAUSE_MIN_US));
+        self.paused_us += pause_us.unwrap_or(0).min(5 * PAUSE_MIN_US);
         (self.failures, self.last_us) = (self.failures + 1, call.unix_us);
         let took_us = self.last_us.saturating_sub(self.first_us);
         let gap_us = took_us / self.failures;
@@ -108,7 +107,8 @@ impl Family {
             self.failures >= 2 * FLOOD_PER_SECOND && gap_us <= SECOND_US / FLOOD_PER_SECOND;
         let is_hasty = self.failures >= FAILURES_MIN
             && self.hasty * 4 >= self.failures * 3
-            && gap_us < gap_max_us;
+            && self.paused_us < self.failures * PAUSE_MIN_US
+            && (!is_of_library || gap_us < GAP_OF_LIBRARY_US);
         (is_flood || (is_hasty && !is_usual)).then_some((self.failures, took_us))
     }
 }

@@ -1,5 +1,6 @@
 //! Whether the regular calls of the program work again after a fault, and how it retries them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::FailureKind;
@@ -11,12 +12,27 @@ use crate::report::program::Bug;
 /// A kind of call that has not been tried this long after a fault is not waited for.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
+const FEW: std::ops::Range<usize> = 4..100;
+const CLOSE_US: u64 = 80_000;
+
 fn is_job(call: &Call) -> bool {
     matches!(call.method.as_str(), "Range" | "Put" | "Txn" | "DeleteRange" | "LeaseKeepAlive")
 }
 
 fn refuses_token(call: &Call) -> bool {
     traffic::failure(call) == Some(FailureKind::TokenRefused)
+}
+
+/// Whether most failed calls of some kind follow each other closely, and are too few to tell.
+fn may_become_a_storm(calls: &[Call]) -> bool {
+    let mut kinds = BTreeMap::<_, Vec<&Call>>::new();
+    for call in calls.iter().filter(|call| call.error.is_some()) {
+        kinds.entry(traffic::kind(call)).or_default().push(call);
+    }
+    kinds.values().filter(|failed| FEW.contains(&failed.len())).any(|failed| {
+        let close = failed.windows(2).filter(|two| two[1].began_us() < two[0].unix_us + CLOSE_US);
+        3 * close.count() > 2 * failed.len()
+    })
 }
 
 impl Program {
@@ -133,7 +149,11 @@ impl Program {
             ));
         }
         let mut wait = Wait::observing();
-        while self.goes_on(&mut wait, limit).await? {
+        // On a busy machine a storm needs longer to show itself.
+        let longest = || {
+            if may_become_a_storm(self.traffic.lock().since_first()) { 5 * limit } else { limit }
+        };
+        while self.goes_on(&mut wait, longest()).await? {
             self.no_storm().await?;
         }
         Ok(format!("{} refused, and no storm of retries", text::count(count(has_failed), "call")))

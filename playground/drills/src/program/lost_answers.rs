@@ -14,7 +14,7 @@ use protocol::call_fault::{CallFault, CallRule};
 use super::{Objection, PATIENCE, Program, Wait, listed, traffic};
 use crate::report::program::Bug;
 
-/// So many early jobs in a row are no accident of a busy machine.
+/// So many early jobs are no accident of a busy machine, with at most one other among them.
 const ROUNDS: usize = 4;
 /// Kinds of writes that are tried.
 const FAMILIES_MAX: usize = 4;
@@ -27,6 +27,8 @@ pub struct Lost {
     family: Key,
     call: Call,
     next: Call,
+    /// How long the client has waited between the two.
+    idle: Duration,
 }
 
 fn put_of<'a>(call: &'a Call, family: &Key) -> Option<&'a KeyUse> {
@@ -38,6 +40,20 @@ fn step(from: &KeyUse, to: &KeyUse) -> Option<u32> {
         (Fingerprint::Number(from), Fingerprint::Number(to)) => Some(to.wrapping_sub(from)),
         _ => None,
     }
+}
+
+/// The time between two calls, without that of the calls about the same keys in between.
+fn idle(calls: &[Call], from: &Call, to: &Call, family: &Key) -> Duration {
+    let between = calls[calls.partition_point(|it| it.seq <= from.seq)..]
+        .iter()
+        .take_while(|it| it.seq < to.seq);
+    let is_about = |it: &&Call| {
+        it.client == from.client
+            && it.watch.is_none()
+            && it.keys.iter().any(|it| it.span.key.family() == *family)
+    };
+    let busy_us: u64 = between.filter(is_about).map(|it| it.took_us).sum();
+    Duration::from_micros(to.began_us().saturating_sub(from.unix_us + busy_us))
 }
 
 impl Lost {
@@ -79,15 +95,23 @@ impl Lost {
         self.repeats_a_job(before) && self.adds(before)
     }
 
-    /// Whether the next write is one more job, and came early.
+    /// Whether the next write is one more job, and nothing says which. A transaction of several writes
+    /// names its job in one of them.
+    fn is_blind(&self, before: &[Call]) -> bool {
+        traffic::writes(&self.next).count() == 1 && self.adds(before)
+    }
+
+    /// Whether such a write came early.
     fn is_early(&self, before: &[Call]) -> bool {
-        let own = before.iter().filter(|call| call.client == self.call.client);
-        let rhythm =
-            traffic::regular(own, traffic::plain_writes).remove(&self.family).unwrap_or_default();
-        let gap = Duration::from_micros(self.next.began_us().saturating_sub(self.call.began_us()));
-        // A transaction of several writes names its job in one of them, which shows a repetition.
-        let has_record = traffic::writes(&self.next).count() > 1;
-        rhythm >= RHYTHM_MIN && gap < rhythm * 3 / 4 && !has_record && self.adds(before)
+        let own = before
+            .iter()
+            .filter(|it| it.client == self.call.client && put_of(it, &self.family).is_some());
+        let own: Vec<&Call> = own.collect();
+        let mut usual: Vec<Duration> =
+            own.windows(2).map(|two| idle(before, two[0], two[1], &self.family)).collect();
+        usual.sort_unstable();
+        let rhythm = usual.get(usual.len().saturating_sub(1) / 2).copied().unwrap_or_default();
+        rhythm >= RHYTHM_MIN && self.idle < rhythm * 3 / 4 && self.is_blind(before)
     }
 }
 
@@ -129,12 +153,18 @@ impl Program {
         writes.sort_by_key(|(_, rhythm)| *rhythm);
         let mut count = 0;
         for (family, rhythm) in writes.into_iter().take(FAMILIES_MAX) {
-            for _ in 0..ROUNDS {
+            let (mut early, mut others) = (0, 0);
+            while early < ROUNDS && others < 2 {
                 let Some(lost) = self.lose_answer(&family, rhythm).await? else { break };
-                let goes_on = lost.is_early(self.traffic.lock().before());
+                let traffic = self.traffic.lock();
+                let (is_blind, is_early) =
+                    (lost.is_blind(traffic.before()), lost.is_early(traffic.before()));
+                let is_decided = !is_blind || lost.is_copied(traffic.before());
+                drop(traffic);
                 self.notes.lock().lost.push(lost);
-                count += 1;
-                if !goes_on {
+                (count, early, others) =
+                    (count + 1, early + usize::from(is_early), others + usize::from(!is_early));
+                if is_decided {
                     break;
                 }
             }
@@ -174,6 +204,7 @@ impl Program {
                     family: family.clone(),
                     call: call.clone(),
                     next: next.clone(),
+                    idle: idle(&calls, call, next, family),
                 }));
             }
             if self.goes_on(&mut wait, limit).await? {
@@ -202,6 +233,15 @@ impl Program {
         };
         let Some(guilty) = lost.iter().find(|it| it.is_copied(&before) || early(it) >= ROUNDS)
         else {
+            let is_counter = |it: &&Lost| {
+                it.is_blind(&before) && it.puts().is_some_and(|(one, next)| one.span == next.span)
+            };
+            if let Some(counter) = lost.iter().find(is_counter) {
+                self.report.lock().remarks.push(format!(
+"The program raised {} again after a timeout, with no record of the job. Its calls cannot show whether that was the same job; a --check can.",
+counter.family
+));
+            }
             return match lost.is_empty() {
                 true => Err(Objection::Skip("no answer was lost".to_owned())),
                 false => Ok("its calls show no job that was done twice".to_owned()),
@@ -221,7 +261,7 @@ impl Program {
                 )
             }
             _ => format!(
-                "after each of {ROUNDS} writes of {} that were applied and timed out, the program did the job once more",
+                "after {ROUNDS} writes of {} that were applied and timed out, the program did the job once more, before the next was due",
                 guilty.family
             ),
         };
@@ -247,14 +287,24 @@ mod tests {
     fn a_retry_is_a_second_job_only_if_it_writes_something_new() {
         use Fingerprint::{Hash, Number};
         let counter: Vec<Call> = (0..4).map(|at| put(at * 500, "/n", Number(at as u32))).collect();
-        let lost = |next| Lost { family: "/n".into(), call: put(2000, "/n", Number(4)), next };
+        let lost = |next: Call| Lost {
+            family: "/n".into(),
+            call: put(2000, "/n", Number(4)),
+            idle: Duration::from_micros(next.unix_us - 2_000_000),
+            next,
+        };
         assert!(lost(put(2100, "/n", Number(5))).is_early(&counter));
         assert!(!lost(put(2100, "/n", Number(4))).is_early(&counter), "the same write again");
         assert!(!lost(put(2500, "/n", Number(5))).is_early(&counter), "the next job, in its time");
 
         let orders: Vec<Call> =
             (0..4).map(|at| put(at * 500, &format!("/o/{at}"), Hash(at as u32))).collect();
-        let lost = |next| Lost { family: "/o/*".into(), call: put(2000, "/o/4", Hash(4)), next };
+        let lost = |next| Lost {
+            family: "/o/*".into(),
+            call: put(2000, "/o/4", Hash(4)),
+            next,
+            idle: Duration::ZERO,
+        };
         assert!(lost(put(3000, "/o/5", Hash(4))).is_copied(&orders));
         assert!(!lost(put(3000, "/o/4", Hash(4))).is_copied(&orders));
         assert!(!lost(put(3000, "/o/5", Hash(5))).is_copied(&orders));

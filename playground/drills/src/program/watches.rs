@@ -127,11 +127,8 @@ impl Change {
                 ),
             ),
             (true, false) => {
-                let bug = if was_compacted && start > 0 {
-                    Bug::CompactionIgnored
-                } else {
-                    Bug::WatchSkipsChanges
-                };
+                let bug =
+                    if was_compacted { Bug::CompactionIgnored } else { Bug::WatchSkipsChanges };
                 (
                     bug,
                     format!(
@@ -178,7 +175,13 @@ impl Program {
         let (mut wait, mut ranges) = (Wait::new(), self.open_ranges());
         while ranges.is_empty() {
             if !self.goes_on(&mut wait, limit).await? {
-                return Err(Objection::Skip("the program watches nothing".to_owned()));
+                let why = match self.traffic.lock().open_watches().is_empty() {
+                    true => "the program watches nothing",
+                    false => {
+                        "the program watches only deletes, and the drill deletes none of its keys"
+                    }
+                };
+                return Err(Objection::Skip(why.to_owned()));
             }
             ranges = self.open_ranges();
         }

@@ -55,6 +55,8 @@ fn judge_program(report: &mut Report, state: &RunState, machine: &DrillMachine) 
     match (program.findings.first(), report.verdict) {
         (_, Verdict::Unsafe) => {}
         (Some(finding), _) if machine.ended != Ended::Interrupted => {
+            // The waits for the program have allowed for the load already.
+            report.table.iter_mut().for_each(|row| row.undecided = None);
             (report.verdict, report.why) =
                 (Verdict::Fail, format!("{}: {}", finding.bug.name(), finding.what));
         }
