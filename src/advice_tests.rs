@@ -38,7 +38,7 @@ fn leaves_the_cluster_open(command: &Command, matches: &ArgMatches) -> bool {
 #[test]
 fn every_recommended_command_works_and_names_its_cluster() {
     // These create the default cluster.
-    let first = [advice::first_up(), advice::first_learn()];
+    let first = [advice::first_up(), advice::first_learn(), advice::up_with_proxy()];
     let commands = advice::all();
     assert!(commands.len() > 20, "{commands:?}");
     for text in commands {

@@ -70,11 +70,11 @@ pub enum Command {
     Run(Run),
     /// Wait until a condition holds: healthy, leader, put works, …
     Wait(Wait),
-    /// Show the clients of a cluster with proxies: their calls, watches, leases and mistakes
+    /// Show the calls, watches, leases and mistakes of clients
     Clients(Clients),
-    /// Print the calls of clients as they happen, also before a remote cluster
+    /// Print the calls of clients as they happen
     Trace(Trace),
-    /// Inject a fault into the calls of clients: lose-answer, expire-leases, …
+    /// Inject a fault into the calls of clients
     Client(ClientFault),
     /// Print the logs of nodes
     Logs(Logs),
@@ -187,7 +187,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "wipe",
         ],
     ),
-    ("Tests of your application", &["run", "wait"]),
+    ("Tests of your application", &["run", "wait", "clients", "trace", "client"]),
     ("Plans", &["rolling-restart", "upgrade", "recover"]),
     ("Faults", &["partition", "isolate", "heal", "fault", "link", "bridge"]),
     ("Drills and course", &["learn", "drill", "app"]),

@@ -3,18 +3,24 @@
 //! Invariant: leases and tokens that expire and revisions that are compacted do so in the cluster
 //! itself. The members then give their own answers.
 
-use std::{sync::Arc, time::Duration};
+use protocol::call::LeaseId;
+use std::sync::Arc;
+use std::time::Duration;
 
 use client::{Failure, FailureKind, Wire, within};
-use proto::etcdserverpb::{
-    self as pb, auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient,
-};
+use proto::etcdserverpb as pb;
+use proto::etcdserverpb::auth_client::AuthClient;
+use proto::etcdserverpb::kv_client::KvClient;
+use proto::etcdserverpb::lease_client::LeaseClient;
 use protocol::call_fault::{CallFault, CallRule};
 use protocol::selector::{Eligible, Selector};
 use protocol::{ClusterView, Refusal, Reply};
 
-use super::{Answered, Input, Supervisor, requests::refuse};
-use crate::{PlaygroundError, certificates::Certificates, client_proxies::ClientProxies};
+use super::requests::refuse;
+use super::{Answered, Input, Supervisor};
+use crate::PlaygroundError;
+use crate::certificates::Certificates;
+use crate::client_proxies::ClientProxies;
 
 /// Time limit of a request to a member; hashing a password takes a while.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -121,16 +127,7 @@ async fn inject(
             ))
         }
         CallFault::ExpireLeases => {
-            let (mut client, mut count) = (LeaseClient::new(leader()?), 0);
-            for lease in proxies.leases(rule) {
-                match within(TIMEOUT, client.lease_revoke(pb::LeaseRevokeRequest { id: lease.0 }))
-                    .await
-                {
-                    Ok(_) => count += 1,
-                    Err(failure) if failure.kind == FailureKind::NoSuchLease => {}
-                    Err(failure) => return Err(failed(failure)),
-                }
-            }
+            let count = revoke(leader()?, proxies.leases(rule)).await.map_err(failed)?;
             Ok(format!("ended {}", text::count(some(count, "lease")?, "lease")))
         }
         CallFault::ExpireTokens => {
@@ -157,6 +154,19 @@ async fn inject(
             Ok(format!("in force: {rule}{remark}"))
         }
     }
+}
+
+/// Returns how many of the leases still existed.
+async fn revoke(leader: Wire, leases: Vec<LeaseId>) -> Result<usize, Failure> {
+    let (mut client, mut count) = (LeaseClient::new(leader), 0);
+    for lease in leases {
+        match within(TIMEOUT, client.lease_revoke(pb::LeaseRevokeRequest { id: lease.0 })).await {
+            Ok(_) => count += 1,
+            Err(failure) if failure.kind == FailureKind::NoSuchLease => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(count)
 }
 
 /// Compacts beyond the current revision, and returns the revision of that.

@@ -33,8 +33,10 @@ pub async fn dispatch(home: &Home, command: Command) -> anyhow::Result<ExitCode>
                 if list.suite.is_some() { catalogue::client_suite()? } else { catalogue::all()? };
             output::print(&if list.json {
                 print::list_json(&drills)?
-            } else {
+            } else if list.suite.is_some() {
                 print::list(&drills)
+            } else {
+                print::list(&[drills, catalogue::client_suite()?].concat())
             })?;
         }
         Command::Show(arguments) => show(&arguments)?,

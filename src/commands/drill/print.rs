@@ -42,14 +42,14 @@ pub fn list(drills: &[Drill]) -> String {
     rows.extend(drills.iter().map(|drill| {
         vec![
             drill.id.clone(),
-            drill.level.as_str().to_owned(),
+            if drill.program { "client" } else { drill.level.as_str() }.to_owned(),
             drill.cluster.nodes.to_string(),
             drill.title.clone(),
         ]
     }));
     text::table(&rows)
         + "\netcd-tui drill run ID runs one on a cluster of its own.\n\
-     etcd-tui drill run --suite client -- ./my-service {endpoints} tests your own program.\n"
+     etcd-tui drill run --suite client -- ./my-service {endpoints} runs those for your program.\n"
 }
 
 /// The output of `drill show`.

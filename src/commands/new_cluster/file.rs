@@ -99,6 +99,7 @@ mod tests {
         etcd_bin = "bin/etcd"
         failover = "etcd"
         tls = true
+        proxy = true
         client_host = "127.0.0.2"
         seed = "keys.yaml"
         flags = { max-txn-ops = 256, auto-compaction-retention = "1h", pre-vote = false }

@@ -274,7 +274,8 @@ impl Program {
                 Bug::StaleLeader.fix()
             ));
         }
-        Ok(format!("it has stopped writing {}", listed(stopped)))
+        let after = if late.is_empty() { "" } else { ", but only after an unguarded write" };
+        Ok(format!("it has stopped writing {}{after}", listed(stopped)))
     }
 
     /// Starts the former leader anew, and returns those of the `suspects` that it writes then.

@@ -98,7 +98,13 @@ impl Lost {
     /// Whether the next write is one more job, and nothing says which. A transaction of several writes
     /// names its job in one of them.
     fn is_blind(&self, before: &[Call]) -> bool {
-        traffic::writes(&self.next).count() == 1 && self.adds(before)
+        // A new key with a new value may be the next job as well, taken up sooner after an error.
+        let is_same = |(one, next): (&KeyUse, &KeyUse)| {
+            one.span == next.span || one.fingerprint == next.fingerprint
+        };
+        traffic::writes(&self.next).count() == 1
+            && self.adds(before)
+            && self.puts().is_some_and(is_same)
     }
 
     /// Whether such a write came early.
@@ -261,7 +267,7 @@ counter.family
                 )
             }
             _ => format!(
-                "after {ROUNDS} writes of {} that were applied and timed out, the program did the job once more, before the next was due",
+                "after {ROUNDS} writes of {} that were applied and timed out, the program added the same again, before its next job was due",
                 guilty.family
             ),
         };
@@ -308,5 +314,6 @@ mod tests {
         assert!(lost(put(3000, "/o/5", Hash(4))).is_copied(&orders));
         assert!(!lost(put(3000, "/o/4", Hash(4))).is_copied(&orders));
         assert!(!lost(put(3000, "/o/5", Hash(5))).is_copied(&orders));
+        assert!(!lost(put(2001, "/o/5", Hash(5))).is_early(&orders), "the next job, sooner");
     }
 }

@@ -1,5 +1,6 @@
 //! Writes the [`Report`] of a run, and deletes the temporary cluster.
 
+use crate::format::Drill;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use playground::launch;
@@ -7,8 +8,7 @@ use protocol::drill::Verdict;
 use tokio::time::Instant;
 
 use super::observer::Observations;
-use super::progress;
-use super::{RunState, RunningLoad};
+use super::{RunState, RunningLoad, progress};
 use crate::judge::{self, Evidence, doubts};
 use crate::report::{
     Consistency, LogExcerpt, OutageReport, Report, Row, SCHEMA_VERSION, SeriesReport, StepReport,
@@ -190,15 +190,6 @@ fn fill(
     drop(seen);
     let Some(Recording { history, timeline }) = recording else { return };
     let aliases = load.context.aliases.lock().clone();
-    // The steps after the one that the program has failed, and those left out, say nothing about it.
-    let mut drill = state.drill.clone();
-    for (index, step) in drill.steps.iter_mut().enumerate() {
-        if (drill.program && index >= machine.records.len())
-            || state.left_out.lock().contains(&index)
-        {
-            step.says = None;
-        }
-    }
     let lost = load.context.clock.lost_time(load.origin.into_std());
     let circumstances = doubts::Circumstances {
         drill: &state.drill,
@@ -211,7 +202,7 @@ fn fill(
     };
     let evidence = Evidence {
         doubts: &circumstances.doubts(),
-        drill: &drill,
+        drill: &as_judged(state, machine),
         machine,
         aliases: &aliases,
         members: &load.members,
@@ -228,14 +219,21 @@ fn fill(
         row.what = load.context.substitute(&row.what);
     }
     report.series = series(&timeline, report.rollback_ms + 3000);
-    report.consistency = match &state.drill.workload.unjudged {
-        Some(why) => Consistency { unjudged: Some(why.clone()), ..Consistency::default() },
-        None if machine.ended != Ended::Completed => Consistency {
-            unjudged: Some("the drill was not completed".into()),
-            ..Consistency::default()
-        },
-        None => consistency(&history::check(&history)),
-    };
+    report.consistency = consistency(&state.drill, machine, &history);
+}
+
+/// The drill without the expectations that say nothing about the program: those after the step that
+/// it has failed, and those that were left out.
+fn as_judged(state: &RunState, machine: &DrillMachine) -> Drill {
+    let mut drill = state.drill.clone();
+    for (index, step) in drill.steps.iter_mut().enumerate() {
+        if (drill.program && index >= machine.records.len())
+            || state.left_out.lock().contains(&index)
+        {
+            step.says = None;
+        }
+    }
+    drill
 }
 
 /// A row for a cluster or an application that did not recover while the machine was too slow.
@@ -261,7 +259,17 @@ fn undecided_end(
     })
 }
 
-fn consistency(report: &history::Report) -> Consistency {
+fn consistency(drill: &Drill, machine: &DrillMachine, history: &history::History) -> Consistency {
+    let is_cut_short = machine.ended != Ended::Completed;
+    let unjudged = drill
+        .workload
+        .unjudged
+        .clone()
+        .or(is_cut_short.then(|| "the drill was not completed".into()));
+    if unjudged.is_some() {
+        return Consistency { unjudged, ..Consistency::default() };
+    }
+    let report = history::check(history);
     Consistency {
         unjudged: None,
         acknowledged_writes: report.acknowledged_writes,

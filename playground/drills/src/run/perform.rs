@@ -106,16 +106,18 @@ pub async fn action(
             requested(context, request).await
         }
         Action::MemberRemove(nodes) => {
-            let names = resolved(nodes, Eligible::Any)?;
-            for name in &names {
-                let url = view.node(name).map(|node| node.peer_url.clone()).unwrap_or_default();
-                let asked = another_member(context, &view, &names)?;
-                member_api::member_remove(asked, &url).await?;
-            }
-            Ok(format!("removed member {}", names.join(", ")))
+            remove(context, &view, &resolved(nodes, Eligible::Any)?).await
         }
         other => by_api(context, &view, other).await,
     }
+}
+
+async fn remove(context: &Context, view: &ClusterView, names: &[String]) -> Result<String, String> {
+    for name in names {
+        let url = view.node(name).map(|node| node.peer_url.clone()).unwrap_or_default();
+        member_api::member_remove(another_member(context, view, names)?, &url).await?;
+    }
+    Ok(format!("removed member {}", names.join(", ")))
 }
 
 /// Carries out a step by requests to the leader or to all members.

@@ -77,6 +77,7 @@ pub async fn step(context: &Context, step: &Step) -> DrillEvent {
     if is_fault {
         program.mark_fault(false).await;
     }
+    let began = Instant::now();
     let result = match &step.action {
         Action::Program(action) => program.perform(*action, step.optional).await,
         Action::Client { action, clients } if context.uses.get().is_none() => {
@@ -103,8 +104,13 @@ pub async fn step(context: &Context, step: &Step) -> DrillEvent {
         Ok(said) => return DrillEvent::Answered(StepOutcome { ok: true, said }),
         Err(objection) => objection,
     };
-    let outcome =
-        StepOutcome { ok: matches!(objection, Objection::Skip(_)), said: sentence(&objection) };
+    let outcome = match &objection {
+        Objection::Skip(why) => StepOutcome { ok: true, said: why.clone() },
+        _ => StepOutcome {
+            ok: false,
+            said: format!("{} (after {} s)", sentence(&objection), began.elapsed().as_secs()),
+        },
+    };
     DrillEvent::Concluded(outcome, conclude(program, objection))
 }
 
