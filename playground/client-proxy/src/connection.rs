@@ -158,7 +158,7 @@ async fn answer_calls(
     };
     let mut paused = line.door.paused.clone();
     let (stream, cork) = cork(stream);
-    let handler = Box::new(move |request| exchange::answer(line.clone(), request).boxed());
+    let handler = Box::new(move |request| exchange::answer(line.clone(), request));
     let calls = ConnectionExecutor::default();
     let stream = Box::new(AuthorityRepair::new(stream));
     let served =
@@ -198,7 +198,8 @@ impl Line {
         is_grpc: bool,
     ) -> Result<Response<Incoming>, LinkError> {
         let Some(mut link) = self.grpc.clone().filter(|_| is_grpc) else {
-            return self.send_plain(request).await;
+            // Boxed, because the future of every call would be as large as this one.
+            return Box::pin(self.send_plain(request)).await;
         };
         let sent = link.call(request).await;
         if let Err(LinkError::NotSent(_)) = sent {

@@ -34,7 +34,7 @@ pub enum Need {
 pub struct Asked {
     pub need: Need,
     pub login: Option<User>,
-    transaction: Option<pb::TxnRequest>,
+    transaction: Option<Box<pb::TxnRequest>>,
 }
 
 fn read<M: Message + Default>(message: &Bytes) -> M {

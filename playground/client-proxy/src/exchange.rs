@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response, StatusCode, header};
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
@@ -41,19 +42,24 @@ impl Drop for Exchange {
     }
 }
 
-pub async fn answer(line: Arc<Line>, mut request: Request<Incoming>) -> Response<Body> {
+/// Each kind of call has a future of its own, so that the usual one is small.
+pub fn answer(
+    line: Arc<Line>,
+    mut request: Request<Incoming>,
+) -> BoxFuture<'static, Response<Body>> {
     let mut exchange = Exchange::new(line, &request);
     if exchange.line.door.hub.links.is_none() && is_from_a_web_page(&request) {
-        return exchange.refuse(Status::permission_denied("this proxy serves no web pages"));
+        let refusal = exchange.refuse(Status::permission_denied("this proxy serves no web pages"));
+        return Box::pin(std::future::ready(refusal));
     }
     if request.headers().contains_key(header::UPGRADE) {
         exchange.dialect = Dialect::Other;
         let upgrade = hyper::upgrade::on(&mut request);
-        return exchange.unary(request, Some(upgrade)).await;
+        return Box::pin(exchange.unary(request, Some(upgrade)));
     }
     match exchange.call.method.as_str() {
-        "Watch" | "LeaseKeepAlive" => streams::forward(exchange, request).await,
-        _ => exchange.unary(request, None).await,
+        "Watch" | "LeaseKeepAlive" => Box::pin(streams::forward(exchange, request)),
+        _ => Box::pin(exchange.unary(request, None)),
     }
 }
 

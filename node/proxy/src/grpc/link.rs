@@ -5,6 +5,7 @@
 //! an unknown outcome.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -14,12 +15,14 @@ use http::{Request, Response, Uri, header};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::body::Body;
 
-use node::net::{Dialer, SocketAddress, Url};
+use node::net::cork::{Cork, cork};
+use node::net::{Connection, Dialer, SocketAddress, Url};
 use node::util::task;
 
 const HEADERS_MAX: u32 = 64 << 10;
@@ -68,6 +71,19 @@ pub struct Link {
     authority: Authority,
 }
 
+/// Runs the tasks of a connection. The first one writes to the socket, and its writes are combined.
+#[derive(Clone)]
+struct Corking(Arc<Mutex<Option<Cork<Connection>>>>);
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Corking {
+    fn execute(&self, work: F) {
+        match self.0.lock().take() {
+            Some(cork) => drop(tokio::spawn(cork.around(work))),
+            None => drop(tokio::spawn(work)),
+        }
+    }
+}
+
 impl Link {
     /// Opens a connection; the returned task ends with it.
     pub async fn open(
@@ -82,7 +98,8 @@ impl Link {
             SocketAddress::Unix(_) => Authority::from_static("localhost"),
         };
         let opened = dialer.clone().open(url, CONNECT).await.map_err(|error| error.to_string())?;
-        let mut builder = http2::Builder::new(TokioExecutor::new());
+        let (opened, cork) = cork(opened);
+        let mut builder = http2::Builder::new(Corking(Arc::new(Mutex::new(Some(cork)))));
         builder
             .timer(TokioTimer::new())
             .initial_connection_window_size(windows.connection)

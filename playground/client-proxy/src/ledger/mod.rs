@@ -17,7 +17,7 @@ use crate::process::Caller;
 use account::Account;
 
 /// Memory for the latest calls.
-const CALL_BYTES_MAX: usize = 16 << 20;
+const CALL_BYTES_MAX: usize = 8 << 20;
 const PAGE_CALLS_MAX: usize = 1000;
 /// Calls in a page that begins with no certain one.
 const LATEST_CALLS: u64 = 200;
