@@ -180,7 +180,9 @@ pub fn nodes_table(view: &ClusterView) -> String {
             text.push_str(&format!("{}: {why}\n", node.name));
         }
     }
-    for link in view.links.iter().filter(|link| link.fault != LinkFault::Ok) {
+    for link in
+        view.links.iter().chain(&view.client_links).filter(|link| link.fault != LinkFault::Ok)
+    {
         text.push_str(&format!("link {}>{}: {}\n", link.from, link.to, link.fault.state()));
     }
     text

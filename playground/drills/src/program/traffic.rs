@@ -59,10 +59,15 @@ impl Traffic {
         &self.calls[self.last_fault.1..]
     }
 
-    /// How many different things it has done since this many calls.
+    /// How many different things it has done since this many calls. The last part of a key may be a
+    /// random name, and does not count.
     pub fn kinds_since(&self, since: usize) -> usize {
         let requests = self.calls[since..].iter().filter(|call| call.is_request());
-        requests.map(|call| (&call.client, kind(call))).collect::<BTreeSet<_>>().len()
+        let directory = |(method, mut key): (_, Key)| {
+            key.0.truncate(key.0.iter().rposition(|byte| *byte == b'/').unwrap_or(0));
+            (method, key)
+        };
+        requests.map(|call| (&call.client, directory(kind(call)))).collect::<BTreeSet<_>>().len()
     }
 
     /// The calls that created the watches that are open.
@@ -216,6 +221,12 @@ pub mod tests {
         ];
         let kept = leased(&calls).into_iter().filter(|it| it.is_kept).map(|it| it.key.to_string());
         assert_eq!(kept.collect::<Vec<_>>(), ["/put-again", "/renewed"]);
+    }
+
+    #[test]
+    fn random_names_do_not_keep_a_program_from_settling() {
+        let calls = ["/jobs/ab", "/jobs/cd", "/other/ab"].map(|key| put(0, key, None)).into();
+        assert_eq!(Traffic { calls, ..Traffic::default() }.kinds_since(0), 2);
     }
 
     #[test]
