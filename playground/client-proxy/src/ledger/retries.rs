@@ -18,6 +18,10 @@ const PAUSE_MIN_US: u64 = 50_000;
 const GAP_OF_LIBRARY_US: u64 = 3_000;
 /// Failures in a row that make a storm, if three quarters of them came without a pause.
 const FAILURES_MIN: u64 = 30;
+/// A storm lasts this long. A burst of many workers that all wait afterwards does not.
+const STORM_MIN_US: u64 = SECOND_US;
+/// A pause of this length ends it.
+const CALM_US: u64 = 400_000;
 /// Failures a second that make a storm, however many workers cause them.
 const FLOOD_PER_SECOND: u64 = 1000;
 /// So many calls that have worked show the usual time between two.
@@ -86,7 +90,8 @@ impl Retries {
 
 impl Family {
     fn fail(&mut self, call: &Call) -> Option<(u64, u64)> {
-        if self.failing.is_none() {
+        if self.failing.is_none() || call.began_us() > self.last_us + CALM_US {
+            *self = Self { worked: self.worked, ..Self::default() };
             (self.failing, self.first_us) = (Some(call.method.clone()), call.unix_us);
         }
         let is_unavailable =
@@ -106,6 +111,7 @@ impl Family {
         let is_flood =
             self.failures >= 2 * FLOOD_PER_SECOND && gap_us <= SECOND_US / FLOOD_PER_SECOND;
         let is_hasty = self.failures >= FAILURES_MIN
+            && took_us >= STORM_MIN_US
             && self.hasty * 4 >= self.failures * 3
             && self.paused_us < self.failures * PAUSE_MIN_US
             && (!is_of_library || gap_us < GAP_OF_LIBRARY_US);

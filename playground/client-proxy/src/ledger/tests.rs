@@ -42,11 +42,13 @@ fn retries_are_a_storm_only_without_pauses() {
         error: Some(CallError { code: 14, text: "no".into() }),
         ..call("Put", at_ms, vec![used(KeyAction::Put, format!("/jobs/{at_ms}").as_bytes(), b"")])
     };
-    assert_eq!(mistakes(&BOTH, (1..50).map(failed)), [Mistake::RetriesWithoutPause]);
+    assert_eq!(mistakes(&BOTH, (1..1500).map(failed)), [Mistake::RetriesWithoutPause]);
+    // Fifty workers fail one after the other, and each of them waits a second.
+    assert_eq!(mistakes(&BOTH, (0..500).map(|at| failed(1 + at / 50 * 1000 + at % 50))), []);
     assert_eq!(mistakes(&BOTH, (1..500).map(|at| failed(at * 100))), []);
     // A client with a quick rhythm keeps it.
     let rhythm =
-        (1..100).map(|at| Call { error: failed(0).error.filter(|_| at > 20), ..failed(at * 10) });
+        (1..300).map(|at| Call { error: failed(0).error.filter(|_| at > 20), ..failed(at * 10) });
     assert_eq!(mistakes(&BOTH, rhythm), []);
     // etcd's client tries two members, and then waits.
     assert_eq!(
