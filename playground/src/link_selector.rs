@@ -139,6 +139,12 @@ impl LinkSelector {
         Ok(pairs)
     }
 
+    /// Refuses names of clients, for when there is no cluster that could have any.
+    pub fn check_without_clients(&self) -> Result<(), PlaygroundError> {
+        let mut sides = self.sides().into_iter().filter(|side| *side != REST);
+        Ok(sides.try_for_each(|side| side.parse::<Selector>().map(drop))?)
+    }
+
     fn check(&self) -> Result<(), PlaygroundError> {
         let mut rests = 0;
         for side in self.sides() {

@@ -88,7 +88,13 @@ pub async fn run(home: &Home, command: NetworkFault) -> anyhow::Result<ExitCode>
             return Ok(ExitCode::SUCCESS);
         }
     };
-    let client = supervisor(home, &of.cluster).await?;
+    let client = match supervisor(home, &of.cluster).await {
+        Ok(client) => client,
+        Err(error) => {
+            selector.check_without_clients()?;
+            return Err(error);
+        }
+    };
     let view = client.view().await?;
     let pairs = selector.resolve(&view)?;
     let earlier = earlier_faults(&view, &pairs);
