@@ -97,6 +97,21 @@ bugs! {
     a_storm_is_named: "calls-refused", "no-backoff" => "retry-storm";
 }
 
+#[test]
+fn a_lease_that_is_renewed_late_counts_too() {
+    let script = r#"
+        call() { curl -s "${ETCDCTL_ENDPOINTS%%,*}/v3/$1" -d "$2"; }
+        hold() { call lease/grant "{\"ID\":$1,\"TTL\":12}"; call kv/put "{\"key\":\"$2\",\"lease\":$1}"; }
+        hold 1 YQ==; hold 2 Yg==
+        for round in $(seq 999); do
+            call lease/keepalive '{"ID":1}' | grep TTL || hold 1 YQ==
+            [ "$round" -lt 10 ] || call lease/keepalive '{"ID":2}'
+            sleep 0.3
+        done"#;
+    let (code, said) = run(&Machine::new(), &["lease-lost", "--patience", "3s"], &sh(script));
+    assert!(code == 1 && said.contains("never put b again"), "{said}");
+}
+
 /// Reads one key, and then only waits, in a child.
 const IDLE: &str = r#"curl -s "${ETCDCTL_ENDPOINTS%%,*}/v3/kv/range" -d '{"key":"aw=="}'; sleep 600 & echo $! >> pids; wait"#;
 

@@ -29,8 +29,18 @@ impl Program {
         let mut wait = Wait::new();
         loop {
             let (kept, all) = (self.kept_keys(), traffic::leased(&self.traffic.lock().calls));
+            // One renewal says nothing about the other leases, whose first may still come.
+            let is_due = |it: &Leased| {
+                !it.is_kept
+                    && !it.is_deleted
+                    && it.ttl <= 3 * PATIENCE
+                    && self.counted(&wait) < it.ttl
+            };
             if !kept.is_empty() {
-                return Ok(format!("it keeps {} alive", listed(kept.iter().map(|it| &it.key))));
+                if !all.iter().any(is_due) || !self.goes_on(&mut wait, 3 * PATIENCE).await? {
+                    return Ok(format!("it keeps {} alive", listed(kept.iter().map(|it| &it.key))));
+                }
+                continue;
             }
             // The first renewal may take most of the time to live.
             let ttl = all.iter().filter(|it| !it.is_deleted).map(|it| it.ttl).min();
