@@ -15,7 +15,7 @@ use crate::workload::Clock;
 
 /// An instance is started at most this often.
 const RESTART_EVERY: Duration = Duration::from_secs(1);
-/// How often the clock is told of new processes.
+/// Interval between two searches for new processes, whose waits the clock then measures.
 const COUNT_EVERY: Duration = Duration::from_millis(500);
 
 pub struct Instances {

@@ -1,4 +1,4 @@
-//! The rounds of polling: when each ended, who led, and what the user did meanwhile.
+//! Records each poll of the cluster: its time, the leader, and the actions of the user.
 //!
 //! Invariant: counted from the newest, the rounds match the samples of the charts.
 
