@@ -7,7 +7,7 @@ macro_rules! files {
         /// File name and text of every built-in drill.
         const FILES: &[(&str, &str)] = &[$((
             concat!($id, ".toml"),
-            include_str!(concat!("../../../assets/drills/", $id, ".toml")),
+            include_str!(concat!("../assets/drills/", $id, ".toml")),
         )),+];
     };
 }
@@ -58,7 +58,7 @@ macro_rules! client_files {
 /// The suite `client`, in its order.
 const CLIENT_FILES: &[(&str, &str)] = &[$((
             concat!($id, ".toml"),
-            include_str!(concat!("../../../assets/drills/client/", $id, ".toml")),
+            include_str!(concat!("../assets/drills/client/", $id, ".toml")),
         )),+];
 };
 }

@@ -67,7 +67,7 @@ impl Keymap {
     /// The keymap that ships with the program, for screens with these titles. A test proves that it
     /// can be read.
     pub fn builtin(screens: &[&'static str]) -> Self {
-        Self::parse(include_str!("../../../assets/keymap.toml"), screens).unwrap_or_default()
+        Self::parse(include_str!("../../assets/keymap.toml"), screens).unwrap_or_default()
     }
 
     /// Reads a keymap in TOML. Bindings before the first section are global.
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn the_shipped_keymap_is_valid_toml_and_parses() {
-        let text = include_str!("../../../assets/keymap.toml");
+        let text = include_str!("../../assets/keymap.toml");
         toml::from_str::<toml::Table>(text).expect("valid TOML without duplicate keys");
         let keymap = Keymap::parse(text, &SCREENS).expect("valid keymap");
         assert_eq!(keymap.action(CLUSTER, Key::char('X')), Some(Action::Kill));

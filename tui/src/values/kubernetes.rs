@@ -108,7 +108,7 @@ struct Types {
 
 fn types() -> &'static Types {
     static TYPES: OnceLock<Types> = OnceLock::new();
-    TYPES.get_or_init(|| Types::parse(include_str!("../../../assets/kubernetes/types.txt")))
+    TYPES.get_or_init(|| Types::parse(include_str!("../../assets/kubernetes/types.txt")))
 }
 
 impl Types {

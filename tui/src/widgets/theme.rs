@@ -150,10 +150,10 @@ impl Theme {
     /// One of the themes that ship with the program.
     pub fn named(name: &str) -> Result<Self, ThemeError> {
         Self::parse(match name {
-            "ansi" => include_str!("../../../assets/themes/ansi.toml"),
-            "dark" => include_str!("../../../assets/themes/dark.toml"),
-            "light" => include_str!("../../../assets/themes/light.toml"),
-            "mono" => include_str!("../../../assets/themes/mono.toml"),
+            "ansi" => include_str!("../../assets/themes/ansi.toml"),
+            "dark" => include_str!("../../assets/themes/dark.toml"),
+            "light" => include_str!("../../assets/themes/light.toml"),
+            "mono" => include_str!("../../assets/themes/mono.toml"),
             _ => return Err(ThemeError::Unknown(name.to_owned())),
         })
     }

@@ -11,16 +11,16 @@ use serde::Deserialize;
 
 /// The pages, in the order of the course.
 const PAGES: [&str; 10] = [
-    include_str!("../../../../assets/learn/01-one-of-three.toml"),
-    include_str!("../../../../assets/learn/02-the-leader.toml"),
-    include_str!("../../../../assets/learn/03-two-of-three.toml"),
-    include_str!("../../../../assets/learn/04-replace.toml"),
-    include_str!("../../../../assets/learn/05-grow.toml"),
-    include_str!("../../../../assets/learn/06-quota.toml"),
-    include_str!("../../../../assets/learn/07-restore.toml"),
-    include_str!("../../../../assets/learn/08-isolate-leader.toml"),
-    include_str!("../../../../assets/learn/09-deaf-leader.toml"),
-    include_str!("../../../../assets/learn/10-lock.toml"),
+    include_str!("../../../assets/learn/01-one-of-three.toml"),
+    include_str!("../../../assets/learn/02-the-leader.toml"),
+    include_str!("../../../assets/learn/03-two-of-three.toml"),
+    include_str!("../../../assets/learn/04-replace.toml"),
+    include_str!("../../../assets/learn/05-grow.toml"),
+    include_str!("../../../assets/learn/06-quota.toml"),
+    include_str!("../../../assets/learn/07-restore.toml"),
+    include_str!("../../../assets/learn/08-isolate-leader.toml"),
+    include_str!("../../../assets/learn/09-deaf-leader.toml"),
+    include_str!("../../../assets/learn/10-lock.toml"),
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
