@@ -36,10 +36,6 @@ bench ENGINE="builtin" LOAD="l":
 proto:
     UPDATE_GOLDENS=1 cargo test -p etcd-tui-proto --test generated
 
-# Draw the pictures of the documentation anew.
-pictures:
-    cargo run -p etcd-tui-ui --example pictures
-
 # Run the examples of the documentation again and write their output into the pages.
 examples:
     cargo build --release --locked

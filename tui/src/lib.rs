@@ -19,7 +19,6 @@ mod commands;
 mod effects;
 mod keymap;
 mod messages;
-pub mod pictures;
 mod screens;
 mod terminal;
 #[cfg(test)]
