@@ -77,7 +77,7 @@ pub struct SettingsArguments {
     /// Milliseconds without a heartbeat before an election
     #[arg(long, value_name = "MS", value_parser = milliseconds)]
     pub election_timeout: Option<u32>,
-    /// Applied entries that trigger a snapshot
+    /// Applied entries after which a lagging follower needs a snapshot
     #[arg(long, value_name = "N")]
     pub snapshot_count: Option<u64>,
     /// Database size above which writes are refused, like 8GB
