@@ -32,6 +32,11 @@ bench ENGINE="builtin" LOAD="l":
     eval "$($program env bench)"
     etcdctl check perf --load={{LOAD}}
 
+# Pack the release program into target/dist: an archive, a .deb and their checksums.
+dist:
+    cargo build --release --locked
+    .ci/dist "${CARGO_TARGET_DIR:-target}/release/etcd-tui"
+
 # Generate the code of node/proto anew, after a change of a .proto file.
 proto:
     UPDATE_GOLDENS=1 cargo test -p etcd-tui-proto --test generated
