@@ -41,6 +41,11 @@ dist:
 proto:
     UPDATE_GOLDENS=1 cargo test -p etcd-tui-proto --test generated
 
+# Record the pictures of the documentation from real clusters: all, or `just pictures failover keys`.
+pictures *NAMES:
+    cargo build --release --locked
+    python3 -B docs/recorder "${CARGO_TARGET_DIR:-target}/release/etcd-tui" {{NAMES}}
+
 # Run the examples of the documentation again and write their output into the pages.
 examples:
     cargo build --release --locked
