@@ -1,4 +1,4 @@
-//! Reads the page `/metrics` of a member, and keeps what the screen Metrics shows.
+//! Reads the page `/metrics` of a member, and keeps what the terminal UI shows.
 //!
 //! The result has a bounded size, whatever the page contains.
 
@@ -62,6 +62,11 @@ fn take_number(page: &mut MetricsPage, sample: &Sample<'_>) {
             return;
         }
         "grpc_server_handled_total" => return take_requests(page, sample),
+        "etcd_network_snapshot_send_inflights_total" => {
+            let to = sample.label("To").and_then(|id| u64::from_str_radix(&id, 16).ok());
+            let has_room = page.snapshots_to.len() < PEERS_MOST;
+            return page.snapshots_to.extend(to.filter(|_| sample.value > 0.0 && has_room));
+        }
         "etcd_server_is_leader" => &mut page.leads,
         "etcd_server_proposals_committed_total" => &mut page.committed,
         "etcd_server_proposals_applied_total" => &mut page.applied,

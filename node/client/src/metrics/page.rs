@@ -1,4 +1,4 @@
-//! What a member reports about itself on its page `/metrics`, as far as the screen Metrics uses it.
+//! What a member reports about itself on its page `/metrics`, as far as the terminal UI uses it.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +15,8 @@ pub struct MetricsPage {
     pub backend_commit: Histogram,
     /// By the id of the other member.
     pub round_trips: BTreeMap<String, Histogram>,
+    /// The ids of the members to which it is sending a snapshot.
+    pub snapshots_to: Vec<u64>,
     /// By service and method.
     pub requests: BTreeMap<String, Requests>,
     pub committed: Option<f64>,

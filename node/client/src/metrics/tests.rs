@@ -104,3 +104,12 @@ fn a_damaged_page_of_any_size_leaves_a_small_result() {
     assert_eq!(page.member, None);
     assert_eq!(parse("<html>502 Bad Gateway</html>"), MetricsPage::default());
 }
+
+#[test]
+fn a_snapshot_that_has_arrived_is_not_under_way() {
+    let page = parse(
+        "etcd_network_snapshot_send_inflights_total{To=\"a1\"} 0\n\
+         etcd_network_snapshot_send_inflights_total{To=\"b2\"} 1\n",
+    );
+    assert_eq!(page.snapshots_to, [0xb2]);
+}

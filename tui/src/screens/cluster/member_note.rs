@@ -2,6 +2,7 @@
 //!
 //! It never says what the cluster tolerates: that is in the headline, which has a source of its own.
 
+use super::member_table::MemberLine;
 use crate::cluster::shared::Shared;
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;
@@ -15,10 +16,14 @@ use protocol::{NodeState, Role};
 const SOON_S: u64 = 7 * 24 * 60 * 60;
 /// Free pages worth mentioning: more than this, and more than half of the file.
 const FREE_BYTES: i64 = 100 * 1024 * 1024;
+const SNAPSHOT: &str = "it is too far behind for the log: the leader sends it all data";
 
-pub fn note(shared: &Shared, row: &MemberRow) -> Vec<Piece> {
-    let (tone, text) = sentence(shared, row);
-    vec![(Tone::Title, format!("{}: ", row.name)), (tone, text)]
+pub fn note(shared: &Shared, line: &MemberLine) -> Vec<Piece> {
+    let (tone, text) = match line.gets_snapshot {
+        true => (Tone::Warn, SNAPSHOT.to_owned()),
+        false => sentence(shared, &line.row),
+    };
+    vec![(Tone::Title, format!("{}: ", line.row.name)), (tone, text)]
 }
 
 /// Why the member does not serve, or why the cluster refuses writes because of it.

@@ -18,11 +18,17 @@ pub struct MemberLine {
     pub row: MemberRow,
     /// Why it does not answer, if it does not.
     reason: Option<String>,
+    /// Whether the leader is sending it a snapshot.
+    pub gets_snapshot: bool,
 }
 
 impl MemberLine {
-    pub fn new(shared: &Shared, row: MemberRow) -> Self {
-        Self { reason: (!row.healthy()).then(|| reason(shared, &row)), row }
+    pub fn new(shared: &Shared, row: MemberRow, gets_snapshot: bool) -> Self {
+        let reason = (!row.healthy()).then(|| match gets_snapshot {
+            true => "the leader sends it a snapshot".to_owned(),
+            false => reason(shared, &row),
+        });
+        Self { row, reason, gets_snapshot }
     }
 
     fn status(&self) -> Option<&MemberStatus> {
@@ -56,7 +62,7 @@ impl Row for MemberLine {
         Column::<Self>::number("APPLIED", |it| Some(it.status()?.applied_index as i64)).priority(2),
         Column::<Self>::number("COMMIT", |it| Some(it.status()?.commit_index as i64)).priority(7),
         Column::<Self>::number("LAG", |it| Some(it.row.lag? as i64))
-            .cell(|it| lag_cell(&it.row))
+            .cell(|it| lag_cell(it))
             .priority(2),
         Column::<Self>::size("DB", |it| Some(it.status()?.db_size)).priority(3),
         Column::<Self>::size("IN USE", |it| Some(it.status()?.db_in_use)).priority(7),
@@ -144,8 +150,9 @@ fn quota_cell(row: &MemberRow) -> (Tone, String) {
     (tone, format!("[{bar}] {}", text::size(quota)))
 }
 
-fn lag_cell(row: &MemberRow) -> (Tone, String) {
-    match row.lag {
+fn lag_cell(line: &MemberLine) -> (Tone, String) {
+    match line.row.lag {
+        _ if line.gets_snapshot => (Tone::Warn, "snapshot".to_owned()),
         None => (Tone::Dim, "–".to_owned()),
         Some(0) => (Tone::Text, "0".to_owned()),
         Some(lag) if lag >= LAG_HIGH => (Tone::Warn, format!("{lag} ▲")),
@@ -160,7 +167,7 @@ pub fn draw(table: &Table<MemberLine>, shared: &Shared, canvas: &mut Canvas<'_>,
         let from = cluster.member_name(cluster.members_from);
         look.note.push((Tone::Warn, format!(" as listed by {from}")));
     }
-    look.footer = table.current().map(|line| member_note::note(shared, &line.row));
+    look.footer = table.current().map(|line| member_note::note(shared, line));
     table.draw(canvas, area, &look, shared.now);
 }
 

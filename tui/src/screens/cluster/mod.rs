@@ -3,6 +3,7 @@
 mod member_note;
 mod member_table;
 mod picture;
+mod snapshots;
 #[cfg(test)]
 mod tests;
 mod time_axis;
@@ -19,6 +20,7 @@ use crate::commands::typed::typed;
 use crate::commands::{Command, Entry, Outbox, nodes, plans};
 use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
+use crate::messages::msg::Msg;
 use crate::messages::supervisor::SupervisorCommand;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
@@ -30,6 +32,7 @@ use operations::cluster::quorum::MemberAction;
 use operations::plans::PlanKind;
 use protocol::{NodeAction, NodeState};
 use ratatui::layout::Rect;
+use snapshots::Snapshots;
 
 /// Events that a page key scrolls.
 const PAGE: i64 = 10;
@@ -41,6 +44,8 @@ pub struct ClusterScreen {
     events_scroll: usize,
     /// Whether the user wants the table alone.
     hides_picture: bool,
+    snapshots: Snapshots,
+    is_shown: bool,
 }
 
 impl ClusterScreen {
@@ -250,8 +255,22 @@ impl Screen for ClusterScreen {
         self.scroll_events(shared, -i64::from(lines));
     }
 
-    fn updated(&mut self, shared: &Shared, _out: &mut Outbox, _is_shown: bool) {
-        let lines = shared.cluster.rows().into_iter().map(|row| MemberLine::new(shared, row));
+    fn receive(&mut self, shared: &Shared, _out: &mut Outbox, msg: Msg) -> Option<Msg> {
+        self.snapshots.receive(shared.now, msg)
+    }
+
+    fn polled(&mut self, shared: &Shared, out: &mut Outbox) {
+        if self.is_shown {
+            self.snapshots.read(shared, out);
+        }
+    }
+
+    fn updated(&mut self, shared: &Shared, _out: &mut Outbox, is_shown: bool) {
+        self.is_shown = is_shown;
+        let lines = shared.cluster.rows().into_iter().map(|row| {
+            let gets_snapshot = self.snapshots.is_sent_to(shared, &row);
+            MemberLine::new(shared, row, gets_snapshot)
+        });
         self.members.set(lines.collect(), shared.now);
     }
 

@@ -48,22 +48,17 @@ pub fn draw(table: &Table<MemberLine>, shared: &Shared, canvas: &mut Canvas<'_>,
     let mut cards = Vec::new();
     for (index, (line, is_marked)) in table.shown().enumerate() {
         let place = Rect::new(left + index as u16 * pitch, inner.y + 2, width, CARD_HEIGHT);
-        card(cluster, &rows, canvas, &line.row, place);
+        card(cluster, &rows, canvas, line, place);
         let mark = if is_marked { "✓ " } else { "" };
         let tone = if current == Some(line.id()) { Tone::TabOn } else { Tone::Title };
         let name = format!(" {mark}{} ", text::fit(&line.row.name, usize::from(width - 7)));
         canvas.put(place.x + 1, place.y, width - 4, &name, tone);
         canvas.hit(place, Hit::Row(index));
-        cards.push((&line.row, place));
+        cards.push((line, place));
     }
     lines(cluster, canvas, &cards, inner);
     if let Some(line) = table.current().filter(|_| area.height > HEIGHT) {
-        canvas.line(
-            inner.x,
-            inner.bottom() - 1,
-            inner.width,
-            &member_note::note(shared, &line.row),
-        );
+        canvas.line(inner.x, inner.bottom() - 1, inner.width, &member_note::note(shared, line));
     }
 }
 
@@ -123,11 +118,13 @@ fn card(
     cluster: &Cluster,
     rows: &[&MemberRow],
     canvas: &mut Canvas<'_>,
-    row: &MemberRow,
+    line: &MemberLine,
     place: Rect,
 ) {
+    let row = &line.row;
     let (tone, head) = match row.healthy() {
         true => role_cell(row),
+        false if line.gets_snapshot => (Tone::Warn, "◌ catching up".to_owned()),
         false => state_cell(row),
     };
     // A process that runs and does not answer is not well.
@@ -142,7 +139,12 @@ fn card(
     block.render(place.intersection(canvas.buffer.area), canvas.buffer);
     let (x, width) = (place.x + 2, place.width - 4);
     canvas.put(x, place.y + 1, width, &head, tone);
-    canvas.line(x, place.y + 2, width, &log(cluster, row, width));
+    let log = match (line.gets_snapshot, width) {
+        (true, 17..) => vec![(Tone::Warn, "⇊ gets a snapshot".to_owned())],
+        (true, _) => vec![(Tone::Warn, "⇊ snapshot".to_owned())],
+        (false, _) => log(cluster, row, width),
+    };
+    canvas.line(x, place.y + 2, width, &log);
     let (tone, detail) = detail(cluster, rows, row, width);
     canvas.put(x, place.y + 3, width, &detail, tone);
 }
@@ -219,13 +221,14 @@ fn detail(cluster: &Cluster, rows: &[&MemberRow], row: &MemberRow, width: u16) -
 }
 
 /// The lines from the leader to the other members, each ending in the state of its link.
-fn lines(cluster: &Cluster, canvas: &mut Canvas<'_>, cards: &[(&MemberRow, Rect)], area: Rect) {
+fn lines(cluster: &Cluster, canvas: &mut Canvas<'_>, cards: &[(&MemberLine, Rect)], area: Rect) {
     let y = area.y + 1;
-    let Some((leader, from)) = cards.iter().find(|(row, _)| row.role == Role::Leader) else {
+    let mut rows = cards.iter().map(|(line, place)| (&line.row, place));
+    let Some((leader, from)) = rows.find(|(row, _)| row.role == Role::Leader) else {
         let text = match cluster.health().state {
             _ if cluster.leader().is_some() => return,
             State::NoQuorum => (Tone::Bad, "no leader: too few members are left to elect one"),
-            _ if cards.iter().any(|(row, _)| row.healthy()) => {
+            _ if cards.iter().any(|(line, _)| line.row.healthy()) => {
                 (Tone::Warn, "no leader: the members try to elect one")
             }
             _ => return,
@@ -237,7 +240,9 @@ fn lines(cluster: &Cluster, canvas: &mut Canvas<'_>, cards: &[(&MemberRow, Rect)
         return centre(canvas, area, y, &[(Tone::Warn, text)]);
     }
     let port = |place: &Rect| place.right() - 3;
-    let is_target = |(row, _): &&(&MemberRow, Rect)| row.id != leader.id && is_member(cluster, row);
+    let is_target = |(line, _): &&(&MemberLine, Rect)| {
+        line.row.id != leader.id && is_member(cluster, &line.row)
+    };
     let mut ports: Vec<u16> = cards.iter().filter(is_target).map(|(_, it)| port(it)).collect();
     if ports.is_empty() {
         return;
@@ -255,9 +260,11 @@ fn lines(cluster: &Cluster, canvas: &mut Canvas<'_>, cards: &[(&MemberRow, Rect)
         canvas.put(x, y, 1, glyph, Tone::BorderFocus);
     }
     canvas.put(port(from), from.y, 1, "┷", Tone::Accent);
-    for (row, place) in cards.iter().filter(is_target) {
+    for (line, place) in cards.iter().filter(is_target) {
+        let row = &line.row;
         let (tone, glyph) = match fault_between(cluster, &leader.name, &row.name) {
             Some(fault) if fault.is_cut() => (Tone::Bad, "✗"),
+            _ if line.gets_snapshot => (Tone::Warn, "⇊"),
             _ if matches!(row.seen(true), Seen::Unseen(_)) => (Tone::Dim, "?"),
             _ if !row.serves(true) => (Tone::Bad, "✗"),
             Some(_) => (Tone::Warn, "~"),

@@ -1,10 +1,12 @@
 //! Keys, picture and timeline of the screen Cluster.
 
-use crate::messages::msg::Msg;
+use crate::messages::effect::Effect;
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
 use crate::screens::links::tests::{linked, links};
 use crate::testing::{Scene, act, id, refused, status};
 use client::members::{Member, MemberStatus};
+use client::metrics::MetricsPage;
 use operations::cluster::PollResult;
 use protocol::{LinkFault, NodeAction, NodeState};
 
@@ -106,4 +108,43 @@ fn a_replaced_node_has_one_card_from_its_removal_to_its_return() {
     members.push(Member { id: id(4), learner: true, ..Member::default() });
     let text = scene.send(Msg::Poll(PollResult::Members { from: id(1), members })).text();
     assert!(text.contains("no vote yet") && !text.contains("not start"), "{text}");
+}
+
+fn reads_page(effect: &Effect) -> Option<RequestId> {
+    match effect {
+        Effect::ReadMetrics(id, _) => Some(*id),
+        _ => None,
+    }
+}
+
+fn far_behind(scene: &mut Scene) -> &mut Scene {
+    scene.report(3, Ok(MemberStatus { applied_index: 0, ..status(3, 1, 3) }))
+}
+
+#[test]
+fn a_snapshot_is_shown_while_the_leader_reports_it() {
+    let page = |snapshots_to| {
+        let page = MetricsPage { member: Some(id(1)), snapshots_to, ..MetricsPage::default() };
+        Ok(Reply::Metrics(Box::new(page)))
+    };
+    for scene in [Scene::local(3), Scene::remote(3, true)] {
+        let mut scene = small(scene);
+        assert!(!far_behind(&mut scene).round().text().contains('⇊'), "a lag is no snapshot");
+        let text = scene.answer(reads_page, page(vec![id(3)])).text();
+        assert_eq!(text.matches("⇊ gets a snapshot").count(), 1, "{text}");
+        assert!(!scene.round().round().answer(reads_page, page(vec![])).text().contains('⇊'));
+        scene.round().round().answer(reads_page, page(vec![id(3)]));
+        assert!(!scene.round().round().round().round().round().text().contains('⇊'), "too old");
+    }
+}
+
+#[test]
+fn the_leader_is_not_asked_about_snapshots_without_a_reason() {
+    let asks = |scene: &mut Scene| scene.round().effects.iter().any(|it| reads_page(it).is_some());
+    let mut scene = Scene::remote(3, true);
+    assert!(!asks(&mut scene), "all are up to date");
+    assert!(!asks(scene.report(3, Err(refused()))), "a dead member gets none");
+    assert!(!asks(far_behind(&mut scene).press(&["4"])), "another screen is shown");
+    assert!(asks(scene.press(&["1"])));
+    assert!(!asks(scene.answer(reads_page, Err(refused())).round().round()), "it has no page");
 }

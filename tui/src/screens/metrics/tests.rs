@@ -37,6 +37,7 @@ fn page(node: usize, seconds: u64, slow: Option<(u64, f64)>) -> MetricsPage {
         disk_sync: histogram(&[(fast, 0.002), (done - fast, sync_s)]),
         backend_commit: histogram(&[(seconds as f64 * 10.0, 0.004)]),
         round_trips: round_trips.collect(),
+        snapshots_to: Vec::new(),
         requests: [("etcdserverpb.KV/Put".to_owned(), Requests { all: done, failed: 0.0 })].into(),
         committed: Some(5_000.0 + done),
         applied: Some(5_000.0 + done),
