@@ -53,8 +53,10 @@ use cluster::shared::SessionInfo;
 use effects::ExecutorOptions;
 use futures::future::LocalBoxFuture;
 use keymap::{Keymap, KeymapError};
+use messages::offer::Offer;
 use operations::journal::Journal;
 use operations::time;
+use screens::cluster::Offers;
 use screens::learn::LearnScreen;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -221,7 +223,13 @@ impl Session {
 pub fn run(session: Session) -> LocalBoxFuture<'static, Result<Outcome, TuiError>> {
     Box::pin(async move {
         let theme = session.theme()?;
-        runtime::run(session.runtime((0, 0))?, theme).await
+        let is_for_trying = session.is_local && session.course.is_none();
+        let state = session.state_directory.clone().filter(|_| is_for_trying);
+        let is_open = |offer: &Offer| state.as_ref().is_some_and(|state| !offer.was_done(state));
+        let mut runtime = session.runtime((0, 0))?;
+        let Model { screens, keymap, .. } = &mut runtime.model;
+        screens.cluster.offers = Offers::new(Offer::ALL.into_iter().filter(is_open), keymap);
+        runtime::run(runtime, theme).await
     })
 }
 

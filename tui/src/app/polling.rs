@@ -42,6 +42,7 @@ impl Model {
         self.out.send(Effect::ForgetCluster);
         let polling = self.shared.cluster.begin_anew(&why);
         self.follow(polling);
+        let offers = std::mem::take(&mut self.screens.cluster.offers);
         let Screens { logs, links, clients, drills, learn, home, connection, file, plan, .. } =
             std::mem::take(&mut self.screens);
         let is_planned = self.shared.cluster.is_recovering();
@@ -58,6 +59,7 @@ impl Model {
             plan,
             ..Screens::default()
         };
+        self.screens.cluster.offers = offers.anew();
         self.shared.identity = None;
         self.overlay = None;
         self.edits.clear();

@@ -441,6 +441,12 @@ impl Executor {
             Effect::CancelOpening => stop(&mut self.opening),
             Effect::CompleteFile(typed) => self.complete_file(typed),
             Effect::TailLogs(files) => self.tail(files),
+            Effect::Tried(offer) => {
+                if let Some(directory) = &self.edits.means.state_directory {
+                    // Without the file, the next session makes the offer again.
+                    let _ = offer.remember(directory);
+                }
+            }
             other => return Some(other),
         }
         None

@@ -4,6 +4,7 @@ use super::access::{AccessRequest, Secret};
 use super::clusters::{ContextFields, Place};
 use super::leases::LeaseRequest;
 use super::msg::RequestId;
+use super::offer::Offer;
 use super::supervisor::SupervisorCommand;
 use client::members::Member;
 use operations::edits::{Comparison, EditRequest};
@@ -145,6 +146,8 @@ pub enum Effect {
     Maintain(RequestId, Maintenance),
     /// Keep the progress of a plan, before its next request.
     SavePlan(Box<operations::cluster::saved_plan::SavedPlan>),
+    /// Remember for later sessions that the user has done this.
+    Tried(Offer),
     Supervisor(SupervisorCommand),
     /// Follow the log files of these nodes, and no others. Files followed already continue.
     TailLogs(Vec<(String, PathBuf)>),
@@ -243,6 +246,7 @@ impl Effect {
             ),
             Self::Poll(_)
             | Self::SavePlan(_)
+            | Self::Tried(_)
             | Self::PollNow
             | Self::ForgetCluster
             | Self::List(..)

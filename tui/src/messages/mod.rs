@@ -8,5 +8,6 @@ pub mod journal;
 pub mod key_search;
 pub mod leases;
 pub mod msg;
+pub mod offer;
 pub mod snapshot;
 pub mod supervisor;

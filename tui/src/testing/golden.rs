@@ -17,6 +17,7 @@ use crate::screens::backup::tests::saved;
 use crate::screens::certificates::tests::expiring;
 use crate::screens::changes::tests::change;
 use crate::screens::clients::tests::traced;
+use crate::screens::cluster::tests::first_run;
 use crate::screens::compare::tests::compared;
 use crate::screens::connection::tests::{tested, typing};
 use crate::screens::deleted::tests::deleted;
@@ -136,6 +137,11 @@ fn with_history(mut scene: Scene) -> Scene {
 #[test]
 fn cluster_healthy() {
     check("cluster-healthy", &mut with_history(Scene::local(3)));
+}
+
+#[test]
+fn cluster_first_run() {
+    check("cluster-first-run", &mut first_run(3));
 }
 
 #[test]

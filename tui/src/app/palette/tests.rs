@@ -96,7 +96,7 @@ fn every_action_of_every_screen_is_listed_with_its_key() {
         let listing = scene.model.keymap.listing(Mode::Screen(screen.title())).into_iter();
         for (_, action) in listing.filter(|(_, it)| screen.offers(&scene.model.shared, *it)) {
             let command = Command::ActOn(screen.title(), action);
-            let name = action.describe().expect("a description").name;
+            let name = action.describe().expect("a description").name.replace('-', " ");
             let is_it = |entry: &&Entry| entry.command == command || entry.text == name;
             let entry = listed.iter().find(is_it);
             let moves = matches!(

@@ -2,15 +2,17 @@
 
 mod member_note;
 mod member_table;
+mod offers;
 mod picture;
 mod snapshots;
 #[cfg(test)]
-mod tests;
+pub mod tests;
 mod time_axis;
 mod view;
 
 pub use member_note::trouble;
 pub use member_table::reason;
+pub use offers::Offers;
 pub use view::health_style;
 
 use super::Screen;
@@ -45,6 +47,7 @@ pub struct ClusterScreen {
     /// Whether the user wants the table alone.
     hides_picture: bool,
     snapshots: Snapshots,
+    pub offers: Offers,
     is_shown: bool,
 }
 
@@ -204,7 +207,7 @@ impl Screen for ClusterScreen {
             | Action::DiskUsage
             | Action::FreeSpace => true,
             _ if is_for_remote_members(action) => !shared.session.local,
-            Action::Load => shared.session.local,
+            Action::Load | Action::SampleKeys | Action::KillLeader => shared.session.local,
             _ => shared.session.has_processes(),
         }
     }
@@ -222,6 +225,11 @@ impl Screen for ClusterScreen {
             Action::Certificates => return out.run(Command::Show("Certificates")),
             Action::DiskUsage => return out.run(Command::ShowSpace(Vec::new())),
             Action::Load => return toggle_load(shared, out),
+            Action::SampleKeys | Action::KillLeader if !shared.session.local => {
+                return out.notify(Tone::Text, "this key is for a cluster that was started here");
+            }
+            Action::SampleKeys => return self.offers.write_sample_keys(out),
+            Action::KillLeader => return offers::kill_leader(shared, out),
             Action::FreeSpace => return out.run(Command::OpenPlan(PlanKind::FreeSpace)),
             Action::Explain | Action::Open => {
                 if let Some(member) = self.current_member() {
@@ -255,8 +263,8 @@ impl Screen for ClusterScreen {
         self.scroll_events(shared, -i64::from(lines));
     }
 
-    fn receive(&mut self, shared: &Shared, _out: &mut Outbox, msg: Msg) -> Option<Msg> {
-        self.snapshots.receive(shared.now, msg)
+    fn receive(&mut self, shared: &Shared, out: &mut Outbox, msg: Msg) -> Option<Msg> {
+        self.offers.receive(out, self.snapshots.receive(shared.now, msg)?)
     }
 
     fn polled(&mut self, shared: &Shared, out: &mut Outbox) {
@@ -265,7 +273,8 @@ impl Screen for ClusterScreen {
         }
     }
 
-    fn updated(&mut self, shared: &Shared, _out: &mut Outbox, is_shown: bool) {
+    fn updated(&mut self, shared: &Shared, out: &mut Outbox, is_shown: bool) {
+        self.offers.observe(shared, out);
         self.is_shown = is_shown;
         let lines = shared.cluster.rows().into_iter().map(|row| {
             let gets_snapshot = self.snapshots.is_sent_to(shared, &row);

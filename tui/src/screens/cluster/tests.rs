@@ -1,10 +1,12 @@
 //! Keys, picture and timeline of the screen Cluster.
 
+use super::Offers;
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Msg, Reply, RequestId};
+use crate::messages::offer::Offer;
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
 use crate::screens::links::tests::{linked, links};
-use crate::testing::{Scene, act, id, refused, status};
+use crate::testing::{Scene, act, id, refused, status, write};
 use client::members::{Member, MemberStatus};
 use client::metrics::MetricsPage;
 use operations::cluster::PollResult;
@@ -147,4 +149,36 @@ fn the_leader_is_not_asked_about_snapshots_without_a_reason() {
     assert!(!asks(far_behind(&mut scene).press(&["4"])), "another screen is shown");
     assert!(asks(scene.press(&["1"])));
     assert!(!asks(scene.answer(reads_page, Err(refused())).round().round()), "it has no page");
+}
+
+pub fn first_run(nodes: usize) -> Scene {
+    let mut scene = small(Scene::local(nodes));
+    scene.model.screens.cluster.offers = Offers::new(Offer::ALL.into_iter(), &scene.model.keymap);
+    scene
+}
+
+#[test]
+fn each_offer_works_with_its_key_and_goes_when_it_was_done() {
+    let mut scene = first_run(3);
+    let is_done = |scene: &Scene, offer, line| {
+        let is_remembered = scene.effects.contains(&Effect::Tried(offer));
+        assert_eq!(scene.text().contains(line), !is_remembered, "{}", scene.text());
+        is_remembered
+    };
+    assert!(scene.press(&["S"]).edits().iter().all(|edit| edit.expect == 0), "none is replaced");
+    assert!(!is_done(scene.answer(write, Err(refused())), Offer::SampleKeys, "Press S"));
+    scene.press(&["S"]).answer(write, Ok(Reply::Written { revision: 2 }));
+    assert!(is_done(&scene, Offer::SampleKeys, "Press S"));
+    assert!(is_done(scene.press(&["b"]), Offer::Load, "Press b"));
+    scene.model.toast = None;
+    assert!(!is_done(scene.press(&["down", "K", "esc"]), Offer::KillLeader, "Press K"));
+    assert!(is_done(scene.press(&["K", "y"]), Offer::KillLeader, "Press K"));
+    assert_eq!(scene.requests(), [act(NodeAction::Kill, "n1")], "not the selected member");
+}
+
+#[test]
+fn a_leader_without_a_successor_is_not_offered_and_a_remote_cluster_gets_no_sample_keys() {
+    let text = first_run(1).text();
+    assert!(text.contains("Press b") && !text.contains("Press K"), "{text}");
+    assert_eq!(Scene::remote(3, false).press(&["S"]).effects, []);
 }

@@ -38,10 +38,17 @@ struct Parts {
     members: Rect,
     time_axis: Rect,
     events: Rect,
+    offers: Rect,
 }
 
 /// Divides the screen. Parts without room have no rows.
-fn parts(size: (u16, u16), members: usize, health_lines: u16, wants_picture: bool) -> Parts {
+fn parts(
+    size: (u16, u16),
+    members: usize,
+    health_lines: u16,
+    offers: u16,
+    wants_picture: bool,
+) -> Parts {
     let mut rest = layout::frame(size).body;
     let health = layout::take(&mut rest, health_lines.into());
     // Borders, the head, the sentence about one, and at least three rows, so that the loss of a
@@ -58,6 +65,8 @@ fn parts(size: (u16, u16), members: usize, health_lines: u16, wants_picture: boo
     };
     let picture = layout::take(&mut rest, picture.into());
     let members = layout::take(&mut rest, table.into());
+    let offers = offers.min(rest.height.saturating_sub(3));
+    let offers = layout::take(&mut rest, offers.into());
     let time_axis = match rest.height {
         0..time_axis::HEIGHT_LEAST => 0,
         // The events give way, since the timeline has the same story.
@@ -66,7 +75,7 @@ fn parts(size: (u16, u16), members: usize, health_lines: u16, wants_picture: boo
         rows => (rows * 3 / 5).min(13),
     };
     let time_axis = layout::take(&mut rest, time_axis.into());
-    Parts { health, picture, members, time_axis, events: rest }
+    Parts { health, picture, members, time_axis, events: rest, offers }
 }
 
 fn parts_of(screen: &ClusterScreen, shared: &Shared, health_lines: usize) -> Parts {
@@ -74,7 +83,8 @@ fn parts_of(screen: &ClusterScreen, shared: &Shared, health_lines: usize) -> Par
     let wants_picture = !screen.hides_picture
         && screen.members.filter().is_empty()
         && (shared.session.local || !shared.cluster.members.is_empty());
-    parts(shared.size, screen.members.rows().len(), health_lines as u16, wants_picture)
+    let offers = screen.offers.shown(shared).len() as u16;
+    parts(shared.size, screen.members.rows().len(), health_lines as u16, offers, wants_picture)
 }
 
 /// Where the table is drawn, or would be.
@@ -102,6 +112,7 @@ pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
         time_axis::draw(shared, canvas, parts.time_axis);
     }
     events(screen.events_scroll, shared, canvas, parts.events);
+    screen.offers.draw(shared, canvas, parts.offers);
 }
 
 /// The health sentence and all other problems, wrapped to `width`.
@@ -233,9 +244,9 @@ mod tests {
     fn all_parts_are_inside_the_terminal_at_any_size() {
         for (width, height) in (0..140).flat_map(|width| (0..50).map(move |it| (width, it))) {
             let terminal = Rect::new(0, 0, width, height);
-            let parts = parts((width, height), 5, 1, true);
-            for part in [parts.health, parts.picture, parts.members, parts.time_axis, parts.events]
-            {
+            let parts = parts((width, height), 5, 1, 3, true);
+            let Parts { health, picture, members, time_axis, events, offers } = parts;
+            for part in [health, picture, members, time_axis, events, offers] {
                 assert_eq!(part.intersection(terminal).area(), part.area(), "{width}x{height}");
             }
         }
