@@ -53,9 +53,9 @@ const DEFINITIONS: [Definition; 4] = [
     Definition {
         name: "theme",
         variable: "ETCD_TUI_THEME",
-        default: "ansi",
+        default: "auto",
         flag: |flags| &flags.theme,
-        about: "colours: ansi, dark, light or mono",
+        about: "colours: auto (by the background), ansi, dark, light or mono",
     },
     Definition {
         name: "keymap",

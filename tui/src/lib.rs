@@ -47,6 +47,7 @@ pub use terminal::release as release_terminal;
 pub use widgets::theme::ContextColor;
 
 use app::Model;
+use app::colors::{self, Colors};
 use app::runtime::{self, Runtime};
 use client::{Credentials, key_range};
 use cluster::shared::SessionInfo;
@@ -72,6 +73,9 @@ pub fn log_reader() -> impl Fn(&str) -> String {
 
 /// Checks the name of a theme. The error is a sentence for the user.
 pub fn check_theme(name: &str) -> Result<(), String> {
+    if name == colors::AUTO {
+        return Ok(());
+    }
     Theme::named(name).map(drop).map_err(|error| error.to_string())
 }
 
@@ -106,7 +110,7 @@ pub struct Session {
     pub credentials: Credentials,
     /// Where the journal is kept. Without it no key can be changed.
     pub state_directory: Option<PathBuf>,
-    /// `ansi` (the default), `dark`, `light` or `mono`.
+    /// `auto` (the default), `ansi`, `dark`, `light` or `mono`.
     pub theme: Option<String>,
     /// Key bindings that replace those of the same keys, as in `assets/keymap.toml`.
     pub keymap: Option<String>,
@@ -154,11 +158,6 @@ pub enum TuiError {
 }
 
 impl Session {
-    fn theme(&self) -> Result<Theme, TuiError> {
-        let chosen = runtime::chosen_theme().or(self.theme.as_deref()).unwrap_or("ansi");
-        Ok(Theme::named(chosen)?.with_context(self.color))
-    }
-
     fn runtime(self, size: (u16, u16)) -> Result<Runtime, TuiError> {
         let is_home = self.endpoints.is_empty() && self.supervisor.is_none();
         // The member that shows a file ends with the session, so there is no switching from there.
@@ -222,14 +221,14 @@ impl Session {
 /// Shows the session on the terminal until the user leaves.
 pub fn run(session: Session) -> LocalBoxFuture<'static, Result<Outcome, TuiError>> {
     Box::pin(async move {
-        let theme = session.theme()?;
+        let colors = Colors::new(session.theme.as_deref(), session.color)?;
         let is_for_trying = session.is_local && session.course.is_none();
         let state = session.state_directory.clone().filter(|_| is_for_trying);
         let is_open = |offer: &Offer| state.as_ref().is_some_and(|state| !offer.was_done(state));
         let mut runtime = session.runtime((0, 0))?;
         let Model { screens, keymap, .. } = &mut runtime.model;
         screens.cluster.offers = Offers::new(Offer::ALL.into_iter().filter(is_open), keymap);
-        runtime::run(runtime, theme).await
+        runtime::run(runtime, colors).await
     })
 }
 

@@ -2,6 +2,7 @@
 //! the commands of the screens, and draws the frame around them.
 
 mod clusters;
+pub mod colors;
 mod confirm;
 mod edits;
 mod guards;

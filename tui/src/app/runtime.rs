@@ -5,6 +5,7 @@
 //! arrive together are drawn together. An idle session does nothing but poll the members once a
 //! second.
 
+use super::colors::Colors;
 use super::{Model, draw, draw_opening};
 use crate::effects::{Executor, ExecutorOptions};
 use crate::messages::effect::{Effect, Outcome};
@@ -21,7 +22,6 @@ use client::Credentials;
 use operations::time::Now;
 use ratatui::Frame;
 use ratatui::backend::TestBackend;
-use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
@@ -35,6 +35,10 @@ const BATCH: usize = 256;
 /// How long [`snapshot`] waits for the cluster.
 const SETTLE_WITHIN: Duration = Duration::from_secs(6);
 const SETTLE_LEAST: Duration = Duration::from_millis(400);
+/// How long the first frame waits for the terminal's background. A later answer changes the colours.
+const BACKGROUND_WITHIN: Duration = Duration::from_millis(40);
+/// How long an answer is awaited before another program gets the terminal, and would read it.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 /// Lines that a notch of the mouse wheel scrolls.
 const WHEEL_LINES: i32 = 3;
 
@@ -53,19 +57,7 @@ pub struct Runtime {
     /// Whether the terminal is to report the mouse, if that changes.
     capture_mouse: Option<bool>,
     /// The theme to draw with from now on, if that changes.
-    theme: Option<Theme>,
-}
-
-/// The theme that the user has chosen, also for the sessions that follow in this process.
-static CHOSEN_THEME: OnceLock<Mutex<&'static str>> = OnceLock::new();
-
-pub fn chosen_theme() -> Option<&'static str> {
-    Some(*CHOSEN_THEME.get()?.lock().unwrap_or_else(PoisonError::into_inner))
-}
-
-fn choose_theme(name: &'static str) {
-    let chosen = CHOSEN_THEME.get_or_init(|| Mutex::new(name));
-    *chosen.lock().unwrap_or_else(PoisonError::into_inner) = name;
+    theme: Option<&'static str>,
 }
 
 impl Runtime {
@@ -134,12 +126,7 @@ impl Runtime {
                         self.model.notify(Tone::Bad, format!("not copied: {error}"));
                     }
                 }
-                Some(Effect::UseTheme(name)) => {
-                    choose_theme(name);
-                    let theme = Theme::named(name).ok();
-                    let color = self.model.shared.session.color;
-                    self.theme = theme.map(|theme| theme.with_context(color));
-                }
+                Some(Effect::UseTheme(name)) => self.theme = Some(name),
                 Some(Effect::Supervisor(command)) => self.send(command),
                 _ => {}
             }
@@ -244,24 +231,51 @@ impl Signals {
 }
 
 /// Runs the session on the terminal until the user leaves.
-pub async fn run(mut runtime: Runtime, mut theme: Theme) -> Result<Outcome, TuiError> {
+pub async fn run(mut runtime: Runtime, mut colors: Colors) -> Result<Outcome, TuiError> {
     let mut signals = Signals::listen()?;
     let mut terminal = Terminal::open().map_err(TuiError::Terminal)?;
     runtime.model.shared.size = terminal.size().map_err(TuiError::Terminal)?;
     let mut keyboard = Keyboard::open().map_err(TuiError::Terminal)?;
+    runtime.start();
+    if colors.takes_turn_to_ask() {
+        keyboard.ask_for_background().map_err(TuiError::Terminal)?;
+        keyboard.await_answers(BACKGROUND_WITHIN).await;
+    }
+    let outcome =
+        follow(&mut runtime, &mut colors, &mut signals, &mut terminal, &mut keyboard).await;
+    keyboard.await_answers(ANSWERS_WITHIN).await;
+    colors.learn(keyboard.background());
+    if let Ok(Outcome::Visit(place)) = &outcome {
+        let opening = |frame: &mut Frame<'_>| draw_opening(place, &colors.theme, frame);
+        terminal.draw(opening).map_err(TuiError::Terminal)?;
+        terminal.hand_over();
+    }
+    outcome
+}
+
+/// The event loop.
+async fn follow(
+    runtime: &mut Runtime,
+    colors: &mut Colors,
+    signals: &mut Signals,
+    terminal: &mut Terminal,
+    keyboard: &mut Keyboard,
+) -> Result<Outcome, TuiError> {
     let mut second = interval(Duration::from_secs(1));
     second.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut hits = Hits::default();
     let mut dirty = true;
     let mut drawn = Instant::now() - FRAME;
-    runtime.start();
     loop {
+        if runtime.suspend || runtime.text.is_some() {
+            keyboard.await_answers(ANSWERS_WITHIN).await;
+        }
         if std::mem::take(&mut runtime.suspend) {
             terminal.suspend().await.map_err(TuiError::Terminal)?;
             runtime.model.shared.size = terminal.size().map_err(TuiError::Terminal)?;
         }
         if let Some((id, name, text)) = runtime.text.take() {
-            let editing = runtime.edit_text(&mut signals, &name, &text);
+            let editing = runtime.edit_text(signals, &name, &text);
             let (outcome, end) = terminal.lend(editing).await.map_err(TuiError::Terminal)?;
             runtime.model.shared.size = terminal.size().map_err(TuiError::Terminal)?;
             let end = end.or_else(|| runtime.take(Msg::TextEdited { id, outcome }));
@@ -272,10 +286,13 @@ pub async fn run(mut runtime: Runtime, mut theme: Theme) -> Result<Outcome, TuiE
         if let Some(capture) = runtime.capture_mouse.take() {
             terminal.capture_mouse(capture).map_err(TuiError::Terminal)?;
         }
-        theme = runtime.theme.take().unwrap_or(theme);
+        if let Some(name) = runtime.theme.take() {
+            colors.choose(name);
+        }
+        dirty |= colors.learn(keyboard.background());
         if dirty && drawn.elapsed() >= FRAME {
-            let model = &runtime.model;
-            terminal.draw(|frame| hits = draw(model, &theme, frame)).map_err(TuiError::Terminal)?;
+            let (model, theme) = (&runtime.model, &colors.theme);
+            terminal.draw(|frame| hits = draw(model, theme, frame)).map_err(TuiError::Terminal)?;
             runtime.take(Msg::Drawn);
             drawn = Instant::now();
             dirty = false;
@@ -302,11 +319,6 @@ pub async fn run(mut runtime: Runtime, mut theme: Theme) -> Result<Outcome, TuiE
         };
         dirty = true;
         if let Some(outcome) = outcome {
-            if let Outcome::Visit(place) = &outcome {
-                let opening = |frame: &mut Frame<'_>| draw_opening(place, &theme, frame);
-                terminal.draw(opening).map_err(TuiError::Terminal)?;
-                terminal.hand_over();
-            }
             return Ok(outcome);
         }
     }

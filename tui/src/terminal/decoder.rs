@@ -2,7 +2,7 @@
 //!
 //! The invariant: only key presses become keys. A terminal also sends answers to queries (colours,
 //! attributes, cursor position) and focus reports, as control strings (OSC, DCS, APC, PM, SOS) and
-//! control sequences (CSI). They are dropped completely, even if they arrive in several reads.
+//! control sequences (CSI). None of their bytes is a key, even if they arrive in several reads.
 //! Terminal libraries read an unknown string as the keys `]`, `1`, `0` …
 //!
 //! Pure: time is an argument. It is needed because the Esc key sends the byte with which every
@@ -39,6 +39,15 @@ pub enum Input {
     Paste(String),
 }
 
+/// What the terminal has answered to queries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Answers {
+    /// Red, green and blue of its background (OSC 11).
+    pub background: Option<[u8; 3]>,
+    /// Whether it has sent its attributes (DA1).
+    pub has_attributes: bool,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum State {
     #[default]
@@ -68,6 +77,9 @@ pub struct Decoder {
     last_ms: u64,
     /// An incomplete sequence that was dropped, and may continue.
     given_up: Option<State>,
+    /// The beginning of the last control string.
+    string: Vec<u8>,
+    pub answers: Answers,
 }
 
 impl Decoder {
@@ -114,7 +126,25 @@ impl Decoder {
         Vec::new()
     }
 
+    /// Notes the answer that this byte completes.
+    fn note_answer(&mut self, byte: u8) {
+        match (&self.state, byte) {
+            (State::ControlString, 0x07) | (State::Terminator, b'\\') => {
+                self.answers.background = background(&self.string).or(self.answers.background);
+            }
+            (State::Escape | State::Terminator, _) => self.string = vec![byte],
+            (State::ControlString, 0x20..) if self.string.len() < SEQUENCE_BYTES => {
+                self.string.push(byte);
+            }
+            (State::Sequence(bytes), b'c') => {
+                self.answers.has_attributes |= bytes.starts_with(b"?")
+            }
+            _ => {}
+        }
+    }
+
     fn byte(&mut self, byte: u8, found: &mut Vec<Input>) {
+        self.note_answer(byte);
         let state = std::mem::take(&mut self.state);
         self.state = match (state, byte) {
             (State::Paste(mut text), _) => {
@@ -156,6 +186,17 @@ impl Decoder {
             (State::Ground | State::Character(_), _) => ground(byte, found),
         };
     }
+}
+
+/// The colour in `]11;rgb:1e1e/1e1e/2e2e`. Each part has one to four digits.
+fn background(string: &[u8]) -> Option<[u8; 3]> {
+    let colour = std::str::from_utf8(string).ok()?.strip_prefix("]11;")?;
+    let parts = colour.strip_prefix("rgb:").or_else(|| colour.strip_prefix("rgba:"))?;
+    let mut parts = parts.split('/').map(|digits| {
+        let value = u16::from_str_radix(digits, 16).ok().filter(|_| digits.len() <= 4)?;
+        Some((u32::from(value) * 255 / ((1 << (4 * digits.len())) - 1)) as u8)
+    });
+    Some([parts.next()??, parts.next()??, parts.next()??])
 }
 
 /// Whether late bytes are the rest of a dropped sequence, and not new keys.

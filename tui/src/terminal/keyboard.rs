@@ -9,15 +9,19 @@ use rustix::fs::{Mode, OFlags, open};
 use rustix::termios::ttyname;
 use std::ffi::CStr;
 use std::fs::File;
-use std::io;
+use std::io::{self, Write as _};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// Paths of the terminal, if standard input has no name.
 const PLACES: [&CStr; 2] = [c"/dev/tty", c"/dev/stdin"];
+
+/// Asks for the background (OSC 11), and then for the attributes (DA1). Every terminal answers the second
+/// question, so its answer says that no other will follow.
+const QUESTIONS: &[u8] = b"\x1b]11;?\x1b\\\x1b[c";
 
 fn receiver(place: &CStr) -> io::Result<Receiver> {
     let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
@@ -41,6 +45,8 @@ pub struct Keyboard {
     terminal: Receiver,
     decoder: Decoder,
     started: Instant,
+    /// When the terminal was asked for its background.
+    asked: Option<Instant>,
 }
 
 impl Keyboard {
@@ -54,7 +60,34 @@ impl Keyboard {
                 break;
             }
         }
-        Ok(Self { terminal: opened?, decoder: Decoder::default(), started: Instant::now() })
+        Ok(Self {
+            terminal: opened?,
+            decoder: Decoder::default(),
+            started: Instant::now(),
+            asked: None,
+        })
+    }
+
+    pub fn ask_for_background(&mut self) -> io::Result<()> {
+        self.asked = Some(Instant::now());
+        io::stdout().write_all(QUESTIONS)?;
+        io::stdout().flush()
+    }
+
+    /// Red, green and blue, as soon as the terminal has answered.
+    pub fn background(&self) -> Option<[u8; 3]> {
+        self.decoder.answers.background
+    }
+
+    /// Waits until the terminal has answered, or this long after it was asked. Keys that are typed meanwhile
+    /// are kept.
+    pub async fn await_answers(&mut self, limit: Duration) {
+        while let Some(asked) = self.asked.filter(|_| !self.decoder.answers.has_attributes)
+            && asked.elapsed() < limit
+            && let Ok(Ok(inputs)) = timeout_at(asked + limit, self.read()).await
+        {
+            keep(inputs.into_iter());
+        }
     }
 
     fn now_ms(&self) -> u64 {
@@ -68,6 +101,10 @@ impl Keyboard {
         if !ahead.is_empty() {
             return Ok(ahead);
         }
+        self.read().await
+    }
+
+    async fn read(&mut self) -> io::Result<Vec<Input>> {
         let deadline =
             self.decoder.deadline_ms().map(|ms| self.started + Duration::from_millis(ms));
         let silence = async {

@@ -116,7 +116,7 @@ pub struct Theme {
 
 #[derive(Debug, thiserror::Error)]
 pub enum ThemeError {
-    #[error("there is no theme `{0}`: choose ansi, dark, light or mono")]
+    #[error("there is no theme `{0}`: choose auto, ansi, dark, light or mono")]
     Unknown(String),
     #[error("the theme cannot be read: {0}")]
     Syntax(#[from] toml::de::Error),
@@ -156,6 +156,23 @@ impl Theme {
             "mono" => include_str!("../../assets/themes/mono.toml"),
             _ => return Err(ThemeError::Unknown(name.to_owned())),
         })
+    }
+
+    /// The theme for a terminal with this background. Neither `dark` nor `light` is legible on a medium one.
+    pub fn for_background([red, green, blue]: [u8; 3]) -> &'static str {
+        match (299 * u32::from(red) + 587 * u32::from(green) + 114 * u32::from(blue)) / 1_000 {
+            ..=64 => "dark",
+            200.. => "light",
+            _ => "ansi",
+        }
+    }
+
+    /// The theme with the nearest colours of xterm's 256.
+    pub fn in_256_colors(mut self) -> Self {
+        for style in &mut self.styles {
+            (style.fg, style.bg) = (style.fg.map(nearest_of_256), style.bg.map(nearest_of_256));
+        }
+        self
     }
 
     pub fn parse(text: &str) -> Result<Self, ThemeError> {
@@ -201,6 +218,21 @@ impl Theme {
     }
 }
 
+/// Colours 16 to 231 are a cube with six levels, and the others are greys.
+fn nearest_of_256(color: Color) -> Color {
+    const LEVELS: [u8; 6] = [0, 95, 135, 175, 215, 255];
+    let Color::Rgb(red, green, blue) = color else { return color };
+    let distance = |index: &u8| -> u32 {
+        let parts = match usize::from(index - 16) {
+            at @ ..216 => [at / 36, at / 6 % 6, at % 6].map(|level| LEVELS[level]),
+            _ => [8 + (index - 232) * 10; 3],
+        };
+        let pairs = parts.into_iter().zip([red, green, blue]);
+        pairs.map(|(a, b)| u32::from(a.abs_diff(b)).pow(2)).sum()
+    };
+    (16..=255).min_by_key(distance).map_or(color, Color::Indexed)
+}
+
 fn style(look: &Look) -> Result<Style, ThemeError> {
     let colour = |name: &Option<String>| match name {
         None => Ok(Color::Reset),
@@ -242,6 +274,19 @@ mod tests {
             Theme::named(name).expect(name);
         }
         assert!(matches!(Theme::named("neon"), Err(ThemeError::Unknown(_))));
+    }
+
+    #[test]
+    fn the_background_chooses_the_theme() {
+        let backgrounds = [[0, 0x2b, 0x36], [0xfd, 0xf6, 0xe3], [0x80; 3]];
+        assert_eq!(backgrounds.map(Theme::for_background), ["dark", "light", "ansi"]);
+    }
+
+    #[test]
+    fn a_terminal_with_256_colours_gets_the_nearest() {
+        let colors = [Color::Rgb(0x6c, 0xb6, 0xff), Color::Rgb(0x30, 0x31, 0x30), Color::Reset];
+        let nearest = [Color::Indexed(75), Color::Indexed(236), Color::Reset];
+        assert_eq!(colors.map(nearest_of_256), nearest);
     }
 
     #[test]

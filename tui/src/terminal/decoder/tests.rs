@@ -132,3 +132,23 @@ fn escape_is_a_key_after_silence() {
     assert_eq!(decoder.read(b"\x1b\x1b", 600), [key("esc")]);
     assert_eq!(decoder.read(b"q", 700), [key("esc"), key("q")]);
 }
+
+#[test]
+fn the_background_is_read_wherever_its_answer_is_split() {
+    for (answer, background) in [
+        (&b"\x1b]11;rgb:1e1e/2020/ffff\x1b\\"[..], Some([0x1e, 0x20, 0xff])),
+        (b"\x1b]11;rgba:f/80/000/ffff\x07", Some([0xff, 0x80, 0])),
+        (b"\x1b]10;rgb:ffff/ffff/ffff\x07", None),
+        (b"\x1b]11;rgb:ffff//ffff\x07", None),
+        (b"\x1b]11;rgb:00000000f/0/0\x07", None),
+        (b"\x1b]11;?\x07", None),
+    ] {
+        let bytes = [answer, b"\x1b[?62;22cq"].concat();
+        for at in 0..bytes.len() {
+            let mut decoder = Decoder::default();
+            let found = [decoder.read(&bytes[..at], 0), decoder.read(&bytes[at..], 1)].concat();
+            assert_eq!(found, [key("q")]);
+            assert_eq!(decoder.answers, Answers { background, has_attributes: true }, "{answer:?}");
+        }
+    }
+}
