@@ -15,6 +15,7 @@ mod live_requests;
 mod reads;
 mod tail;
 mod tasks;
+mod totals;
 mod value_search;
 mod watch;
 
@@ -237,6 +238,11 @@ impl Executor {
             Effect::Count { id, prefix, revision, serializable } => {
                 self.request(id, async move {
                     reads::count(&pool, &prefix, revision, serializable).await
+                });
+            }
+            Effect::Total { id, subject, revision, serializable } => {
+                self.request(id, async move {
+                    totals::read(&pool, &subject, revision, serializable).await.map(Reply::Total)
                 });
             }
             Effect::RecentChanges { id, prefix, serializable } => {

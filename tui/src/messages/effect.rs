@@ -6,6 +6,7 @@ use super::leases::LeaseRequest;
 use super::msg::RequestId;
 use super::offer::Offer;
 use super::supervisor::SupervisorCommand;
+use super::totals::Subject;
 use client::members::Member;
 use operations::edits::{Comparison, EditRequest};
 use operations::history::{OlderDeletions, Position};
@@ -31,6 +32,14 @@ pub enum Effect {
     Count {
         id: RequestId,
         prefix: Vec<u8>,
+        /// 0 for the present one.
+        revision: i64,
+        serializable: bool,
+    },
+    /// Count the keys of a row of the tree, and add up their values if they are few.
+    Total {
+        id: RequestId,
+        subject: Subject,
         /// 0 for the present one.
         revision: i64,
         serializable: bool,
@@ -260,6 +269,7 @@ impl Effect {
             | Self::StopMeasuring
             | Self::Get { .. }
             | Self::Count { .. }
+            | Self::Total { .. }
             | Self::History { .. }
             | Self::Deletions { .. }
             | Self::RecentChanges { .. }

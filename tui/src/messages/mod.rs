@@ -11,3 +11,4 @@ pub mod msg;
 pub mod offer;
 pub mod snapshot;
 pub mod supervisor;
+pub mod totals;

@@ -9,6 +9,7 @@ use super::clusters::{ClusterList, ContextFields, ContextHealth};
 use super::leases::LeaseFacts;
 use super::snapshot::{OpenProgress, SaveProgress};
 use super::supervisor::SupervisorUpdate;
+use super::totals::Total;
 use crate::keymap::key::Key;
 use crate::widgets::hit::Hit;
 use client::Failure;
@@ -156,6 +157,7 @@ pub enum Reply {
     Count {
         count: i64,
     },
+    Total(Total),
     KeyHistory(KeyHistory),
     Deletions(Deletions),
     RecentChanges(RecentChanges),

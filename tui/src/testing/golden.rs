@@ -28,6 +28,7 @@ use crate::screens::history::tests::shown;
 use crate::screens::home::tests::listed;
 use crate::screens::journal::tests::journal;
 use crate::screens::keys::past_tests::past;
+use crate::screens::keys::tests::{counted, totals};
 use crate::screens::links::tests::{linked, links, with_clients};
 use crate::screens::metrics::tests::measured;
 use crate::screens::plan::member_tests::with_a_dead_member;
@@ -219,7 +220,9 @@ fn keys_tree() {
     let generation = scene.model.screens.keys.tree.generation;
     let changes = vec![Change { meta: key("/fresh", 1_201), deleted: false }];
     scene.send(Msg::Changes { generation, revision: 1_201, changes });
+    counted(&mut scene, totals);
     check("keys-tree", &mut scene);
+    check("keys-directory", scene.press(&["up"]));
 }
 
 #[test]

@@ -15,7 +15,8 @@ mod past;
 pub mod past_tests;
 mod search;
 #[cfg(test)]
-mod tests;
+pub mod tests;
+mod totals;
 pub mod tree;
 mod value_files;
 mod value_pane;
@@ -41,6 +42,7 @@ use completion::Completion;
 use editor::Editor;
 use marks::Marks;
 use past::Steps;
+use totals::Totals;
 use tree::{Live, RowKind, Tree};
 use value_files::Saving;
 use value_pane::ValuePane;
@@ -51,6 +53,7 @@ const CHANGED_MS: u64 = 1_500;
 #[derive(Debug, Default)]
 pub struct KeysScreen {
     pub tree: Tree,
+    pub totals: Totals,
     pub pane: ValuePane,
     /// Whether keys scroll the value and not the tree.
     pub focus_value: bool,
@@ -120,6 +123,7 @@ impl KeysScreen {
             }
             return None;
         }
+        let outcome = self.totals.on_reply(shared.now, id, outcome)?;
         let outcome = self.pane.on_reply(shared, out, id, outcome)?;
         let outcome = self.tree.on_reply(shared, out, id, outcome)?;
         Some(Msg::Reply(id, outcome))
@@ -282,6 +286,7 @@ impl Screen for KeysScreen {
                         .filter(|it| it.deleted)
                         .for_each(|it| self.marks.forget(&it.meta.key));
                     let keys: Vec<Vec<u8>> = changes.into_iter().map(|it| it.meta.key).collect();
+                    keys.iter().for_each(|key| self.totals.on_change(key));
                     self.pane.on_changes(shared, out, &keys);
                 }
             }
@@ -334,10 +339,12 @@ impl Screen for KeysScreen {
         }
         self.follow_revision();
         let parts = view::parts(shared.size);
-        self.tree.load_visible(shared, out, layout::inner_rows(parts.tree).max(1));
+        let height = layout::inner_rows(parts.tree).max(1);
+        self.tree.load_visible(shared, out, height);
         self.pane.sought = self.tree.scan.as_ref().and_then(|scan| Needle::in_values(&scan.needle));
         let row = self.tree.current().map(|row| &row.kind);
         self.pane.follow(shared, out, row, parts.value);
+        self.totals.load(shared, out, &self.tree, height);
     }
 
     fn user_changed(&mut self, shared: &Shared, out: &mut Outbox) {
@@ -413,7 +420,7 @@ impl Screen for KeysScreen {
 
     fn is_loaded(&self, _shared: &Shared) -> bool {
         let loading = self.tree.listings.values().any(|listing| listing.loading.is_some());
-        !loading && self.pane.reading.is_none() && self.pane.counting.is_none()
+        !loading && self.pane.reading.is_none() && self.totals.reading.is_empty()
     }
 
     fn ages(&self) -> bool {

@@ -3,6 +3,7 @@
 use super::tree::{Live, RowKind};
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Change, Child, Msg, Reply, ScanProgress};
+use crate::messages::totals::{Glimpse, Size, Subject, Total};
 use crate::testing::*;
 use client::keys::KeyMeta;
 use client::{Failure, FailureKind};
@@ -138,11 +139,8 @@ fn a_broken_watch_goes_on_from_where_it_was() {
 fn only_the_newest_read_of_the_value_counts() {
     let mut scene = Scene::remote(3, true);
     scene.keys();
-    let counting = scene.model.screens.keys.pane.counting.expect("a count under way");
     scene.press(&["end"]);
     let reading = scene.effects.iter().find_map(get).expect("a read");
-    scene.send(Msg::Reply(counting, Ok(Reply::Count { count: 3 })));
-    assert_eq!(scene.model.screens.keys.pane.count, None, "of a directory the cursor has left");
     let found = Some((key("/version", 1_100), b"v1".to_vec()));
     scene.send(Msg::Reply(reading, Ok(Reply::Value { revision: 1_200, found })));
     assert_eq!(value_rows(&scene), ["v1"]);
@@ -232,9 +230,39 @@ fn search_results_follow_changes() {
     assert_eq!(scene.model.screens.keys.tree.rows.len(), 3);
 }
 
-fn counted(scene: &mut Scene, keys: i64) {
-    let asked = scene.model.screens.keys.pane.counting.expect("a count under way");
-    scene.send(Msg::Reply(asked, Ok(Reply::Count { count: keys })));
+/// The rows whose totals are being read.
+fn counting(scene: &Scene) -> Vec<String> {
+    let name = |(Subject::Key(name) | Subject::Directory(name)): &Subject| text::escape(name);
+    scene.model.screens.keys.totals.reading.values().map(name).collect()
+}
+
+/// Answers the questions for totals until there is none.
+pub fn counted(scene: &mut Scene, total: impl Fn(&Subject) -> Result<Total, Failure>) {
+    while let Some((id, subject)) = scene.model.screens.keys.totals.reading.first_key_value() {
+        scene.send(Msg::Reply(*id, total(subject).map(Reply::Total)));
+    }
+}
+
+fn total(keys: u64, size: Size) -> Result<Total, Failure> {
+    Ok(Total { keys, size, first: Vec::new() })
+}
+
+/// A small directory with a secret, and a very large one.
+pub fn totals(subject: &Subject) -> Result<Total, Failure> {
+    let glimpse =
+        |key: &str, text: Option<&str>| Glimpse { key: key.into(), text: text.map(Into::into) };
+    match subject {
+        Subject::Key(_) => total(1, Size::Exact(55)),
+        Subject::Directory(prefix) if prefix == b"/app/" => {
+            let first = vec![
+                glimpse("/app/config", Some(r#"{"replicas":3,"image":"nginx:1.27"}"#)),
+                glimpse("/app/logo", None),
+                glimpse("/app/secrets/token", Some("hunter2")),
+            ];
+            Ok(Total { keys: 3, size: Size::Exact(2_300), first })
+        }
+        Subject::Directory(_) => total(1_000_000, Size::Unknown),
+    }
 }
 
 fn cursor(scene: &Scene) -> usize {
@@ -242,34 +270,49 @@ fn cursor(scene: &Scene) -> usize {
 }
 
 #[test]
-fn a_directory_is_counted_again_when_keys_come_and_go_but_once_a_round() {
+fn a_directory_is_counted_again_only_after_a_change_and_a_large_one_seldom() {
     let mut scene = Scene::remote(3, true);
-    scene.keys();
-    counted(&mut scene, 3);
-    let generation = scene.model.screens.keys.tree.generation;
-    for revision in 1_201..1_300 {
-        let meta = key(&format!("/app/{revision}"), revision);
-        let changes = vec![Change { meta, deleted: false }];
-        scene.send(Msg::Changes { generation, revision, changes });
-        assert!(scene.effects.iter().all(|effect| count(effect).is_none()));
-    }
-    scene.round();
-    counted(&mut scene, 102);
-    assert_eq!(scene.model.screens.keys.pane.count, Some(102));
-    scene.round();
-    assert!(scene.effects.iter().all(|effect| count(effect).is_none()), "nothing changed");
+    assert_eq!(counting(scene.keys()), ["/", "/version"], "one directory at a time");
+    counted(&mut scene, totals);
+    assert!(counting(scene.round().round()).is_empty(), "nothing has changed");
+    changes(&mut scene, 1_201, vec![change("/app/new", 1_201, false)]);
+    assert_eq!(counting(&scene), ["/app/"]);
+    counted(&mut scene, totals);
+    changes(&mut scene, 1_202, vec![change("/app/newer", 1_202, false)]);
+    assert!(counting(&scene).is_empty(), "once a round at most");
+    assert_eq!(counting(scene.round()), ["/app/"]);
+    counted(&mut scene, totals);
+    let rounds = (1..60).find(|_| counting(scene.round()) == ["/"]);
+    assert_eq!(rounds, Some(18), "a million keys");
 }
 
 #[test]
-fn a_count_that_failed_is_asked_for_again() {
+fn only_visible_rows_are_counted() {
     let mut scene = Scene::remote(3, true);
-    scene.keys();
-    let asked = scene.model.screens.keys.pane.counting.expect("a count under way");
-    scene.send(Msg::Reply(asked, Err(timeout())));
-    scene.round();
-    counted(&mut scene, 3);
-    assert_eq!(scene.model.screens.keys.pane.count, Some(3));
-    assert_eq!(scene.model.screens.keys.pane.failure, None);
+    let children = (0..200).map(|i| Child::Key(key(&format!("k{i:03}"), 5))).collect();
+    scene.press(&["2"]).answer(list, Ok(Reply::Listing { children, next: None, revision: 9 }));
+    counted(&mut scene, |subject| {
+        assert!(*subject < Subject::Key(b"k030".to_vec()), "{subject:?}");
+        totals(subject)
+    });
+    assert_eq!(scene.text().matches("55 B").count(), 30);
+}
+
+#[test]
+fn a_count_that_failed_is_unknown_and_is_asked_for_again() {
+    let mut scene = Scene::remote(3, true);
+    counted(scene.keys(), |_| Err(timeout()));
+    assert!(scene.text().contains("?         ? ") && scene.text().contains("no answer within"));
+    counted(scene.round().round().round().round().round(), |_| total(3, Size::MoreThan(2_000_000)));
+    assert!(scene.text().contains("3 keys, > 1 MiB of values"), "{}", scene.text());
+}
+
+#[test]
+fn the_pane_of_a_directory_masks_secrets() {
+    let mut scene = Scene::remote(3, true);
+    counted(scene.keys().press(&["down"]), totals);
+    assert!(scene.text().contains("nginx") && !scene.text().contains("hunter2"));
+    assert!(scene.press(&["V"]).text().contains("hunter2"));
 }
 
 #[test]

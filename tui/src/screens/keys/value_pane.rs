@@ -1,4 +1,4 @@
-//! The value pane: the value of the key under the cursor, or the number of keys in a directory.
+//! The value pane: the value of the key under the cursor.
 //!
 //! At most one read of each kind is under way. When it ends and the cursor has moved, the next one
 //! is for the row that the cursor is on then. So a held arrow key causes no queue.
@@ -40,12 +40,6 @@ pub struct ValuePane {
     pub reading_lease: Option<RequestId>,
     /// Seconds left and seconds granted, and when that was true.
     pub lease: Option<(i64, i64, Now)>,
-    /// The directory, if it shows one instead of a key.
-    pub directory: Option<Vec<u8>>,
-    pub counting: Option<RequestId>,
-    pub count: Option<i64>,
-    /// Whether keys of the directory changed since they were counted.
-    pub count_is_old: bool,
 }
 
 /// Lines of the pane that hold the value, below the metadata.
@@ -72,21 +66,16 @@ impl ValuePane {
         }
         let (form, columns, revision) = (self.form, self.columns, self.revision);
         match row {
-            Some(RowKind::Key(meta)) => {
-                self.directory = None;
-                if self.key.as_ref() != Some(&meta.key) && self.reading.is_none() {
-                    let key = Some(meta.key.clone());
-                    let sought = self.sought.take();
-                    *self = Self { key, form, columns, revision, sought, ..Self::default() };
-                    self.read(shared, out);
-                }
-            }
-            Some(RowKind::Directory { prefix, .. })
-                if self.directory.as_ref() != Some(prefix) && self.counting.is_none() =>
+            Some(RowKind::Key(meta))
+                if self.key.as_ref() != Some(&meta.key) && self.reading.is_none() =>
             {
-                let directory = Some(prefix.clone());
-                *self = Self { directory, form, columns, revision, ..Self::default() };
+                let key = Some(meta.key.clone());
+                let sought = self.sought.take();
+                *self = Self { key, form, columns, revision, sought, ..Self::default() };
                 self.read(shared, out);
+            }
+            Some(RowKind::Directory { .. }) if self.key.is_some() => {
+                *self = Self { form, columns, revision, ..Self::default() };
             }
             _ => {}
         }
@@ -96,15 +85,7 @@ impl ValuePane {
     /// Reads the content again. The old content stays until the answer arrives.
     pub fn read(&mut self, shared: &Shared, out: &mut Outbox) {
         let serializable = shared.reads_serializable();
-        if let Some(prefix) = &self.directory {
-            if self.counting.is_none() {
-                self.count_is_old = false;
-                let id = out.next_id();
-                self.counting = Some(id);
-                let (prefix, revision) = (prefix.clone(), self.revision);
-                out.send(Effect::Count { id, prefix, revision, serializable });
-            }
-        } else if let Some(key) = &self.key
+        if let Some(key) = &self.key
             && self.reading.is_none()
         {
             let id = out.next_id();
@@ -125,16 +106,6 @@ impl ValuePane {
         if self.reading == Some(id) {
             self.reading = None;
             self.on_value(shared, out, outcome);
-        } else if self.counting == Some(id) {
-            self.counting = None;
-            match outcome {
-                Ok(Reply::Count { count }) => {
-                    self.count = Some(count);
-                    self.failure = None;
-                }
-                Ok(_) => {}
-                Err(failure) => self.failure = Some(failure),
-            }
         } else if self.reading_lease == Some(id) {
             self.reading_lease = None;
             if let Ok(Reply::Lease { ttl_s, granted_s }) = outcome {
@@ -193,22 +164,18 @@ impl ValuePane {
 
     /// Keys were written or deleted.
     pub fn on_changes(&mut self, shared: &Shared, out: &mut Outbox, keys: &[Vec<u8>]) {
-        if let Some(prefix) = &self.directory {
-            // Counted once a second at most, however many keys change.
-            self.count_is_old |= keys.iter().any(|key| key.starts_with(prefix));
-        } else if self.key.as_ref().is_some_and(|key| keys.contains(key)) {
+        if self.key.as_ref().is_some_and(|key| keys.contains(key)) {
             self.read(shared, out);
         }
     }
 
-    /// Once a second: repeats a failed read, counts changed directories, and reads the lease, which
-    /// may have been renewed.
+    /// Once a second: repeats a failed read, and reads the lease, which may have been renewed.
     pub fn refresh(&mut self, shared: &Shared, out: &mut Outbox) {
         let lease = self.found.as_ref().map_or(0, |(meta, _)| meta.lease);
         if lease != 0 && !self.gone && shared.cluster.rounds.is_multiple_of(3) {
             self.read_lease(shared, out, lease);
         }
-        if self.failure.is_some() || self.count_is_old {
+        if self.failure.is_some() {
             self.read(shared, out);
         }
     }

@@ -1,37 +1,44 @@
-//! Draws the value pane: metadata and value of a key, or the number of keys in a directory.
+//! Draws the value pane: metadata and value of a key, or what a directory contains.
 
 use super::KeysScreen;
-use super::tree::RowKind;
+use super::totals::size_text;
+use super::tree::{RowKind, TreeRow};
 use super::value_pane::{ValuePane, metadata_lines};
 use crate::cluster::shared::{MASKED, Shared};
+use crate::messages::totals::{Size, Total};
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
-use crate::widgets::layout;
 use crate::widgets::theme::Tone;
+use client::Failure;
 use operations::time::Now;
 use ratatui::layout::Rect;
+use unicode_width::UnicodeWidthStr;
 
-/// What can be found out about a directory, at the bottom of its pane.
-fn directory_keys(canvas: &mut Canvas<'_>, mut area: Rect) {
-    let keys = [
-        ("z", "what takes the space here"),
-        ("w", "what changes here"),
-        ("H", "what was deleted here"),
-        ("/size>100k", "large values"),
-        ("/v:text", "values with this text"),
-    ];
-    layout::take(&mut area, 4);
-    let top = usize::from(area.height).saturating_sub(keys.len());
-    for (row, (key, about)) in area.rows().skip(top).zip(keys) {
-        let pieces = [(Tone::Key, format!("{key:<12}")), (Tone::Dim, about.to_owned())];
-        canvas.line(row.x + 1, row.y, row.width.saturating_sub(2), &pieces);
-    }
-}
+/// The keys that find out more about a directory.
+const DIRECTORY_KEYS: [(&str, &str); 5] = [
+    ("z", "what takes the space here"),
+    ("/size>100k", "large values"),
+    ("/v:text", "values with this text"),
+    ("w", "what changes here"),
+    ("H", "what was deleted here"),
+];
 
 pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
+    if let Some(row @ TreeRow { kind: RowKind::Directory { prefix, .. }, .. }) =
+        screen.tree.current()
+    {
+        let inner =
+            canvas.frame(area, &[(Tone::Title, "Directory".to_owned())], screen.focus_value);
+        canvas.hit(area, Hit::Pane);
+        let lines = directory(shared, prefix, screen.totals.of(row), inner);
+        for (line, pieces) in inner.rows().zip(lines) {
+            canvas.line(line.x + 1, line.y, line.width.saturating_sub(2), &pieces);
+        }
+        return;
+    }
     let pane = &screen.pane;
     let mut title = vec![(Tone::Title, "Value".to_owned())];
-    if pane.found.is_some() && pane.directory.is_none() {
+    if pane.found.is_some() {
         title.push((Tone::Dim, format!(" {}", text::escape(pane.document.name.as_bytes()))));
     }
     if pane.scroll > 0 {
@@ -49,11 +56,6 @@ pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area:
         for (row, line) in lines.iter().take(usize::from(inner.height)).enumerate() {
             canvas.put(inner.x + 1, inner.y + row as u16, room, line, Tone::Bad);
         }
-        return;
-    }
-    if let Some(prefix) = &pane.directory {
-        directory(canvas, inner, pane, prefix);
-        directory_keys(canvas, inner);
         return;
     }
     if pane.key.is_none() {
@@ -81,16 +83,63 @@ pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area:
     }
 }
 
-fn directory(canvas: &mut Canvas<'_>, inner: Rect, pane: &ValuePane, prefix: &[u8]) {
-    let room = inner.width.saturating_sub(2);
-    canvas.put(inner.x + 1, inner.y, room, &text::escape(prefix), Tone::Directory);
-    let (tone, line) = match (pane.count, &pane.failure) {
-        (Some(1), _) => (Tone::Text, "1 key".to_owned()),
-        (Some(count), _) => (Tone::Text, format!("{} keys", text::number(count.max(0) as u64))),
-        (None, Some(failure)) => (Tone::Bad, failure.text.clone()),
-        (None, None) => (Tone::Dim, "counting …".to_owned()),
+/// The name, the totals, the first keys with their values, and at the bottom the keys that say more.
+fn directory(
+    shared: &Shared,
+    prefix: &[u8],
+    total: Option<&Result<Total, Failure>>,
+    area: Rect,
+) -> Vec<Vec<Piece>> {
+    let height = usize::from(area.height);
+    let hints = (height.saturating_sub(2) / 3).min(DIRECTORY_KEYS.len());
+    let mut lines = vec![vec![(Tone::Directory, text::escape(prefix))]];
+    match total {
+        None => lines.push(vec![(Tone::Dim, "counting …".to_owned())]),
+        Some(Err(failure)) => lines.push(vec![(Tone::Bad, failure.text.clone())]),
+        Some(Ok(total)) => {
+            let size = match total.size {
+                Size::Unknown => (Tone::Dim, ", size not measured".to_owned()),
+                size => (Tone::Text, format!(", {} of values", size_text(size))),
+            };
+            lines.extend([vec![(Tone::Text, text::keys(total.keys)), size], Vec::new()]);
+            let room = (usize::from(area.width), height.saturating_sub(hints + 4));
+            lines.extend(first_keys(shared, prefix, total, room));
+        }
+    }
+    lines.resize(height - hints, Vec::new());
+    let hint = |(key, about): &(&str, &str)| {
+        vec![(Tone::Key, format!("{key:<12}")), (Tone::Dim, (*about).to_owned())]
     };
-    canvas.put(inner.x + 1, inner.y + 1, room, &line, tone);
+    lines.extend(DIRECTORY_KEYS[..hints].iter().map(hint));
+    lines
+}
+
+fn first_keys(
+    shared: &Shared,
+    prefix: &[u8],
+    total: &Total,
+    (width, height): (usize, usize),
+) -> Vec<Vec<Piece>> {
+    let fit = if total.keys > height as u64 { height.saturating_sub(1) } else { height };
+    let shown = &total.first[..fit.min(total.first.len())];
+    let name = |key: &[u8]| text::escape(key.strip_prefix(prefix).unwrap_or(key));
+    let column = shown.iter().map(|it| name(&it.key).width()).max().unwrap_or(0).min(width * 3 / 5);
+    let mut lines = Vec::new();
+    for glimpse in shown {
+        let name = text::fit(&name(&glimpse.key), column);
+        let pad = " ".repeat(column.saturating_sub(name.width()) + 2);
+        let value = match &glimpse.text {
+            _ if shared.masks(&glimpse.key) => "••••••",
+            Some(text) => text,
+            None => "(binary)",
+        };
+        lines.push(vec![(Tone::Text, name + &pad), (Tone::Dim, value.to_owned())]);
+    }
+    let more = total.keys.saturating_sub(shown.len() as u64);
+    if more > 0 && !shown.is_empty() {
+        lines.push(vec![(Tone::Dim, format!("… and {} more", text::number(more)))]);
+    }
+    lines
 }
 
 /// Name, revisions and lease, in at most `lines` lines.

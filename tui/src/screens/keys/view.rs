@@ -1,5 +1,6 @@
 //! Draws the screen Keys: the path, the tree, and the value pane.
 
+use super::totals::size_text;
 use super::tree::{Live, RowKind, Scan, Tree, TreeRow};
 use super::{KeysScreen, value_view};
 use crate::cluster::shared::Shared;
@@ -9,9 +10,14 @@ use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use client::key_range::{parent, separator};
 use ratatui::layout::Rect;
+use unicode_width::UnicodeWidthStr;
 
 /// From this width on, the value is beside the tree and not below it.
 const SIDE_BY_SIDE: u16 = 80;
+/// The column of sizes, with its gap.
+const SIZE: u16 = 10;
+/// Whole keys need the room of that column in a narrower tree.
+const SIZES_OF_WHOLE_KEYS_FROM: u16 = 50;
 
 pub struct Parts {
     path: Rect,
@@ -99,7 +105,16 @@ fn readable(tree: &Tree) -> String {
 
 fn tree(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
     let tree = &screen.tree;
-    let inner = canvas.frame(area, &tree_title(screen), !screen.focus_value);
+    let title = tree_title(screen);
+    let inner = canvas.frame(area, &title, !screen.focus_value);
+    let has_directories = !tree.flat && tree.scan.is_none();
+    let has_columns = has_directories || inner.width >= SIZES_OF_WHOLE_KEYS_FROM;
+    let heads = if has_directories { " KEYS      SIZE " } else { " SIZE " };
+    let taken: usize = title.iter().map(|(_, text)| text.width()).sum();
+    if has_columns && !tree.rows.is_empty() && taken + 3 + heads.len() <= usize::from(inner.width) {
+        let width = heads.len() as u16;
+        canvas.put(inner.right() - width, area.y, width, heads, Tone::Dim);
+    }
     if tree.rows.is_empty() {
         let (tone, text) = empty_text(tree, shared);
         let room = usize::from(inner.width.saturating_sub(2));
@@ -113,8 +128,25 @@ fn tree(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rec
         if screen.marks.covers(row) {
             canvas.put(line.x, line.y, 1, "✓", Tone::Accent);
         }
-        draw_row(tree, canvas, line, row);
+        let cells = if has_columns { cells(screen, row) } else { String::new() };
+        let width = (cells.width() as u16).min(line.width);
+        canvas.put(line.right() - width, line.y, width, &cells, Tone::Dim);
+        draw_row(tree, canvas, Rect { width: line.width - width, ..line }, row);
     });
+}
+
+/// The number of keys and the size, as they stand at the right of a row. `…` is still being read.
+fn cells(screen: &KeysScreen, row: &TreeRow) -> String {
+    let (keys, size) = match screen.totals.of(row) {
+        Some(Ok(total)) => (text::number(total.keys), size_text(total.size)),
+        Some(Err(_)) => ("?".to_owned(), "?".to_owned()),
+        None => ("…".to_owned(), "…".to_owned()),
+    };
+    match row.kind {
+        RowKind::Directory { .. } => format!(" {keys}{size:>0$} ", usize::from(SIZE)),
+        RowKind::Key(_) => format!(" {size} "),
+        RowKind::More { .. } | RowKind::Failed { .. } => String::new(),
+    }
 }
 
 fn tree_title(screen: &KeysScreen) -> Vec<Piece> {
