@@ -98,6 +98,7 @@ pub fn draw(confirm: &Confirm, shared: &Shared, canvas: &mut Canvas<'_>) {
     for (index, paragraph) in question.lines.iter().enumerate() {
         let tone = match question.severity {
             _ if index != last || last == 0 => Tone::Text,
+            Severity::Harmless if !shared.cluster.has_quorum() => Tone::Text,
             Severity::Harmless => Tone::Good,
             Severity::Narrow => Tone::Warn,
             Severity::Outage | Severity::Refused => Tone::Bad,

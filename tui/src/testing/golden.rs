@@ -34,7 +34,7 @@ use crate::screens::metrics::tests::measured;
 use crate::screens::plan::member_tests::with_a_dead_member;
 use crate::screens::space::tests::hot_lease;
 use crate::testing::*;
-use crate::widgets::theme::{TONES, Theme};
+use crate::widgets::theme::{TONES, Theme, Tone};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use client::key_range::KeyRange;
@@ -68,6 +68,15 @@ fn draw(scene: &Scene, theme: &Theme) -> Buffer {
 /// The characters of the scene's frame.
 pub fn text(scene: &Scene) -> String {
     plain_text(&draw(scene, &Theme::distinct()))
+}
+
+/// What the scene's frame has in the colours of health.
+pub fn green(scene: &Scene) -> String {
+    let theme = Theme::distinct();
+    let greens = [Tone::Good, Tone::Chart].map(|tone| theme.style(tone).fg);
+    let buffer = draw(scene, &theme);
+    let cells = buffer.content.iter().filter(|cell| greens.contains(&Some(cell.fg)));
+    cells.map(|cell| cell.symbol().trim()).collect()
 }
 
 fn style_map(buffer: &Buffer) -> String {
@@ -797,4 +806,34 @@ fn every_screen_can_be_drawn_at_any_size() {
             }
         }
     }
+}
+
+#[test]
+fn nothing_is_green_of_a_cluster_whose_state_is_not_known() {
+    let mut unreachable = Scene::new(false, false);
+    unreachable.report(1, Err(timeout())).round();
+    let (mut links, mut clients) = (linked(3), traced());
+    for scene in [&mut links, &mut clients] {
+        scene.send(Msg::SupervisorGone);
+    }
+    for (mut scene, screens) in [
+        (Scene::new(false, false), "123456"),
+        (unreachable, "123456"),
+        (links, "8"),
+        (clients, "#"),
+    ] {
+        for screen in screens.chars() {
+            scene.write(&screen.to_string());
+            assert_eq!(green(&scene), "", "{}", scene.text());
+        }
+    }
+}
+
+#[test]
+fn a_member_whose_answer_is_overdue_has_no_green_card() {
+    let mut scene = Scene::remote(3, false);
+    let cards = |scene: &Scene| green(scene).matches('╰').count();
+    assert_eq!(cards(&scene), 2);
+    scene.send(Msg::Poll(PollResult::Overdue { endpoint: url(3), is_read: false }));
+    assert_eq!(cards(&scene), 1);
 }

@@ -363,6 +363,8 @@ impl Cluster {
         self.now = now;
         self.supervisor_gone = true;
         self.view.operation = None;
+        self.view.links.clear();
+        self.view.client_links.clear();
         for node in self.view.nodes.iter_mut().filter(|node| node.state.is_live()) {
             node.state = NodeState::Exited;
             node.why = Some("its supervisor ended".to_owned());

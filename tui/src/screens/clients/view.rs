@@ -180,6 +180,9 @@ fn draw_calls(
     look.note.push((Tone::Dim, format!(" of {}  ", text::printable(name))));
     look.note.push(match (screen.calls.is_at_top(), screen.has_gap) {
         (false, _) => (Tone::Warn, "‖ paused: esc shows the newest".to_owned()),
+        _ if shared.cluster.supervisor_gone || matches!(screen.outcome, Some(Err(_))) => {
+            (Tone::Warn, "▲ not updated".to_owned())
+        }
         (true, true) => (Tone::Warn, "● live, too many to show all".to_owned()),
         (true, false) => (Tone::Good, "● live".to_owned()),
     });

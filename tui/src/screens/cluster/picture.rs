@@ -92,6 +92,9 @@ fn seats(cluster: &Cluster, rows: &[&MemberRow], width: u16) -> Vec<Piece> {
     let has_lost_leader = rows.iter().any(|row| is_lost_leader(row));
     let (tone, writes) = match cluster.health().state {
         State::Degraded | State::AtRisk if has_lost_leader => (Tone::Warn, "? writes may wait"),
+        State::Healthy | State::Degraded | State::AtRisk if is_leader_cut_off(cluster, rows) => {
+            (Tone::Warn, "? writes may wait")
+        }
         State::Healthy | State::Working | State::Degraded | State::AtRisk => {
             (Tone::Good, "● writes work")
         }
@@ -101,6 +104,21 @@ fn seats(cluster: &Cluster, rows: &[&MemberRow], width: u16) -> Vec<Piece> {
     };
     pieces.push((tone, writes.to_owned()));
     pieces
+}
+
+fn is_unseen(row: &MemberRow) -> bool {
+    matches!(row.seen(true), Seen::Unseen(_))
+}
+
+/// Whether cut links leave the leader without a quorum. The members notice that only after a timeout.
+fn is_leader_cut_off(cluster: &Cluster, rows: &[&MemberRow]) -> bool {
+    let Some(leader) = rows.iter().find(|row| row.role == Role::Leader) else { return false };
+    let is_cut = |row: &MemberRow| {
+        fault_between(cluster, &leader.name, &row.name).is_some_and(LinkFault::is_cut)
+    };
+    let voters = || rows.iter().filter(|row| row.voter);
+    let reached = voters().filter(|row| row.serves(true) && !is_cut(row)).count();
+    voters().any(|row| is_cut(row)) && reached < health::quorum(voters().count())
 }
 
 /// Whether the others still name a leader that has stopped answering here.
@@ -123,6 +141,7 @@ fn card(
 ) {
     let row = &line.row;
     let (tone, head) = match row.healthy() {
+        true if is_unseen(row) => (Tone::Dim, "? overdue".to_owned()),
         true => role_cell(row),
         false if line.gets_snapshot => (Tone::Warn, "◌ catching up".to_owned()),
         false => state_cell(row),
@@ -131,7 +150,9 @@ fn card(
     let tone = if !row.healthy() && tone == Tone::Good { Tone::Warn } else { tone };
     let (border, border_tone) = match tone {
         Tone::Accent => (BorderType::Thick, tone),
-        _ if !row.healthy() || !row.voter => (BorderType::LightDoubleDashed, tone),
+        _ if !row.healthy() || !row.voter || is_unseen(row) => {
+            (BorderType::LightDoubleDashed, tone)
+        }
         Tone::Text => (BorderType::Rounded, Tone::Good),
         _ => (BorderType::Rounded, tone),
     };
@@ -159,7 +180,7 @@ fn log(cluster: &Cluster, row: &MemberRow, width: u16) -> Vec<Piece> {
     };
     let lag = commit.saturating_sub(status.applied_index);
     let tone = match lag {
-        _ if !row.healthy() => Tone::Dim,
+        _ if !row.healthy() || is_unseen(row) || row.leaderless() => Tone::Dim,
         LAG_HIGH.. => Tone::Warn,
         _ => Tone::Chart,
     };
@@ -265,7 +286,7 @@ fn lines(cluster: &Cluster, canvas: &mut Canvas<'_>, cards: &[(&MemberLine, Rect
         let (tone, glyph) = match fault_between(cluster, &leader.name, &row.name) {
             Some(fault) if fault.is_cut() => (Tone::Bad, "✗"),
             _ if line.gets_snapshot => (Tone::Warn, "⇊"),
-            _ if matches!(row.seen(true), Seen::Unseen(_)) => (Tone::Dim, "?"),
+            _ if is_unseen(row) => (Tone::Dim, "?"),
             _ if !row.serves(true) => (Tone::Bad, "✗"),
             Some(_) => (Tone::Warn, "~"),
             None => (Tone::Accent, "▼"),

@@ -182,3 +182,12 @@ fn a_leader_without_a_successor_is_not_offered_and_a_remote_cluster_gets_no_samp
     assert!(text.contains("Press b") && !text.contains("Press K"), "{text}");
     assert_eq!(Scene::remote(3, false).press(&["S"]).effects, []);
 }
+
+#[test]
+fn writes_are_not_said_to_work_under_a_leader_whose_links_are_cut() {
+    let mut scene = small(linked(3));
+    links(&mut scene, 3, &[(1, 2, LinkFault::Freeze)]);
+    assert!(scene.text().contains("writes work"));
+    links(&mut scene, 3, &[(1, 2, LinkFault::Freeze), (3, 1, LinkFault::Reset)]);
+    assert!(scene.text().contains("writes may wait"), "{}", scene.text());
+}

@@ -123,8 +123,9 @@ fn half(
     let selected = screen.cursor == (from, to);
     let tone = match link {
         _ if selected => Tone::Accent,
-        Some(_) => tone(fault),
-        None => Tone::Dim,
+        // Nothing shows that a link without a connection works.
+        Some(link) if link.connections > 0 || fault != LinkFault::Ok => tone(fault),
+        _ => Tone::Dim,
     };
     let is_level = a.1 == b.1;
     let glyph = glyph(fault).or(is_level.then_some("─"));

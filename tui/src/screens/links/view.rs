@@ -163,7 +163,7 @@ fn matrix_title(screen: &LinksScreen, shared: &Shared) -> Vec<Piece> {
     let mut title = vec![(Tone::Title, "Links".to_owned()), (Tone::Dim, " from ↓ to →".to_owned())];
     match shared.cluster.links().filter(|link| link.fault != LinkFault::Ok).count() {
         _ if shared.cluster.links().next().is_none() => {}
-        0 => title.push((Tone::Good, "  all ok".to_owned())),
+        0 => title.push((Tone::Dim, "  no faults".to_owned())),
         faulty => title.push((Tone::Warn, format!("  {faulty} faulty"))),
     }
     if screen.both_ways {
@@ -209,7 +209,8 @@ fn words(screen: &LinksScreen, shared: &Shared) -> (Vec<Piece>, Vec<(Tone, Strin
         let links = &shared.cluster.view.links;
         let of_node = links.iter().filter(|link| link.from == from || link.to == from);
         let text = match of_node.filter(|link| link.fault.is_cut()).count() {
-            0 => "is connected to all other nodes; i cuts it off from them".to_owned(),
+            _ if links.is_empty() => "has links whose state is not known".to_owned(),
+            0 => "has no cut link: press i to cut it off from the other nodes".to_owned(),
             cut => format!("is cut off on {}", text::count(cut, "directed link")),
         };
         lines.push((Tone::Text, format!("{from} {text}")));

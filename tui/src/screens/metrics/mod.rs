@@ -191,7 +191,9 @@ impl MetricsScreen {
     /// Whether a member leads. A user who may not read the status sees it on the page.
     fn leads(&self, shared: &Shared, row: &MemberRow) -> bool {
         match row.role {
-            Role::Unknown => self.source(shared, row).is_some_and(|it| it.readings.leads()),
+            Role::Unknown => self
+                .source(shared, row)
+                .is_some_and(|it| it.failure.is_none() && it.readings.leads()),
             role => role == Role::Leader,
         }
     }

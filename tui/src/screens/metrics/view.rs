@@ -249,8 +249,9 @@ fn cell(
     let used = canvas.put(area.x + 1, area.y, area.width - 1, &text, tone);
     if let Some(source) = source.filter(|_| spark > 0) {
         let line = chart::spark(source.readings.history(rule.metric), spark, scale);
-        let x = area.x + 1 + used + (spark - line.width()) as u16;
-        canvas.put(x, area.y, spark as u16, &line, Tone::Chart);
+        // It begins at its value, so that a short one is not read as the next member's.
+        let tone = if tone == Tone::Text { Tone::Chart } else { tone };
+        canvas.put(area.x + 1 + used, area.y, spark as u16, &line, tone);
     }
 }
 
