@@ -206,7 +206,7 @@ fn authentication_is_enabled_without_locking_oneself_out(engine: Engine) {
     let mut terminal = Terminal::connect(&cluster.endpoints());
     terminal.shows("no user");
     terminal.press("5");
-    terminal.shows("A enables it");
+    terminal.shows("Press A to enable it");
     terminal.press("A");
     terminal.shows("password of root:");
     terminal.press("pa55\r");
@@ -242,7 +242,7 @@ fn authentication_is_enabled_without_locking_oneself_out(engine: Engine) {
 
     terminal.press("A");
     terminal.shows("Disable authentication?");
-    terminal.press_until("y", "A enables it");
+    terminal.press_until("y", "Press A to enable it");
     terminal.shows("no user");
     cluster.client(0).get("/app/config", false).expect("a request without a user");
     terminal.press("q");

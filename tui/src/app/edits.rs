@@ -37,7 +37,7 @@ impl Model {
                 for screen in self.screens.all_mut() {
                     screen.edited(&title);
                 }
-                self.notify(Tone::Good, format!("done: {title}; U undoes it"));
+                self.notify(Tone::Good, format!("done: {title}; press U to undo it"));
             }
             Err(failure) if failure.kind.may_have_applied() => {
                 self.notify(Tone::Bad, format!("no answer: it may or may not be done: {title}"));

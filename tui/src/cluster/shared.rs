@@ -194,4 +194,4 @@ pub fn typed_name(title: &str) -> String {
 }
 
 /// What stands in place of a value that is masked.
-pub const MASKED: &str = "•••••• a secret: V shows it";
+pub const MASKED: &str = "•••••• a secret: press V to show it";

@@ -204,8 +204,9 @@ impl Outbox {
         let size = text::size(text.len() as i64);
         if text.len() > COPIED_MOST {
             let most = text::size(COPIED_MOST as i64);
-            let text =
-                format!("not copied: {size}, and terminals accept {most}; S saves to a file");
+            let text = format!(
+                "not copied: {size}, and terminals accept {most}; press S to save it to a file"
+            );
             return self.notify(Tone::Warn, text);
         }
         self.notify(Tone::Good, format!("copied {what}, {size}"));

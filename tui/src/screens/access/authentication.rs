@@ -15,19 +15,23 @@ pub fn status(facts: &AuthFacts, read_only: bool) -> Piece {
     let (user, enabled) = (&facts.identity.user, facts.identity.enabled);
     match (enabled, user) {
         (Some(false), _) => {
-            let how = if read_only { "connect with --write to enable it" } else { "A enables it" };
-            let text = "Authentication is off: everybody may read and write everything.";
+            let how = if read_only {
+                "Connect with --write to enable it"
+            } else {
+                "Press A to enable it"
+            };
+            let text = "Authentication is off: everybody may do everything.";
             (Tone::Warn, format!("▲ {text} {how}"))
         }
         (_, None) => {
-            let text = "Authentication is on, and this session has no user: L logs in";
+            let text = "Authentication is on, and this session has no user: press L to log in";
             (Tone::Warn, format!("▲ {text}"))
         }
         (_, Some(user)) if facts.is_complete => {
             (Tone::Good, format!("● Authentication is on. You are {user}, and may do everything"))
         }
         (_, Some(user)) => {
-            let text = "Only root may see other users; L logs in as another one";
+            let text = "Only root may see other users; press L to log in as another one";
             (Tone::Text, format!("● Authentication is on. You are {user}. {text}"))
         }
     }
@@ -55,7 +59,7 @@ pub fn enable(facts: &AuthFacts, password: Secret) -> Confirm {
     };
     let others: Vec<&String> = facts.users.keys().filter(|user| *user != ROOT).collect();
     let others = match others.as_slice() {
-        [] => "Only root can log in then: n adds users for your applications.".to_owned(),
+        [] => "Only root can log in then: press n to add users for your applications.".to_owned(),
         others => format!("These can log in as well: {}.", names(others)),
     };
     let lines = vec![

@@ -165,7 +165,7 @@ fn remark(change: &AuthChange, facts: &AuthFacts) -> Option<String> {
             format!("Clients that log in as {user} need the new password from then on.")
         }
         AuthChange::AddRole(role) => {
-            format!("It permits nothing yet: p lets {role} read or write keys.")
+            format!("It permits nothing yet: press p to let {role} read or write keys.")
         }
         AuthChange::GrantRole { role, .. } if facts.roles.get(role).is_some_and(Vec::is_empty) => {
             format!("The role {role} permits nothing yet.")

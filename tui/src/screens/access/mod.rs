@@ -35,7 +35,8 @@ use prompts::{PasswordFor, PromptFor};
 use protocol::Request;
 
 const READ_EVERY_MS: u64 = 5_000;
-const ONLY_ROOT: &str = "only a user with the role root may do that: L logs in as another user";
+const ONLY_ROOT: &str =
+    "only a user with the role root may do that: press L to log in as another user";
 
 #[derive(Debug, Default)]
 pub struct AccessScreen {
@@ -186,7 +187,7 @@ impl AccessScreen {
                 match undo.filter(|_| !undone) {
                     Some(undo) => {
                         self.undo.push((format!("undo: {title}"), undo));
-                        format!("done: {title}; U undoes it")
+                        format!("done: {title}; press U to undo it")
                     }
                     None => format!("done: {title}"),
                 }
@@ -260,7 +261,8 @@ impl AccessScreen {
                 self.ask_with(out, PromptFor::Permission(role), &text);
             }
             (None, _) => {
-                let text = "the role root permits everything: r adds a role, ← → choose one";
+                let text =
+                    "the role root permits everything: press r to add a role, or ← → to choose one";
                 out.notify(Tone::Text, text);
             }
         }
@@ -511,7 +513,7 @@ impl Screen for AccessScreen {
 /// Why users and roles cannot be shown.
 fn failure_text(failure: &Failure) -> String {
     match failure.kind {
-        FailureKind::Login => format!("✗ {}; L logs in as another user", failure.text),
+        FailureKind::Login => format!("✗ {}; press L to log in as another user", failure.text),
         _ => format!("✗ cannot read users and roles: {}; trying again", failure.text),
     }
 }

@@ -127,7 +127,7 @@ fn a_role_is_granted_after_saying_what_its_user_gains_and_taken_back_by_undo() {
     let (user, role) = ("bob".to_owned(), "app".to_owned());
     let grant = AuthChange::GrantRole { user: user.clone(), role: role.clone() };
     assert_eq!(changes(&mut scene), [grant]);
-    assert_eq!(scene.toast(), "done: grant the role app to bob; U undoes it");
+    assert_eq!(scene.toast(), "done: grant the role app to bob; press U to undo it");
     scene.press(&["U"]);
     assert!(scene.text().contains("bob can no longer"), "{}", scene.text());
     scene.press(&["y"]);

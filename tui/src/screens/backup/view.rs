@@ -91,10 +91,7 @@ fn lines(screen: &BackupScreen, shared: &Shared, chosen: Option<&MemberRow>) -> 
                 ),
             ),
             (Tone::Text, String::new()),
-            (
-                Tone::Text,
-                "enter shows its keys; q comes back to this cluster from there.".to_owned(),
-            ),
+            (Tone::Text, "Press enter to see its keys, and q there to come back.".to_owned()),
         ],
         State::Failed(why) => vec![
             (Tone::Bad, format!("✗ nothing was saved: {why}")),

@@ -173,7 +173,7 @@ fn list(screen: &ChangesScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: 
         (true, 0) => title.push((Tone::Warn, " ‖ paused".to_owned())),
         (true, newer) => {
             let newer = text::number(newer);
-            title.push((Tone::Warn, format!(" ‖ paused, {newer} newer: p shows them")));
+            title.push((Tone::Warn, format!(" ‖ paused, {newer} newer: press p to see them")));
         }
     }
     let inner = canvas.frame(area, &title, true);

@@ -92,7 +92,7 @@ fn notice(screen: &ClientsScreen, shared: &Shared) -> Vec<Piece> {
         _ if shared.cluster.supervisor_gone => shared.supervisor_gone_text(),
         Some(Err(problem)) => format!("the clients cannot be read: {problem}"),
         _ if rules.is_empty() => return Vec::new(),
-        _ => format!("faults in force (h removes them): {}", rules.join("; ")),
+        _ => format!("faults in force (press h to remove them): {}", rules.join("; ")),
     };
     let lines = text::wrap(&format!("✗ {text}"), usize::from(shared.size.0.saturating_sub(2)));
     lines.into_iter().map(|line| (Tone::Bad, line)).collect()

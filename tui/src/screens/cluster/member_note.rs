@@ -70,20 +70,20 @@ fn silent(row: &MemberRow) -> (Tone, String) {
     let state = row.node.as_ref().map(|node| node.state);
     let lost = match state {
         Some(NodeState::Removed) if row.process.as_ref().is_some_and(|it| it.host.is_some()) => {
-            "it is no member any more: R replaces it"
+            "it is no member any more: press R to replace it"
         }
-        Some(NodeState::Paused) => "it is paused: p resumes it",
+        Some(NodeState::Paused) => "it is paused: press p to resume it",
         Some(NodeState::Starting) => "it is starting",
         Some(NodeState::Stopped)
             if row.node.as_ref().is_some_and(|it| it.host.is_some() && it.why.is_some()) =>
         {
-            "its data is gone: R replaces it"
+            "its data is gone: press R to replace it"
         }
-        Some(state) if !state.is_live() => "its process does not run: s starts it",
+        Some(state) if !state.is_live() => "its process does not run: press s to start it",
         _ if row.reach == Reach::NotPolled && row.endpoint.is_some() => {
             return (Tone::Dim, "its state is not known yet".to_owned());
         }
-        Some(_) => "it does not answer: l shows its log",
+        Some(_) => "it does not answer: press l to see its log",
         None => return unseen(row),
     };
     (Tone::Warn, format!("{lost}{}", learner(row)))

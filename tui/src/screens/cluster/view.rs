@@ -181,7 +181,7 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
         let (level, sentence) = first.judge(shared.now.unix_ms);
         let more =
             if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
-        found.push((level.into(), format!("{sentence}: C shows it{more}")));
+        found.push((level.into(), format!("{sentence}: press C to see it{more}")));
     }
     if shared.offers_recovery() && !cluster.is_recovering() {
         found.push((

@@ -176,7 +176,7 @@ fn success(source: &EditSource, title: &str, done: u64) -> String {
         | EditSource::PutBack { into: Some(other), .. } => {
             format!("done: {title} ({keys}); open {other} to undo it with U")
         }
-        _ => format!("done: {title} ({keys}); U undoes it"),
+        _ => format!("done: {title} ({keys}); press U to undo it"),
     }
 }
 
@@ -273,7 +273,10 @@ impl Screen for EditScreen {
         let edit = self.edit.as_ref()?;
         let Stage::Writing { preview, done, .. } = &edit.stage else { return None };
         let (done, total) = (text::number(*done), text::keys(preview.total()));
-        Some(format!("▲ This stops after {done} of {total}: {}. U undoes it later.", preview.title))
+        Some(format!(
+            "▲ This stops after {done} of {total}: {}. Press U later to undo it.",
+            preview.title
+        ))
     }
 
     fn entries(&self, _shared: &Shared) -> Vec<Entry> {

@@ -45,7 +45,7 @@ fn many_keys_are_deleted_only_after_their_prefix_was_typed() {
     let outcome = EditOutcome { done: 1_432, total: 1_432, ..EditOutcome::default() };
     scene.send(Msg::Edit(id, EditUpdate::Ended(outcome)));
     assert_eq!(scene.screen(), "Keys");
-    let text = "done: delete all keys under /app/ (1,432 keys); U undoes it";
+    let text = "done: delete all keys under /app/ (1,432 keys); press U to undo it";
     assert_eq!(scene.toast(), text);
 }
 

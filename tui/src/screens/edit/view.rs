@@ -70,7 +70,7 @@ fn planned(edit: &Edit, preview: &EditPreview, canvas: &mut Canvas<'_>, rest: Re
         }
         None => {
             let ask: [Piece; 2] =
-                [(Tone::Key, "y".to_owned()), (Tone::Text, " does it".to_owned())];
+                [(Tone::Key, "y".to_owned()), (Tone::Text, " confirms".to_owned())];
             canvas.line(x, y, width, &ask);
         }
     }
@@ -190,12 +190,12 @@ fn undo_line(edit: &Edit, shared: &Shared) -> Option<Line> {
         EditSource::Undo(_) => return None,
         EditSource::Copy { cluster: Some(other), .. }
         | EditSource::PutBack { into: Some(other), .. } => {
-            (Tone::Good, format!("{saved}: U on {other} puts it back."))
+            (Tone::Good, format!("{saved}: press U on {other} to put it back."))
         }
         _ if !shared.cluster.alarms.is_empty() => {
             (Tone::Warn, format!("{saved}, but cannot be put back while the alarm is raised."))
         }
-        _ => (Tone::Good, format!("{saved}: U puts it back.")),
+        _ => (Tone::Good, format!("{saved}: press U to put it back.")),
     })
 }
 
@@ -217,7 +217,7 @@ fn outcome_lines(outcome: &EditOutcome) -> Vec<Line> {
         line(Tone::Text, "You stopped it.".to_owned());
     }
     if outcome.done + outcome.unknown > 0 {
-        line(Tone::Good, "U undoes what was done.".to_owned());
+        line(Tone::Good, "Press U to undo what was done.".to_owned());
     }
     lines
 }

@@ -74,7 +74,10 @@ impl KeysScreen {
         );
         let refused = is_of_present && self.tree.past.is_some();
         if refused {
-            out.notify(Tone::Warn, "this is the past: u puts a key back, esc shows the present");
+            out.notify(
+                Tone::Warn,
+                "this is the past: press u to put a key back, or esc for the present",
+            );
         }
         refused
     }
@@ -190,7 +193,8 @@ impl KeysScreen {
             return self.put_back_selected(out, self.tree.past.unwrap_or(0), Some(into));
         }
         let Some(revision) = self.tree.past else {
-            return out.notify(Tone::Text, "H shows earlier versions, which can be put back");
+            return out
+                .notify(Tone::Text, "press H to see earlier versions, which can be put back");
         };
         if let Some(refusal) = shared.session.write_refusal() {
             return out.notify(Tone::Warn, refusal);

@@ -201,7 +201,9 @@ fn empty_text(tree: &Tree, shared: &Shared) -> (Tone, String) {
         _ if tree.root.is_empty() && shared.session.read_only => {
             (Tone::Dim, "there are no keys".to_owned())
         }
-        _ if tree.root.is_empty() => (Tone::Dim, "there are no keys yet: n writes one".to_owned()),
+        _ if tree.root.is_empty() => {
+            (Tone::Dim, "there are no keys yet: press n to write one".to_owned())
+        }
         _ => (Tone::Dim, "no key begins with this: backspace goes up".to_owned()),
     }
 }

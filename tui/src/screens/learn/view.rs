@@ -201,7 +201,7 @@ fn actions(learn: &LearnScreen, shared: &Shared, lines: &mut Vec<Line>, width: u
             (Some(operation), _) => operation.to_string(),
             (None, Some(drill)) => {
                 format!(
-                    "The drill {} runs for {} s: d shows it.",
+                    "The drill {} runs for {} s: press d to see it.",
                     drill.id,
                     drill.elapsed_ms / 1_000
                 )

@@ -115,7 +115,10 @@ impl LinksScreen {
     fn change(&self, shared: &Shared, out: &mut Outbox, fault: LinkFault) {
         let Some((from, to)) = self.current(shared) else { return };
         if from == to {
-            return out.notify(Tone::Text, format!("{from} has no link to itself: i isolates it"));
+            return out.notify(
+                Tone::Text,
+                format!("{from} has no link to itself: press i to isolate it"),
+            );
         }
         let mut links = vec![(from.clone(), to.clone(), fault)];
         if self.both_ways {

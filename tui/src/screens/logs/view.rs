@@ -53,7 +53,9 @@ fn title(logs: &LogsScreen, offset_s: i32) -> Vec<Piece> {
     title.push(match (logs.paused, logs.back) {
         (false, _) => (Tone::Good, " ● following".to_owned()),
         (true, 0) => (Tone::Warn, " ‖ paused".to_owned()),
-        (true, back) => (Tone::Warn, format!(" ‖ {} below, f follows", text::count(back, "line"))),
+        (true, back) => {
+            (Tone::Warn, format!(" ‖ {} below, press f to follow", text::count(back, "line")))
+        }
     });
     if !logs.raw {
         title.push((Tone::Dim, format!(" {}", text::zone(offset_s))));

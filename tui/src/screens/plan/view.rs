@@ -36,7 +36,7 @@ pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     let room = height.saturating_sub(facts.len() + rows.len() + 2).max(DETAILS_LEAST);
     if details.len() > room {
         details.truncate(room - 1);
-        details.push((Tone::Dim, "… c copies all commands".to_owned()));
+        details.push((Tone::Dim, "… press c to copy all commands".to_owned()));
     }
     // Each part is followed by an empty line if there is room.
     let spaced = |lines: usize| lines + usize::from(lines > 0 && height > 16);
@@ -137,7 +137,7 @@ fn state(row: &Row, shared: &Shared) -> (Tone, &'static str, String) {
 fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
     let mut lines = Vec::new();
     if let Some((name, value)) = open.plan.setting(&shared.situation()) {
-        lines.push((Tone::Text, format!("{name}: {value}  (e changes it)")));
+        lines.push((Tone::Text, format!("{name}: {value}  (press e to change it)")));
     }
     let Some(row) = open.runner.rows.get(open.list.cursor) else { return lines };
     let number = open.list.cursor + 1;
@@ -155,7 +155,10 @@ fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
             let (tone, glyph) = health_style(health.state);
             let label = shared.cluster.health_label();
             lines.push((tone, format!("the cluster now: {glyph} {label}, {}", health.reason)));
-            lines.push((Tone::Text, "enter tries again, s leaves this step out".to_owned()));
+            lines.push((
+                Tone::Text,
+                "Press enter to try again, or s to leave this step out".to_owned(),
+            ));
         }
     }
     if let Some(refusal) = shared.session.write_refusal().filter(|_| row.step.writes()) {
