@@ -78,6 +78,25 @@ async fn run(
 ) -> Result<Report, BenchError> {
     let target = Target::local(client, CONNECTIONS).await?;
     // A full channel drops the line; the next one replaces it.
-    let mut show = |line: &str| drop(updates.try_send(SupervisorUpdate::Load(Some(line.into()))));
+    let mut show = |line: &str| drop(updates.try_send(SupervisorUpdate::Load(Some(brief(line)))));
     bench::run(OPTIONS, &target, &mut stopped, &mut show).await
+}
+
+/// The progress of `bench` without its clock and its latency, which the timeline shows.
+fn brief(line: &str) -> String {
+    let progress = line.split_once(": ").map_or(line, |(_, progress)| progress);
+    let is_kept = |part: &&str| !part.starts_with("p99") && !part.ends_with(" s");
+    progress.split("  ").filter(is_kept).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_progress_has_the_rate_and_the_errors() {
+        let line = "mixed: 6 of 900 s  992 calls/s  p99 1.32 s  0 errors";
+        assert_eq!(brief(line), "992 calls/s, 0 errors");
+        assert_eq!(brief("mixed: connecting, creating keys"), "connecting, creating keys");
+    }
 }

@@ -73,7 +73,10 @@ fn an_edit_names_the_keys_that_prevented_it() {
         scene.send(Msg::Tick).answer(write, outcome);
         scene.toast().to_owned()
     };
-    assert_eq!(outcome(Ok(Reply::Written { revision: 9 })), "done: delete two keys; press U to undo it");
+    assert_eq!(
+        outcome(Ok(Reply::Written { revision: 9 })),
+        "done: delete two keys; press U to undo it"
+    );
     let now = |name: &str, found| KeyNow { key: name.into(), found };
     let keys = vec![now("/a", None), now("/b", Some((key("/b", 8), Vec::new())))];
     assert_eq!(

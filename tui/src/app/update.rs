@@ -160,7 +160,7 @@ impl Model {
                 self.shared.drills.on_progress(*progress);
                 Vec::new()
             }
-            SupervisorUpdate::Load(progress) => return self.shared.load = progress,
+            SupervisorUpdate::Load(progress) => return self.on_load(progress),
             SupervisorUpdate::Clients(report) => {
                 return self.screens.clients.take(&self.shared, report);
             }
@@ -179,6 +179,14 @@ impl Model {
             }
         };
         self.follow(polling);
+    }
+
+    fn on_load(&mut self, progress: Option<String>) {
+        if progress.is_some() != self.shared.load.is_some() {
+            let action = if progress.is_some() { "load" } else { "end of load" };
+            self.shared.cluster.history.note_action(action.to_owned());
+        }
+        self.shared.load = progress;
     }
 
     fn on_drill_ended(&mut self, report: DrillOutcome) {

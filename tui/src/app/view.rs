@@ -4,7 +4,7 @@
 
 use super::model::{Model, Overlay, Toast};
 use super::{confirm, help, hints, palette};
-use crate::cluster::shared::SnapshotFile;
+use crate::cluster::shared::{SessionInfo, SnapshotFile};
 use crate::commands::dialog::Prompt;
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
@@ -115,7 +115,7 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
     // With the order in which they are dropped in a narrow terminal: the highest number first.
     let mut pieces: Vec<(u8, Piece)> = vec![
         (4, (Tone::Accent, format!(" etcd-tui{gap}"))),
-        (2, (title_tone, format!(" {} ", session.title))),
+        (2, (title_tone, format!(" {} ", title(session, row.width)))),
         (1, (kind_tone, format!("{gap}{kind} "))),
         (0, state),
     ];
@@ -155,6 +155,15 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
     }
     let pieces: Vec<Piece> = pieces.into_iter().map(|(_, piece)| piece).collect();
     canvas.line(row.x, row.y, row.width, &pieces);
+}
+
+/// The name of the cluster. A long list of endpoints is the first one and the number of the others.
+fn title(session: &SessionInfo, width: u16) -> String {
+    let is_list = session.endpoints.len() > 1 && session.title.contains(',');
+    match is_list && session.title.width() > usize::from(width / 2) {
+        true => format!("{} +{}", session.typed_name(), session.endpoints.len() - 1),
+        false => session.title.clone(),
+    }
 }
 
 /// The state of the most urgent certificate, if one is.
@@ -267,9 +276,10 @@ fn toast(toast: &Toast, canvas: &mut Canvas<'_>, body: Rect) {
     let width = usize::from(body.width).saturating_sub(4);
     let lines = text::wrap(&toast.text, width);
     let height = lines.len().min(3) as u16;
+    let widest = lines.iter().map(|line| line.width()).max().unwrap_or(0);
     for (index, line) in lines.iter().take(3).enumerate() {
         let y = body.bottom() - height + index as u16;
-        let padded = format!(" {line} ");
+        let padded = format!(" {line}{} ", " ".repeat(widest - line.width()));
         let x = body.right().saturating_sub(padded.width() as u16 + 1);
         let area = Rect::new(x, y, padded.width() as u16, 1);
         canvas.tint(area, Tone::Text);

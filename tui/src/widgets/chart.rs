@@ -57,6 +57,8 @@ pub fn draw(
     }
     let columns = usize::from(area.width - AXIS);
     let scale = Scale { bottom: 0.0, top: nice(samples.max(columns).max(least_top)) };
+    // One number alone would be read as the present value.
+    let label = |top| if area.height == 1 { format!("≤{}", label(top)) } else { label(top) };
     draw_scaled(canvas, area, samples, scale, &[], label, |_| tone);
 }
 

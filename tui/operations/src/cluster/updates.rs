@@ -354,7 +354,10 @@ impl Cluster {
         let text = node.map_or(text.clone(), |node| format!("{node} {text}"));
         let age_ms = self.now.unix_ms.saturating_sub(unix_ms);
         let at = Now { mono_ms: self.now.mono_ms.saturating_sub(age_ms), unix_ms };
-        self.note(at, level, text);
+        // A step that is tried again and again would push all else out of view.
+        if self.events.back().is_none_or(|last| last.text != text) {
+            self.note(at, level, text);
+        }
         if age_ms < RECENT_MS { vec![Polling::Now] } else { Vec::new() }
     }
 

@@ -3,6 +3,7 @@
 //! It never says what the cluster tolerates: that is in the headline, which has a source of its own.
 
 use super::member_table::MemberLine;
+use super::picture::is_member;
 use crate::cluster::shared::Shared;
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;
@@ -39,6 +40,10 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
             kind => format!("alarm {kind}: see its log"),
         };
         return Some((Tone::Bad, text));
+    }
+    let is_changed = shared.session.local && shared.cluster.view.operation.is_some();
+    if is_changed && !is_member(&shared.cluster, row) {
+        return Some((Tone::Text, "it is no member at this step of the change".to_owned()));
     }
     if row.status.is_none() || !row.healthy() {
         return Some(silent(row));

@@ -127,7 +127,7 @@ fn is_lost_leader(row: &MemberRow) -> bool {
 }
 
 /// A node is none after its member was removed, and before one is added.
-fn is_member(cluster: &Cluster, row: &MemberRow) -> bool {
+pub fn is_member(cluster: &Cluster, row: &MemberRow) -> bool {
     let is_listed = cluster.members.iter().any(|member| Some(member.id) == row.id);
     !row.is_removed() && (is_listed || cluster.members.is_empty())
 }

@@ -36,6 +36,7 @@ fn one_key_starts_and_stops_the_load_of_a_local_cluster() {
     assert_eq!(scene.press(&["b"]).commands(), [SupervisorCommand::StartLoad]);
     scene.supervisor(SupervisorUpdate::Load(Some("998 calls/s".into())));
     assert!(scene.text().contains("998 calls/s"));
+    assert!(scene.round().text().contains("load ▲"), "{}", scene.text());
     assert_eq!(scene.press(&["b"]).commands(), [SupervisorCommand::StopLoad]);
     assert!(!scene.supervisor(SupervisorUpdate::Load(None)).text().contains("calls/s"));
     assert_eq!(Scene::remote(3, false).press(&["b"]).effects, []);
@@ -106,6 +107,7 @@ fn a_replaced_node_has_one_card_from_its_removal_to_its_return() {
     });
     let text = scene.report(3, Err(refused())).members(2).text();
     assert!(text.contains("no member") && text.contains("log ?"), "{text}");
+    assert!(!scene.press(&["end"]).text().contains("it is a learner"), "{}", scene.text());
     let mut members = scene.model.shared.cluster.members.clone();
     members.push(Member { id: id(4), learner: true, ..Member::default() });
     let text = scene.send(Msg::Poll(PollResult::Members { from: id(1), members })).text();
@@ -190,4 +192,22 @@ fn writes_are_not_said_to_work_under_a_leader_whose_links_are_cut() {
     assert!(scene.text().contains("writes work"));
     links(&mut scene, 3, &[(1, 2, LinkFault::Freeze), (3, 1, LinkFault::Reset)]);
     assert!(scene.text().contains("writes may wait"), "{}", scene.text());
+}
+
+#[test]
+fn a_step_that_is_tried_again_is_one_event() {
+    let mut scene = Scene::local(3);
+    for _ in 0..3 {
+        scene.event(protocol::EventKind::Plain, "cannot be promoted yet", 0).round();
+    }
+    assert_eq!(scene.text().matches("cannot be promoted yet").count(), 1);
+}
+
+#[test]
+fn a_narrow_header_names_a_cluster_of_many_endpoints_by_the_first() {
+    let mut scene = small(Scene::remote(3, true));
+    let session = &mut scene.model.shared.session;
+    session.endpoints = (1..=3).map(crate::testing::url).collect();
+    session.title = session.endpoints.join(",");
+    assert!(scene.text().contains(" 127.0.0.1:23790 +2 REMOTE"), "{}", scene.text());
 }

@@ -30,12 +30,12 @@ pub fn draw(shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
     let cluster = &shared.cluster;
     let rate: fn(f64) -> String = |value| text::number(value.round() as u64);
     let latency: fn(f64) -> String = |micros| text::latency(micros as u64);
-    let title = [
-        (Tone::Title, "Timeline".to_owned()),
-        (Tone::Dim, "  linearizable reads; a local one takes ".to_owned()),
-        (Tone::Dim, present(&cluster.local_reads, latency).1),
-    ];
-    let inner = canvas.frame(area, &title[..if area.width < 64 { 1 } else { 3 }], false);
+    let mut title = vec![(Tone::Title, "Timeline".to_owned())];
+    if let Some(Sample::Value(micros)) = cluster.local_reads.last().filter(|_| area.width >= 64) {
+        let text = format!("  linearizable reads; a local one takes {}", latency(micros));
+        title.push((Tone::Dim, text));
+    }
+    let inner = canvas.frame(area, &title, false);
     let plot = Rect { x: inner.x + NAME, width: inner.width - NAME - VALUE, ..inner };
     let name = |canvas: &mut Canvas<'_>, y: u16, name: &str, (tone, value): Piece| {
         canvas.put(inner.x + 1, y, NAME - 1, name, Tone::Text);

@@ -13,6 +13,7 @@ use health::rules::QUOTA_HIGH;
 use operations::certificates::urgent;
 
 use operations::cluster::EndpointState;
+use protocol::{NodeState, NodeView};
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
@@ -202,7 +203,13 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
         found.push((Tone::Accent, operation.to_string()));
     }
     if let Some(progress) = &shared.load {
-        found.push((Tone::Accent, format!("load (b stops it) · {progress}")));
+        // Each client of the load stays with its member.
+        let is_down = |node: &&NodeView| node.state != NodeState::Running;
+        let why = match cluster.nodes().iter().find(is_down) {
+            Some(node) if cluster.has_quorum() => format!(" (calls to {} fail)", node.name),
+            _ => String::new(),
+        };
+        found.push((Tone::Accent, format!("load: {progress}{why} · press b to stop it")));
     }
     found
 }

@@ -49,7 +49,7 @@ fn left_cell(row: &LeaseRow) -> (Tone, String) {
     let Some(left_s) = row.left_s else { return (Tone::Dim, "?".to_owned()) };
     let share = left_s as f64 / row.granted_s.unwrap_or(1).max(1) as f64;
     let filled = (share.clamp(0.0, 1.0) * BAR_COLUMNS as f64).ceil() as usize;
-    let bar = "█".repeat(filled) + &"·".repeat(BAR_COLUMNS - filled);
+    let bar = "■".repeat(filled) + &"·".repeat(BAR_COLUMNS - filled);
     // Clients renew when a third of the time has passed.
     let tone = if share < 0.25 { Tone::Warn } else { Tone::Text };
     (tone, format!("{} {bar}", text::duration(left_s as u64)))

@@ -18,6 +18,8 @@ const STEPS_LEAST: usize = 3;
 const DETAILS_LEAST: usize = 10;
 /// The narrowest column in which the text of a step is wrapped.
 const WRAPPED_LEAST: usize = 24;
+/// The indent of a text below the name of its step.
+const BELOW: usize = 8;
 
 pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     let body = layout::frame(shared.size).body;
@@ -49,12 +51,10 @@ pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     }
     y += (spaced(facts_height) - facts_height) as u16;
     let spare = usize::from(inner.bottom().saturating_sub(y)).saturating_sub(details.len() + 1);
-    let whole = step_lines(open, shared, Some(width));
-    let lines = if whole.iter().map(Vec::len).sum::<usize>() <= spare {
-        whole
-    } else {
-        step_lines(open, shared, None)
-    };
+    let fits = |lines: &Vec<Vec<_>>| lines.iter().map(Vec::len).sum::<usize>() <= spare;
+    let whole = [Shape::Beside(width), Shape::Below(width)].map(|it| step_lines(open, shared, it));
+    let lines =
+        whole.into_iter().find(fits).unwrap_or_else(|| step_lines(open, shared, Shape::Cut));
     let first = open.list.first_visible(rows.len(), steps);
     for (index, lines) in lines.iter().enumerate().skip(first).take(steps) {
         for pieces in lines.iter().take(usize::from(inner.bottom().saturating_sub(y))) {
@@ -76,20 +76,37 @@ pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     }
 }
 
-/// The lines of each step: its text wrapped to a width, or else one line.
-fn step_lines(open: &OpenPlan, shared: &Shared, width: Option<usize>) -> Vec<Vec<Vec<Piece>>> {
+/// Where the text of a step stands: wrapped to a width beside its name or below it, or cut.
+#[derive(Clone, Copy)]
+enum Shape {
+    Beside(usize),
+    Below(usize),
+    Cut,
+}
+
+/// The lines of each step.
+fn step_lines(open: &OpenPlan, shared: &Shared, shape: Shape) -> Vec<Vec<Vec<Piece>>> {
     let rows = &open.runner.rows;
     let names: Vec<String> = rows.iter().map(|row| row.step.title(&shared.situation())).collect();
     let widest = names.iter().map(|name| name.width()).max().unwrap_or(0);
     let lines = |(index, row): (usize, &Row)| {
         let name = format!("{:>2}  {:<widest$}  ", index + 1, names[index]);
-        let indent = 2 + name.width();
+        let beside = 2 + name.width();
         let (tone, glyph, result) = state(row, shared);
-        let mut parts = match width.map(|width| width.saturating_sub(indent)) {
-            Some(room @ WRAPPED_LEAST..) => text::wrap(&result, room),
-            _ => vec![result],
-        }
-        .into_iter();
+        let (indent, parts) = match shape {
+            Shape::Beside(width) | Shape::Below(width) if beside + result.width() <= width => {
+                (beside, vec![result])
+            }
+            Shape::Beside(width) if width >= beside + WRAPPED_LEAST => {
+                (beside, text::wrap(&result, width - beside))
+            }
+            Shape::Beside(width) | Shape::Below(width) => {
+                let parts = text::wrap(&result, width.saturating_sub(BELOW).max(1));
+                (BELOW, [vec![String::new()], parts].concat())
+            }
+            Shape::Cut => (beside, vec![result]),
+        };
+        let mut parts = parts.into_iter();
         let first = vec![
             (tone, format!(" {glyph}")),
             (Tone::Text, name),

@@ -31,12 +31,12 @@ impl SpaceLine {
         (tone, if self.history == History::Estimated { format!("~{text}") } else { text })
     }
 
-    /// `█` for present versions, `▒` for history.
+    /// `■` for present versions, `□` for history. Full blocks would look empty on a reversed row.
     fn bar(&self) -> String {
         let cells =
             |bytes: u64| (bytes as f64 * BAR_WIDTH / self.whole.total().max(1) as f64).round();
         let (now, all) = (cells(self.entry.usage.bytes), cells(self.entry.usage.total()));
-        let parts = [("█", now), ("▒", all - now), ("·", BAR_WIDTH - all)];
+        let parts = [("■", now), ("□", all - now), ("·", BAR_WIDTH - all)];
         let bar: String = parts.iter().map(|(cell, count)| cell.repeat(*count as usize)).collect();
         format!("{:.1} % {bar}", self.entry.usage.percent_of(&self.whole))
     }
