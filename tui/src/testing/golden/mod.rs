@@ -3,48 +3,41 @@
 //! A file has the text of the frame and below it a map with one letter for the tone of each cell.
 //! `UPDATE_GOLDENS=1` writes the files again; check the differences before committing them.
 
+mod drills;
+mod keys;
+
 use crate::app::runtime::plain_text;
 use crate::app::{draw as draw_frame, draw_opening};
 use crate::cluster::shared::SnapshotFile;
-use crate::messages::change_feed::FeedUpdate;
 use crate::messages::clusters::Place;
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Change, Child, Msg, Reply, RequestId, ScanProgress};
+use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::messages::snapshot::{SaveProgress, SaveStep};
-use crate::messages::supervisor::SupervisorUpdate;
 use crate::screens::access::tests::{alone, team};
 use crate::screens::backup::tests::saved;
 use crate::screens::certificates::tests::expiring;
-use crate::screens::changes::tests::change;
 use crate::screens::clients::tests::traced;
 use crate::screens::cluster::tests::first_run;
 use crate::screens::compare::tests::compared;
 use crate::screens::connection::tests::{tested, typing};
 use crate::screens::deleted::tests::deleted;
-use crate::screens::drills::tests::{drilled, elsewhere};
+use crate::screens::drills::tests::drilled;
 use crate::screens::edit::tests::{deleting, stopped};
 use crate::screens::file::tests::opening as opening_file;
 use crate::screens::history::tests::shown;
 use crate::screens::home::tests::listed;
 use crate::screens::journal::tests::journal;
 use crate::screens::keys::past_tests::past;
-use crate::screens::keys::tests::{counted, totals};
 use crate::screens::links::tests::{linked, links, with_clients};
 use crate::screens::metrics::tests::measured;
 use crate::screens::plan::member_tests::with_a_dead_member;
 use crate::screens::space::tests::hot_lease;
 use crate::testing::*;
 use crate::widgets::theme::{TONES, Theme, Tone};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use client::key_range::KeyRange;
-use client::keys::KeyMeta;
 use client::members::{Alarm, Member, MemberStatus};
+use drills::{applied, drilling};
+use keys::{changing, keys_scene};
 use operations::cluster::PollResult;
-use operations::edits::KeyNow;
-use protocol::application::{ApplicationReport, ClientReport, ClientState, Counter};
-use protocol::drill::{DrillPhase, DrillProgress, DrillStep, StepState, Verdict};
-use protocol::timeline::{Cell, FaultSpan, FeedLine, LeaderSpan, Series, Timeline};
 use protocol::{LinkFault, NodeState};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
@@ -206,94 +199,6 @@ fn cluster_unreachable() {
     let mut scene = Scene::new(false, true);
     scene.report(1, Err(refused())).send(Msg::Poll(PollResult::RoundEnded));
     check("cluster-unreachable", &mut scene);
-}
-
-fn keys_scene() -> Scene {
-    let mut scene = Scene::remote(3, false);
-    scene.keys().press(&["down", "enter"]);
-    let raw = KeyMeta { key: b"/app/\xff\x01".to_vec(), ..key("", 7) };
-    let config = KeyMeta { lease: 0x77, ..key("/app/config", 1_150) };
-    let children = vec![Child::Key(config.clone()), Child::Key(raw)];
-    scene.answer(list, Ok(Reply::Listing { children, next: None, revision: 1_200 }));
-    scene.press(&["down"]);
-    let value = br#"{"replicas":3,"image":"nginx:1.27","env":["A=1","B=2"]}"#.to_vec();
-    scene.answer(get, Ok(Reply::Value { revision: 1_200, found: Some((config, value)) }));
-    let lease = scene.model.screens.keys.pane.reading_lease.expect("a lease read");
-    scene.send(Msg::Reply(lease, Ok(Reply::Lease { ttl_s: 42, granted_s: 300 })));
-    scene
-}
-
-#[test]
-fn keys_tree() {
-    let mut scene = keys_scene();
-    let generation = scene.model.screens.keys.tree.generation;
-    let changes = vec![Change { meta: key("/fresh", 1_201), deleted: false }];
-    scene.send(Msg::Changes { generation, revision: 1_201, changes });
-    counted(&mut scene, totals);
-    check("keys-tree", &mut scene);
-    check("keys-directory", scene.press(&["up"]));
-}
-
-#[test]
-fn keys_value_search() {
-    let mut scene = Scene::remote(3, true);
-    scene.keys().press(&["/"]).write("v:shop/web").press(&["enter"]);
-    let Some(Effect::Scan { generation, .. }) = scene.effects.first().cloned() else {
-        panic!("a search: {:?}", scene.effects)
-    };
-    let pod = key("/registry/pods/shop/web-7f9c", 1_150);
-    let (scanned, total) = (31_200, 412_000);
-    let matches = vec![pod.clone(), key("/registry/replicasets/shop/web-7f9c", 1_149)];
-    let progress = ScanProgress { scanned, total, matches, ..ScanProgress::default() };
-    scene.send(Msg::ScanProgress { generation, progress });
-    let stored = include_str!("../../testdata/pod.txt").trim();
-    let found = Some((pod, STANDARD.decode(stored).expect("base64")));
-    scene.answer(get, Ok(Reply::Value { revision: 1_200, found }));
-    check("keys-value-search", &mut scene);
-}
-
-#[test]
-fn keys_conflict() {
-    let mut scene = keys_scene();
-    scene.press(&["e", "down", "end", "left", "9", "ctrl-s"]);
-    let found = Some((key("/app/config", 1_300), b"theirs".to_vec()));
-    let now = KeyNow { key: b"/app/config".to_vec(), found };
-    scene.answer(write, Ok(Reply::Conflict(vec![now])));
-    check("keys-conflict", &mut scene);
-}
-
-/// Ten seconds of writes, most of them to pods.
-fn changing() -> Scene {
-    let mut scene = Scene::remote(3, false);
-    scene.press(&["3"]);
-    let ranges = vec![KeyRange { start: vec![0], end: vec![0] }];
-    scene.feed_update(FeedUpdate::Began { ranges, old_values: true });
-    for second in 0..10 {
-        let at = 812_000 + second * 10;
-        let pod = r#"{"status":{"phase":"Pending"},"revision":1}"#;
-        let running = r#"{"status":{"phase":"Running"},"revision":2}"#;
-        let web = format!("/registry/pods/shop/web-{second}");
-        scene.changed(vec![
-            change(&web, at, pod, running),
-            change("/registry/pods/shop/db", at + 1, pod, running),
-            change("/registry/leases/node/n7", at + 2, "31.1", "31.2"),
-            change("/app/config", at + 3, "", "rate: 200"),
-        ]);
-        scene.round();
-    }
-    scene.changed(vec![change("/app/config", 812_200, "rate: 200", "")]);
-    scene
-}
-
-#[test]
-fn changes() {
-    let mut scene = changing();
-    check("changes", &mut scene);
-    scene.press(&["down", "enter"]);
-    check("changes-detail", &mut scene);
-    scene.press(&["esc"]).feed_update(FeedUpdate::Compacted { from: 812_201, to: 812_300 });
-    scene.press(&["p"]).feed_update(FeedUpdate::Lost("connection refused".into()));
-    check("changes-interrupted", &mut scene);
 }
 
 #[test]
@@ -474,189 +379,6 @@ fn learn_question() {
 #[test]
 fn learn_explained() {
     check("learn-explained", &mut learnt());
-}
-
-/// A drill half a second into an outage of writes.
-fn drilling() -> Scene {
-    let mut scene = drilled();
-    scene.press(&["enter", "right", "enter"]);
-    let step = |text: &str, state, started_ms| DrillStep {
-        text: text.into(),
-        state,
-        fault: text.starts_with("kill"),
-        started_ms,
-        finished_ms: None,
-        result: String::new(),
-    };
-    let cells = |bad: Cell| [vec![Cell::Ok; 20], vec![bad; 5]].concat();
-    let series = |name: &str, bad| Series { name: name.into(), cells: cells(bad) };
-    let leader = |from_ms, node: Option<&str>, term| LeaderSpan {
-        from_ms,
-        node: node.map(str::to_owned),
-        term,
-    };
-    let progress = DrillProgress {
-        id: "kill-leader".into(),
-        title: "About kill-leader".into(),
-        cluster: "default".into(),
-        phase: DrillPhase::Steps,
-        elapsed_ms: 2_500,
-        steps: vec![
-            step("kill leader", StepState::Done, Some(2_000)),
-            step("await leader within 10s", StepState::Running, None),
-        ],
-        timeline: Timeline {
-            cell_ms: 100,
-            series: vec![
-                series("put", Cell::Unknown),
-                series("linearizable get", Cell::Refused),
-                series("serializable get n2", Cell::Ok),
-            ],
-            faults: vec![FaultSpan { from_ms: 2_000, to_ms: None, label: "kill leader".into() }],
-            leaders: vec![leader(0, Some("n1"), 3), leader(2_100, None, 3)],
-            ..Timeline::default()
-        },
-        feed: vec![FeedLine { at_ms: 2_001, text: "n1 killed on request (SIGKILL)".into() }],
-        ..DrillProgress::default()
-    };
-    scene.supervisor(SupervisorUpdate::Drill(Box::new(progress)));
-    scene
-}
-
-/// The drill's progress with a change.
-fn progressed(scene: &mut Scene, change: impl FnOnce(&mut DrillProgress)) {
-    let mut progress = scene.model.shared.drills.progress.clone().expect("a drill runs");
-    change(&mut progress);
-    scene.supervisor(SupervisorUpdate::Drill(Box::new(progress)));
-}
-
-#[test]
-fn drills_catalogue() {
-    check("drills-catalogue", &mut drilled());
-}
-
-#[test]
-fn drill_preflight() {
-    let mut scene = drilled();
-    scene.press(&["enter"]);
-    check("drill-preflight", &mut scene);
-}
-
-#[test]
-fn drill_elsewhere() {
-    let mut scene = drilled();
-    scene.supervisor(SupervisorUpdate::Drills(vec![elsewhere()]));
-    check("drill-elsewhere", &mut scene);
-    scene.press(&["enter"]);
-    check("drill-elsewhere-preflight", &mut scene);
-}
-
-#[test]
-fn drill_running_elsewhere() {
-    let mut scene = drilling();
-    progressed(&mut scene, |it| {
-        it.cluster = "drill-kill-leader-1a2b3c4d".into();
-        it.own_cluster = true;
-    });
-    check("drill-running-elsewhere", &mut scene);
-}
-
-#[test]
-fn drill_running() {
-    check("drill-running", &mut drilling());
-}
-
-/// Two clients that both believe to hold the lock.
-fn applied() -> Scene {
-    let mut scene = drilling();
-    let client = |name: &str, state, active, text: &str| ClientReport {
-        name: name.into(),
-        state,
-        active,
-        text: text.into(),
-    };
-    let fact = |name: &str, count| Counter { name: name.into(), count, most: None };
-    let application = ApplicationReport {
-        application: "fenced-lock".into(),
-        clients: vec![
-            client("a", ClientState::Paused, true, "has the lock, token 57"),
-            client("b", ClientState::Running, true, "has the lock, token 61"),
-            client("c", ClientState::Crashed, false, ""),
-        ],
-        outside: Some("resource: 12, by b with token 61; refuses tokens below 61".into()),
-        facts: vec![
-            fact("holders", 2),
-            fact("writes", 12),
-            fact("stale-writes", 0),
-            fact("refused-writes", 0),
-            fact("lost-updates", 0),
-        ],
-        ..ApplicationReport::default()
-    };
-    progressed(&mut scene, |it| it.application = Some(application));
-    scene
-}
-
-/// The outage of a drill is over. The documentation shows this one.
-#[test]
-fn drill_recovered() {
-    let mut scene = drilling();
-    let step = |text: &str, started_ms, result: &str| DrillStep {
-        text: text.into(),
-        state: StepState::Done,
-        fault: text.starts_with("kill"),
-        started_ms: Some(started_ms),
-        finished_ms: None,
-        result: result.into(),
-    };
-    let series = |name: &str, outage| Series {
-        name: name.into(),
-        cells: [vec![Cell::Ok; 20], vec![outage; 14], vec![Cell::Ok; 21]].concat(),
-    };
-    progressed(&mut scene, |it| {
-        it.title = "Kill the leader".into();
-        it.elapsed_ms = 5_500;
-        it.steps = vec![
-            step("kill leader", 2_000, "n1 is killed (it was the leader)"),
-            step("await leader other than n1 within 10s", 2_010, "n2 leads term 4"),
-            step("await put works within 5s", 3_420, "answered by n2, n3"),
-            step("start n1", 4_500, "n1 is ready"),
-        ];
-        it.timeline.series = vec![
-            series("put", Cell::Unknown),
-            series("linearizable get", Cell::Refused),
-            series("serializable get n2", Cell::Ok),
-        ];
-        it.timeline.faults[0].to_ms = Some(4_500);
-        let leads = LeaderSpan { from_ms: 3_400, node: Some("n2".into()), term: 4 };
-        it.timeline.leaders.push(leads);
-    });
-    check("drill-recovered", &mut scene);
-}
-
-#[test]
-fn drill_application() {
-    check("drill-application", &mut applied());
-}
-
-#[test]
-fn drill_report() {
-    let mut scene = drilling();
-    let done = DrillStep {
-        text: "wait 1s".into(),
-        state: StepState::Done,
-        fault: false,
-        started_ms: Some(2_000),
-        finished_ms: None,
-        result: String::new(),
-    };
-    progressed(&mut scene, |it| it.steps = vec![done; 20]);
-    let text = "# PASS: About kill-leader\n\n| what | expected |\n|--|--|\n| put | an outage |\n";
-    let report = drill_ended("kill-leader", Verdict::Pass, "all expectations hold", text);
-    scene.supervisor(report);
-    check("drill-verdict", &mut scene);
-    scene.press(&["enter"]);
-    check("drill-report", &mut scene);
 }
 
 #[test]
