@@ -84,6 +84,20 @@ pub struct Http {
     pub streams_max: u32,
 }
 
+impl Http {
+    /// Serves every origin and host, sends no pings and takes any number of them.
+    pub const UNRESTRICTED: Self = Self {
+        cors: Vec::new(),
+        host_whitelist: Vec::new(),
+        profiles: false,
+        print_authority: false,
+        ping_interval_min: Duration::ZERO,
+        ping_interval: Duration::ZERO,
+        ping_timeout: Duration::ZERO,
+        streams_max: u32::MAX,
+    };
+}
+
 /// How a member without data finds or creates its cluster.
 #[derive(Clone, Debug)]
 pub struct Bootstrap {

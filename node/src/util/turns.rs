@@ -32,6 +32,7 @@ const CPU_TIME_AGE: Duration = Duration::from_millis(25);
 
 thread_local! {
     static TIMES: OnceCell<Arc<PollTimes>> = const { OnceCell::new() };
+    static LENGTH: Cell<Duration> = const { Cell::new(TURN) };
     static STEPS: Cell<u32> = const { Cell::new(0) };
     static BEGAN: Cell<Option<Instant>> = const { Cell::new(None) };
     static WORK: Cell<&'static str> = const { Cell::new("") };
@@ -41,6 +42,11 @@ thread_local! {
 /// Enables the measurement of polls on the current thread.
 pub fn measure(times: Arc<PollTimes>) {
     TIMES.with(|known| _ = known.set(times));
+}
+
+/// Changes the length of the turns on the current thread.
+pub fn set_length(length: Duration) {
+    LENGTH.set(length);
 }
 
 /// Starts a task whose polls are measured; `task` names it in the log.
@@ -113,7 +119,7 @@ pub fn is_over() -> bool {
     }
     let now = Instant::now();
     match BEGAN.get() {
-        Some(began) => now.duration_since(began) >= TURN,
+        Some(began) => now.duration_since(began) >= LENGTH.get(),
         None => {
             BEGAN.set(Some(now));
             false

@@ -3,15 +3,16 @@
 //! Invariant: if the connection to the member breaks, so does the client's. It never gets an error
 //! of the proxy's own.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
+use bytes::Bytes;
 use futures::FutureExt as _;
 use http::{HeaderValue, Request, Response, Version, header};
-use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use node::api::authority::AuthorityRepair;
@@ -26,19 +27,24 @@ use proxy::grpc::link::{Link, LinkError, Pings, Windows};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, watch};
 use tonic::body::Body;
-use tower::Service as _;
 
 use crate::hub::Hub;
 use crate::proxies::Members;
+use crate::relayed::Source;
 use crate::{exchange, process};
 
 const HTTP2_PREFACE: &[u8] = b"PRI ";
+const KV: &str = "/etcdserverpb.KV/";
 const OPENING_MAX_US: u64 = 500_000;
 const CONNECT: Duration = Duration::from_secs(5);
-/// A stream that its client does not read holds this much at most, and 64 of them stop the others.
+/// A stream that is not read holds this much at most, and 64 of them stop the others.
 const WINDOWS: Windows = Windows { connection: 16 << 20, stream: 256 << 10 };
+/// No more of an answer is read while this much of it waits for the client.
+const UNSENT_MAX: usize = 16 << 10;
 const NO_PINGS: Pings =
     Pings { interval: Duration::ZERO, timeout: Duration::ZERO, while_idle: false };
+
+type Answered = Result<Response<Source>, LinkError>;
 
 /// The proxy of one member.
 #[derive(Clone)]
@@ -52,6 +58,22 @@ pub struct Door {
     pub members: Members,
     /// Whether the member is paused. It is closed when the member has ended.
     pub paused: watch::Receiver<bool>,
+    /// For each client, the connection that carries its reads and writes.
+    pub common: Arc<Mutex<BTreeMap<String, Weak<Link>>>>,
+}
+
+impl Door {
+    /// The reads and writes of all connections of a client share one connection to the member, which
+    /// saves system calls on both sides. They are short, so none waits long for another.
+    fn common_link(&self, client: &str, own: &Link) -> Arc<Link> {
+        let mut links = self.common.lock();
+        links.retain(|_, link| link.upgrade().is_some_and(|link| !link.is_closed()));
+        links.get(client).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let link = Arc::new(own.clone());
+            links.insert(client.to_owned(), Arc::downgrade(&link));
+            link
+        })
+    }
 }
 
 /// The connections of a client to the proxy, and from there to the member.
@@ -61,6 +83,7 @@ pub struct Line {
     /// When it was accepted, until the first call.
     accepted_us: AtomicU64,
     grpc: Option<Link>,
+    common: Option<Arc<Link>>,
     /// The last connection for HTTP/1.1, which may be busy.
     pages: Mutex<Option<http1::SendRequest<Body>>>,
     broken: watch::Sender<bool>,
@@ -104,7 +127,8 @@ async fn serve_until_broken(door: Door, connection: Connection) -> Option<()> {
     });
     let (accepted_us, pages) = (AtomicU64::new(accepted_us), Mutex::default());
     let (broken, stopping) = (watch::Sender::new(false), Notify::new());
-    let line = Arc::new(Line { door, client, accepted_us, grpc, pages, broken, stopping });
+    let common = grpc.as_ref().map(|own| door.common_link(&client, own));
+    let line = Arc::new(Line { door, client, accepted_us, grpc, common, pages, broken, stopping });
     let _counted = Counted(line.clone());
     let (stream, carried): (Box<dyn ByteStream>, _) = match &hub.links {
         Some(links) => {
@@ -146,23 +170,18 @@ async fn answer_calls(
     stream: Box<dyn ByteStream>,
     stopping: futures::future::BoxFuture<'static, ()>,
 ) {
-    let rules = config::Http {
-        cors: Vec::new(),
-        host_whitelist: Vec::new(),
-        profiles: false,
-        print_authority: false,
-        ping_interval_min: Duration::ZERO,
-        ping_interval: Duration::ZERO,
-        ping_timeout: Duration::ZERO,
-        streams_max: u32::MAX,
-    };
     let mut paused = line.door.paused.clone();
     let (stream, cork) = cork(stream);
     let handler = Box::new(move |request| exchange::answer(line.clone(), request));
     let calls = ConnectionExecutor::default();
     let stream = Box::new(AuthorityRepair::new(stream));
-    let served =
-        http_server::serve(builder(&rules, calls.clone()), stream, handler, Some(stopping));
+    let mut settings = builder(&config::Http::UNRESTRICTED, calls.clone());
+    settings
+        .http2()
+        .initial_connection_window_size(WINDOWS.connection)
+        .initial_stream_window_size(WINDOWS.stream)
+        .max_send_buf_size(UNSENT_MAX);
+    let served = http_server::serve(settings, stream, handler, Some(stopping));
     let mut served = std::pin::pin!(calls.run(cork.around(served)));
     while paused.wait_for(|is_paused| !is_paused).await.is_ok() {
         tokio::select! {
@@ -192,26 +211,25 @@ impl Line {
     }
 
     /// Sends a request to the member.
-    pub async fn send(
-        &self,
-        request: Request<Body>,
-        is_grpc: bool,
-    ) -> Result<Response<Incoming>, LinkError> {
-        let Some(mut link) = self.grpc.clone().filter(|_| is_grpc) else {
+    pub async fn send<B>(&self, request: Request<B>, is_grpc: bool) -> Answered
+    where
+        B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
+        B::Error: Into<tower::BoxError>,
+    {
+        let Some(link) = self.grpc.as_ref().filter(|_| is_grpc) else {
             // Boxed, because the future of every call would be as large as this one.
-            return Box::pin(self.send_plain(request)).await;
+            return Box::pin(self.send_plain(request.map(Body::new))).await;
         };
-        let sent = link.call(request).await;
+        let is_short = request.uri().path().strip_prefix(KV).is_some_and(|it| it != "RangeStream");
+        let common = self.common.as_deref().filter(|it| is_short && !it.is_closed());
+        let sent = common.unwrap_or(link).send(request).await;
         if let Err(LinkError::NotSent(_)) = sent {
             self.stopping.notify_one();
         }
-        sent
+        Ok(sent?.map(Source::Member))
     }
 
-    async fn send_plain(
-        &self,
-        mut request: Request<Body>,
-    ) -> Result<Response<Incoming>, LinkError> {
+    async fn send_plain(&self, mut request: Request<Body>) -> Answered {
         let ended = |error: &dyn std::error::Error| LinkError::Ended(error.to_string());
         let host = request.uri().authority().and_then(|it| HeaderValue::from_str(it.as_str()).ok());
         if let Some(host) = host {
@@ -235,6 +253,6 @@ impl Line {
         };
         let answer = sender.send_request(request).await.map_err(|it| ended(&it));
         *self.pages.lock() = Some(sender);
-        answer
+        Ok(answer?.map(Source::Http))
     }
 }

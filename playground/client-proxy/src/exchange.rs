@@ -2,6 +2,7 @@
 //!
 //! Invariant: a call is recorded once, however it ends.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -55,11 +56,11 @@ pub fn answer(
     if request.headers().contains_key(header::UPGRADE) {
         exchange.dialect = Dialect::Other;
         let upgrade = hyper::upgrade::on(&mut request);
-        return Box::pin(exchange.unary(request, Some(upgrade)));
+        return Box::pin(async move { exchange.unary(request, Some(upgrade)).await });
     }
     match exchange.call.method.as_str() {
         "Watch" | "LeaseKeepAlive" => Box::pin(streams::forward(exchange, request)),
-        _ => Box::pin(exchange.unary(request, None)),
+        _ => Box::pin(async move { exchange.unary(request, None).await }),
     }
 }
 
@@ -105,6 +106,7 @@ impl Exchange {
         let flag =
             request.headers().get(if gateway { "grpc-metadata-hasleader" } else { "hasleader" });
         let call = Call {
+            keys: Vec::with_capacity(1),
             client: line.client.clone(),
             member: line.door.member.clone(),
             require_leader: flag.is_some_and(|value| value == "true"),
@@ -131,9 +133,7 @@ impl Exchange {
     pub async fn unanswered(&mut self, error: LinkError) -> Response<Body> {
         match error {
             LinkError::NotSent(_) => self.refuse(node::rpc_errors::stopped()),
-            LinkError::Cancelled(_) => {
-                self.refuse(Status::deadline_exceeded("context deadline exceeded"))
-            }
+            LinkError::Cancelled(_) => self.refuse(relayed::timed_out()),
             LinkError::Ended(_) => {
                 self.record(Some(&relayed::broken()));
                 self.line.break_off();
@@ -144,7 +144,7 @@ impl Exchange {
 
     /// Forwards a call with one request. Of a stream of answers the first is recorded.
     async fn unary(
-        mut self,
+        &mut self,
         request: Request<Incoming>,
         upgrade: Option<OnUpgrade>,
     ) -> Response<Body> {
@@ -152,7 +152,7 @@ impl Exchange {
         let hub = &line.door.hub;
         let mut request = request.map(|body| Relayed::request(body, dialect.framing(false), &line));
         let mut asked = Asked::default();
-        if let Part::Piece(piece) = request.body_mut().first().await {
+        if let Part::Piece(piece) = poll_fn(|it| request.body_mut().poll_first(it)).await {
             if let Piece::Message(message) = &piece
                 && let Some(message) = dialect.request(message)
             {
@@ -164,11 +164,10 @@ impl Exchange {
         if let Some(status) = refusal {
             return self.refuse(status);
         }
-        let mut answer =
-            match line.send(request.map(Body::new), matches!(dialect, Dialect::Grpc)).await {
-                Ok(answer) => answer,
-                Err(error) => return self.unanswered(error).await,
-            };
+        let mut answer = match line.send(request, matches!(dialect, Dialect::Grpc)).await {
+            Ok(answer) => answer,
+            Err(error) => return self.unanswered(error).await,
+        };
         if let Some(upgrade) =
             upgrade.filter(|_| answer.status() == StatusCode::SWITCHING_PROTOCOLS)
         {
@@ -196,7 +195,7 @@ impl Exchange {
 
     /// The first message of an answer, or its error.
     async fn read(&mut self, answer: &mut Response<Relayed>) -> Option<Result<Bytes, Status>> {
-        match answer.body_mut().first().await {
+        match poll_fn(|it| answer.body_mut().poll_first(it)).await {
             Part::Piece(piece) => {
                 let outcome = match &piece {
                     Piece::Message(message) => self.dialect.answer(message),

@@ -1,7 +1,7 @@
 //! The proxy between applications and the client port of a member. It records their calls, and
 //! injects faults into them. It understands gRPC and the JSON gateway.
 //!
-//! A connection of a client has its own connection to one member, and ends with it. The proxy never
+//! A connection of a client is bound to one member, and ends with the connection to it. The proxy never
 //! repeats a call and never chooses another member: that is the client's job, which is under test.
 //!
 //! # Invariants

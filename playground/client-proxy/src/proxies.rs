@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use client::User;
 use link_proxies::ClientLinks;
@@ -10,6 +11,7 @@ use node::net::accept::{self, AcceptOptions};
 use node::net::tls::Tls;
 use node::net::{Dialer, SocketOptions, TlsOptions, bind};
 use node::rpc_methods::METHODS;
+use node::util::turns;
 use parking_lot::Mutex;
 use playground::PlaygroundError;
 use playground::certificates::Certificates;
@@ -27,6 +29,8 @@ use crate::streams::Watching;
 
 /// Connections of all clients together. Further ones wait.
 const CONNECTIONS_MAX: usize = 4096;
+/// Longer than a member's, so that the calls that arrive together leave in one write.
+const TURN: Duration = Duration::from_millis(2);
 
 /// How the proxies connect to the members.
 #[derive(Clone)]
@@ -82,7 +86,11 @@ impl Proxies {
         let (handle, (end, ended)) = (runtime.handle().clone(), oneshot::channel::<()>());
         let thread = std::thread::Builder::new().name("clients".to_owned());
         // The sender is used for nothing but its end.
-        thread.spawn(move || drop(runtime.block_on(ended))).map_err(refused)?;
+        let run = move || {
+            turns::set_length(TURN);
+            drop(runtime.block_on(ended));
+        };
+        thread.spawn(run).map_err(refused)?;
         // Each connection needs up to three files.
         let most = (accept::connection_limit().available_permits() / 3).min(CONNECTIONS_MAX);
         let accepting =
@@ -145,7 +153,8 @@ impl ClientProxies for Proxies {
             hub.detours.lock().push((url.clone(), listen.to_owned()));
         }
         self.doors.lock().insert(member.clone(), pause);
-        let door = Door { hub, member, address, url, members, paused: paused.clone() };
+        let common = Arc::default();
+        let door = Door { hub, member, address, url, members, paused: paused.clone(), common };
         self.runtime.spawn(async move {
             let serve = move |connection| connection::serve(door.clone(), connection);
             tokio::select! {

@@ -2,7 +2,6 @@
 //!
 //! Invariant: more is read only when the receiver asks for more, so a slow one slows the sender.
 
-use proxy::grpc::link::is_reset;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -11,6 +10,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body, Frame};
 use hyper::body::Incoming;
+use proxy::grpc::link::{Answer, LinkError};
 use tonic::Status;
 
 use crate::connection::Line;
@@ -24,11 +24,24 @@ pub enum Part {
     Broken,
 }
 
+enum End {
+    /// With the trailers, until they are passed on.
+    Whole(Option<HeaderMap>),
+    Broken,
+}
+
+/// Where a body comes from.
+pub enum Source {
+    /// A client, or a member in HTTP/1.1.
+    Http(Incoming),
+    /// A member in gRPC.
+    Member(Answer),
+}
+
 pub struct Relayed {
-    body: Incoming,
+    body: Source,
     splitter: Splitter,
-    /// `Some` when the body has ended.
-    trailers: Option<Option<HeaderMap>>,
+    end: Option<End>,
     /// What was read ahead, and is passed on first.
     pub ahead: Option<Bytes>,
     /// Set for an answer: if it breaks, so does the connection of the client.
@@ -37,13 +50,17 @@ pub struct Relayed {
 
 impl Relayed {
     pub fn request(body: Incoming, framing: Framing, line: &Line) -> Self {
-        let splitter = Splitter::new(framing, line.door.hub.places.clone());
-        let trailers = body.is_end_stream().then_some(None);
-        Self { body, splitter, trailers, ahead: None, line: None }
+        Self::new(Source::Http(body), framing, line)
     }
 
-    pub fn answer(body: Incoming, framing: Framing, line: &Arc<Line>) -> Self {
-        Self { line: Some(line.clone()), ..Self::request(body, framing, line) }
+    pub fn answer(body: Source, framing: Framing, line: &Arc<Line>) -> Self {
+        Self { line: Some(line.clone()), ..Self::new(body, framing, line) }
+    }
+
+    fn new(body: Source, framing: Framing, line: &Line) -> Self {
+        let splitter = Splitter::new(framing, line.door.hub.places.clone());
+        let end = body.has_ended().then_some(End::Whole(None));
+        Self { body, splitter, end, ahead: None, line: None }
     }
 
     pub fn poll_part(&mut self, context: &mut Context<'_>) -> Poll<Part> {
@@ -51,40 +68,45 @@ impl Relayed {
             if let Some(piece) = self.splitter.next() {
                 return Poll::Ready(Part::Piece(piece));
             }
-            if let Some(trailers) = &mut self.trailers {
-                return Poll::Ready(Part::End(trailers.take()));
-            }
-            match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-                Some(Ok(frame)) => match frame.into_data() {
-                    Ok(data) => {
-                        self.splitter.push(&data);
-                        self.trailers = self.body.is_end_stream().then_some(None);
-                    }
-                    Err(frame) => self.trailers = Some(frame.into_trailers().ok()),
-                },
-                None => self.trailers = Some(None),
-                Some(Err(error)) => match reset_by_member(error).filter(|_| self.line.is_some()) {
-                    Some(trailers) => self.trailers = Some(Some(trailers)),
-                    None => return Poll::Ready(Part::Broken),
-                },
-            }
-            if self.trailers.is_some() {
-                self.splitter.end();
+            match &mut self.end {
+                Some(End::Whole(trailers)) => return Poll::Ready(Part::End(trailers.take())),
+                Some(End::Broken) => return Poll::Ready(Part::Broken),
+                None => ready!(self.poll_more(context)),
             }
         }
     }
 
+    fn poll_more(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        self.end = match ready!(self.body.poll_frame(context)).map(|it| it.map(Frame::into_data)) {
+            Some(Ok(Ok(data))) => {
+                self.splitter.push(&data);
+                self.body.has_ended().then_some(End::Whole(None))
+            }
+            Some(Ok(Err(frame))) => Some(End::Whole(frame.into_trailers().ok())),
+            Some(Err(())) => Some(End::Broken),
+            None => Some(End::Whole(None)),
+        };
+        if let Some(End::Whole(_)) = self.end {
+            self.splitter.end();
+        }
+        Poll::Ready(())
+    }
+
     /// Reads the first part. A piece is kept, so that it is passed on.
-    pub async fn first(&mut self) -> Part {
-        let part = std::future::poll_fn(|context| self.poll_part(context)).await;
+    pub fn poll_first(&mut self, context: &mut Context<'_>) -> Poll<Part> {
+        let part = ready!(self.poll_part(context));
         match &part {
             Part::Piece(Piece::Message(bytes) | Piece::Unread(bytes)) => {
                 self.ahead = Some(bytes.clone());
             }
-            Part::End(trailers) => self.trailers = Some(trailers.clone()),
+            Part::End(trailers) => self.end = Some(End::Whole(trailers.clone())),
             Part::Broken => {}
         }
-        part
+        // The end of a request is usually there already, and then leaves with the message.
+        if self.line.is_none() && self.end.is_none() && self.splitter.is_empty() {
+            let _ = self.poll_more(context);
+        }
+        Poll::Ready(part)
     }
 
     /// The frame that passes a part on.
@@ -101,10 +123,34 @@ impl Relayed {
     }
 }
 
-/// The trailers for a stream that the member has reset, as it does when a deadline has passed.
-fn reset_by_member(error: hyper::Error) -> Option<HeaderMap> {
-    let mut trailers = is_reset(&error).then(HeaderMap::new)?;
-    Status::from_error(error.into()).add_header(&mut trailers).ok().map(|()| trailers)
+impl Source {
+    fn has_ended(&self) -> bool {
+        match self {
+            Self::Http(body) => body.is_end_stream(),
+            Self::Member(body) => body.is_end_stream(),
+        }
+    }
+
+    /// An error means that the sender has gone.
+    fn poll_frame(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, ()>>> {
+        let body = match self {
+            Self::Http(body) => return Pin::new(body).poll_frame(context).map_err(drop),
+            Self::Member(body) => body,
+        };
+        Poll::Ready(match ready!(Pin::new(body).poll_frame(context)) {
+            Some(Err(LinkError::Cancelled(_))) => {
+                let mut trailers = HeaderMap::new();
+                let added = timed_out().add_header(&mut trailers);
+                Some(added.map(|()| Frame::trailers(trailers)).map_err(drop))
+            }
+            frame => frame.map(|frame| frame.map_err(drop)),
+        })
+    }
+}
+
+/// The error for a call that the member has reset, as it does when the deadline has passed.
+pub fn timed_out() -> Status {
+    Status::deadline_exceeded("context deadline exceeded")
 }
 
 /// What is recorded for a call whose connection has ended, or that its client has cancelled.
@@ -133,6 +179,8 @@ impl Body for Relayed {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.ahead.is_none() && self.splitter.is_empty() && matches!(self.trailers, Some(None))
+        self.ahead.is_none()
+            && self.splitter.is_empty()
+            && matches!(self.end, Some(End::Whole(None)))
     }
 }

@@ -68,7 +68,7 @@ pub async fn forward(mut exchange: Exchange, request: Request<Incoming>) -> Resp
         hub: hub.clone(),
         is_watch,
     };
-    let request = request.map(|body| Body::new(body.map_frame(move |frame| requests.read(frame))));
+    let request = request.map(|body| body.map_frame(move |frame| requests.read(frame)));
     let answer = match line.send(request, matches!(dialect, Dialect::Grpc)).await {
         Ok(answer) => answer,
         Err(error) => return exchange.unanswered(error).await,
