@@ -177,9 +177,15 @@ pub struct EtcdFlags {
 /// The groups of `--help`, each with its most used commands first.
 const GROUPS: &[(&str, &[&str])] = &[
     (
-        "Clusters",
+        "Local clusters",
         &["up", "ps", "attach", "env", "logs", "ls", "down", "backup", "restore", "login"],
     ),
+    ("Any etcd", &["connect", "context", "open", "doctor", "snapshot", "bench"]),
+    (
+        "Scripts, for any etcd",
+        &["check", "report", "du", "free-space", "export", "import", "diff", "put-back", "undo"],
+    ),
+    ("Plans", &["rolling-restart", "upgrade", "recover"]),
     (
         "Nodes",
         &[
@@ -188,14 +194,8 @@ const GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     ("Tests of your application", &["run", "wait", "clients", "trace", "client"]),
-    ("Plans", &["rolling-restart", "upgrade", "recover"]),
     ("Faults", &["partition", "isolate", "heal", "fault", "link", "bridge"]),
     ("Drills and course", &["learn", "drill", "app"]),
-    ("Any etcd", &["connect", "context", "open", "doctor", "snapshot", "bench"]),
-    (
-        "Scripts, for any etcd",
-        &["check", "report", "du", "free-space", "export", "import", "diff", "put-back", "undo"],
-    ),
     ("Server", &["node", "gateway", "grpc-proxy"]),
     ("Shell", &["config", "completions", "man"]),
 ];
