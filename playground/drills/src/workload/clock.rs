@@ -83,8 +83,7 @@ impl Clock {
     pub fn watch(&self, pid: u32) {
         let Some(measured) = &self.0 else { return };
         if measured.lock().processes.insert(pid) {
-            let parent = stat_field(Path::new(&format!("/proc/{pid}")), 1);
-            measured.lock().processes.extend(parent.and_then(|it| it.parse::<u32>().ok()));
+            measured.lock().processes.extend(playground::process_tree::parent(pid));
         }
     }
 
@@ -160,7 +159,7 @@ fn measure(measured: &Weak<Mutex<Measured>>) {
             let (mut waited, mut has_run) = (Duration::ZERO, false);
             for path in threads.flatten().map(|thread| thread.path()) {
                 let Some(times) = ThreadTimes::read(&path) else { continue };
-                let is_held = || matches!(stat_field(&path, 0).as_deref(), Some("R" | "D"));
+                let is_held = || matches!(state(&path), Some('R' | 'D'));
                 let since = |before: &ThreadTimes| times.waited_since(*before, is_held);
                 waited = waited.max(before.get(&path).map(since).unwrap_or_default());
                 has_run |= before.get(&path).is_none_or(|before| before.ran != times.ran);
@@ -206,10 +205,10 @@ impl ThreadTimes {
     }
 }
 
-/// A field of `stat`, counted from the one after the name: 0 is the state, 1 the parent.
-fn stat_field(process: &Path, index: usize) -> Option<String> {
-    let text = fs::read_to_string(process.join("stat")).ok()?;
-    text.rsplit_once(')')?.1.split_whitespace().nth(index).map(str::to_owned)
+/// The state of a thread, which follows its name in `stat`.
+fn state(thread: &Path) -> Option<char> {
+    let text = fs::read_to_string(thread.join("stat")).ok()?;
+    text.rsplit_once(')')?.1.trim_start().chars().next()
 }
 
 #[cfg(test)]
@@ -257,6 +256,6 @@ mod tests {
         assert_eq!(times(9, 70).waited_since(times(5, 30), || true).as_nanos(), 40);
         assert_eq!(times(5, 30).waited_since(times(5, 30), || false), Duration::ZERO);
         assert!(times(5, 30).waited_since(times(5, 30), || true) >= TICK);
-        assert_eq!(stat_field(Path::new("/proc/thread-self"), 0).as_deref(), Some("R"));
+        assert_eq!(state(Path::new("/proc/thread-self")), Some('R'));
     }
 }
