@@ -17,10 +17,16 @@ fn root() -> &'static Path {
 
 /// All documents with their texts.
 fn documents() -> Vec<(PathBuf, String)> {
-    let mut paths: Vec<PathBuf> =
-        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "assets/drills/README.md"]
-            .map(PathBuf::from)
-            .into();
+    let mut paths: Vec<PathBuf> = [
+        "README.md",
+        "ARCHITECTURE.md",
+        "CONTRIBUTING.md",
+        "SECURITY.md",
+        "CHANGELOG.md",
+        "assets/drills/README.md",
+    ]
+    .map(PathBuf::from)
+    .into();
     paths.extend(pages("docs"));
     paths.extend(pages(HOW_TO));
     let read = |path: PathBuf| {

@@ -171,6 +171,13 @@ fn a_follower_that_receives_nothing_does_not_disturb_the_cluster(engine: Engine)
     let load = Load::start(&rig.cluster.endpoints(), WRITERS);
     load.wait_for(SOME);
     let (leader, deaf) = (rig.cluster.leader(), rig.cluster.follower());
+    let client = rig.client(deaf);
+    let renewal = tokio_stream::once(proto::etcdserverpb::LeaseKeepAliveRequest { id: 1 });
+    let mut request =
+        tonic::Request::new(tokio_stream::StreamExt::chain(renewal, tokio_stream::pending()));
+    request.metadata_mut().insert("hasleader", "true".parse().unwrap());
+    let mut leases = proto::etcdserverpb::lease_client::LeaseClient::new(client.channel());
+    let mut renewals = client.wait(leases.lease_keep_alive(request)).unwrap();
     rig.freeze(|from, to| from == rig.name(leader) && to == rig.name(deaf));
     eventually("a follower without a leader", || match rig.client(deaf).leader()? {
         (_, 0) => Ok(()),
@@ -178,7 +185,6 @@ fn a_follower_that_receives_nothing_does_not_disturb_the_cluster(engine: Engine)
     });
     load.wait_for(SOME);
     // A call that requires a leader is refused at once. Others wait for their deadline.
-    let client = rig.client(deaf);
     let mut request = tonic::Request::new(proto::etcdserverpb::RangeRequest {
         key: "k".into(),
         ..Default::default()
@@ -187,6 +193,13 @@ fn a_follower_that_receives_nothing_does_not_disturb_the_cluster(engine: Engine)
     let refusal =
         client.wait(proto::etcdserverpb::kv_client::KvClient::new(client.channel()).range(request));
     assert_eq!(refusal.unwrap_err().text, "etcdserver: no leader");
+    // A stream that requires one ends.
+    let end = client.wait(async {
+        let limit = Duration::from_secs(60);
+        while tokio::time::timeout(limit, renewals.message()).await.unwrap()?.is_some() {}
+        Ok(tonic::Response::new(()))
+    });
+    assert_eq!(end.unwrap_err().text, "etcdserver: no leader");
     assert!(rig.client(deaf).put("unheard", "x").is_err());
     rig.assert_intact(load);
 }
