@@ -74,6 +74,11 @@ def temporary(program: Path) -> Iterator[Lab]:
         settings = home / ".config/etcd-tui/config.toml"
         settings.parent.mkdir(parents=True)
         settings.write_text(SETTINGS)
+        # The offers to a new user would take rows from the Cluster screen.
+        (home / "state").mkdir(mode=0o700)
+        (home / "state/tried").mkdir()
+        for offer in ("sample-keys", "load", "kill-leader"):
+            (home / "state/tried" / offer).touch()
         lab = Lab(program, home, cleanup)
         cleanup.callback(lab.cli, "down --all --now --purge")
         yield lab

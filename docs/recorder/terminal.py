@@ -66,15 +66,24 @@ class Terminal:
         raise RecordingError(f"`y` does not answer {question}:\n{cells.text(self.look())}")
 
     def select(self, text: str) -> None:
-        """Moves the cursor down to the row with this text."""
-        while text not in (row := selected(self.until(re.escape(text)))):
-            self.press("Down")
-            self.wait(f"the cursor on its way to {text}", lambda screen: selected(screen) != row)
+        """Moves the cursor down to the row with this text in the leftmost pane."""
+        row = rf"(?m)^│[^│\n]*{re.escape(text)}"
+        while True:
+            screen = self.until(row)
+            at = cursor(screen)
+            if at is not None and re.match(row, cells.text(screen[at:at + 1])):
+                return
+            self.leave_row(at)
+
+    def leave_row(self, row: int | None) -> None:
+        self.press("Down")
+        self.wait("the cursor in the next row", lambda screen: cursor(screen) != row)
 
 
-def selected(screen: Screen) -> str:
-    """The text with a background, below the header and the tabs."""
-    return "".join(it for row in screen[2:] for it, style in row if style.background != cells.BACKGROUND)
+def cursor(screen: Screen) -> int | None:
+    """The first row below the header and the tabs that has a background."""
+    rows = range(2, len(screen))
+    return next((y for y in rows if any(it.background != cells.BACKGROUND for _, it in screen[y])), None)
 
 
 class Camera(Terminal):
