@@ -2,9 +2,13 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
+use std::time::Duration;
 
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use proto::etcdserverpb::{MemberListRequest, cluster_client::ClusterClient};
 use serde_json::Value;
+use tonic::client::Grpc;
+use tonic_prost::ProstCodec;
 
 use crate::support::client::Client;
 use crate::support::cluster::Cluster;
@@ -164,4 +168,24 @@ fn a_trace_keeps_the_clients_of_a_remote_cluster_behind_it() {
     let call: Value = serde_json::from_str(&first.unwrap().unwrap()).unwrap();
     assert_eq!((&call["keys"][0]["key"], call["revision"].as_i64()), (&"k".into(), revision.ok()));
     assert_eq!(members.unwrap().members[0].client_ur_ls, [url]);
+}
+
+#[test]
+fn calls_beyond_the_limit_are_refused_and_others_are_served() {
+    let machine = Machine::new();
+    machine.ok(&["up", "-d", "-n", "1", "--proxy", "--ephemeral"]);
+    let env: Value = serde_json::from_str(&machine.ok(&["env", "--json"])).unwrap();
+    let url = env["endpoints"][0].as_str().unwrap();
+    let greedy = Client::with_timeout(url, Duration::from_secs(120));
+    let never_sent = |_| async {
+        let mut grpc = Grpc::new(greedy.channel());
+        grpc.ready().await.unwrap();
+        let request = tonic::Request::new(tokio_stream::pending::<()>());
+        let path = "/etcdserverpb.KV/Put".parse().unwrap();
+        grpc.client_streaming::<_, (), (), _>(request, path, ProstCodec::default()).await
+    };
+    let mut calls: FuturesUnordered<_> = (0..=10_000).map(never_sent).collect();
+    let first = greedy.block_on(calls.next()).unwrap().unwrap_err();
+    assert_eq!(first.code(), tonic::Code::ResourceExhausted, "{first}");
+    Client::new(url).put("k", "v").unwrap();
 }

@@ -41,6 +41,9 @@ const CONNECT: Duration = Duration::from_secs(5);
 const WINDOWS: Windows = Windows { connection: 16 << 20, stream: 256 << 10 };
 /// No more of an answer is read while this much of it waits for the client.
 const UNSENT_MAX: usize = 16 << 10;
+/// Open calls of all connections together. A connection with fewer than the minimum is always served.
+const OPEN_CALLS_MAX: usize = 10_000;
+const OPEN_CALLS_MIN: usize = 4;
 const NO_PINGS: Pings =
     Pings { interval: Duration::ZERO, timeout: Duration::ZERO, while_idle: false };
 
@@ -172,8 +175,13 @@ async fn answer_calls(
 ) {
     let mut paused = line.door.paused.clone();
     let (stream, cork) = cork(stream);
-    let handler = Box::new(move |request| exchange::answer(line.clone(), request));
-    let calls = ConnectionExecutor::default();
+    let calls = ConnectionExecutor::new(line.door.hub.open_calls.clone());
+    let counted = calls.clone();
+    let handler = Box::new(move |request| {
+        let (open, open_in_all) = counted.open();
+        let has_room = open_in_all < OPEN_CALLS_MAX || open < OPEN_CALLS_MIN;
+        exchange::answer(line.clone(), request, has_room)
+    });
     let stream = Box::new(AuthorityRepair::new(stream));
     let mut settings = builder(&config::Http::UNRESTRICTED, calls.clone());
     settings

@@ -47,11 +47,16 @@ impl Drop for Exchange {
 pub fn answer(
     line: Arc<Line>,
     mut request: Request<Incoming>,
+    has_room: bool,
 ) -> BoxFuture<'static, Response<Body>> {
     let mut exchange = Exchange::new(line, &request);
-    if exchange.line.door.hub.links.is_none() && is_from_a_web_page(&request) {
-        let refusal = exchange.refuse(Status::permission_denied("this proxy serves no web pages"));
-        return Box::pin(std::future::ready(refusal));
+    let refusal = if exchange.line.door.hub.links.is_none() && is_from_a_web_page(&request) {
+        Some(Status::permission_denied("this proxy serves no web pages"))
+    } else {
+        (!has_room).then(|| Status::resource_exhausted("too many calls are open in this proxy"))
+    };
+    if let Some(status) = refusal {
+        return Box::pin(std::future::ready(exchange.refuse(status)));
     }
     if request.headers().contains_key(header::UPGRADE) {
         exchange.dialect = Dialect::Other;

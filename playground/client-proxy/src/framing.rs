@@ -14,9 +14,10 @@ use tonic::{Code, Status, body::Body};
 
 /// Larger messages pass unread.
 const MESSAGE_MAX: usize = 4 << 20;
-/// A larger message needs one of [`LARGE_MAX`] places, and passes unread if none is free.
-const SMALL_MAX: usize = 64 << 10;
-pub const LARGE_MAX: usize = 16;
+/// More of a message is held only while [`HELD_MAX`] has room. Otherwise it passes unread.
+const SMALL_MAX: usize = 16 << 10;
+/// Bytes of larger messages, on all connections together.
+pub const HELD_MAX: usize = 64 << 20;
 /// A flag for compression, and the length.
 const GRPC_PREFIX: usize = 5;
 
@@ -51,7 +52,8 @@ pub struct Splitter {
     /// Bytes of the current message that pass unread; `usize::MAX` if its length is not known.
     skipped: usize,
     has_ended: bool,
-    places: Arc<Semaphore>,
+    /// What is left of [`HELD_MAX`], and the part of it that the buffer has.
+    room: Arc<Semaphore>,
     place: Option<OwnedSemaphorePermit>,
 }
 
@@ -65,9 +67,9 @@ impl AsRef<[u8]> for Placed {
 }
 
 impl Splitter {
-    pub fn new(framing: Framing, places: Arc<Semaphore>) -> Self {
+    pub fn new(framing: Framing, room: Arc<Semaphore>) -> Self {
         let buffer = BytesMut::new();
-        Self { framing, buffer, scanned: 0, skipped: 0, has_ended: false, places, place: None }
+        Self { framing, buffer, scanned: 0, skipped: 0, has_ended: false, room, place: None }
     }
 
     pub fn push(&mut self, data: &[u8]) {
@@ -127,10 +129,17 @@ impl Splitter {
     }
 
     fn may_hold(&mut self, length: usize) -> bool {
-        if self.place.is_none() && length > SMALL_MAX && length <= MESSAGE_MAX {
-            self.place = self.places.clone().try_acquire_owned().ok();
+        let placed = self.place.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        if length > MESSAGE_MAX || self.buffer.len() <= SMALL_MAX.max(placed) {
+            return length <= MESSAGE_MAX;
         }
-        length <= SMALL_MAX || (length <= MESSAGE_MAX && self.place.is_some())
+        let more = (self.buffer.len() - placed) as u32;
+        match (self.room.clone().try_acquire_many_owned(more), &mut self.place) {
+            (Ok(more), Some(place)) => place.merge(more),
+            (Ok(more), place) => *place = Some(more),
+            (Err(_), _) => return false,
+        }
+        true
     }
 
     fn take(&mut self, length: usize) -> Bytes {
@@ -220,13 +229,13 @@ mod tests {
 
     use super::*;
 
-    fn pieces(framing: Framing, places: usize, input: &[u8], step: usize) -> Vec<Piece> {
-        let mut splitter = Splitter::new(framing, Arc::new(Semaphore::new(places)));
+    fn pieces(framing: Framing, room: usize, input: &[u8], step: usize) -> Vec<Piece> {
+        let mut splitter = Splitter::new(framing, Arc::new(Semaphore::new(room)));
         let mut pieces = Vec::new();
         for part in input.chunks(step) {
             splitter.push(part);
             pieces.extend(std::iter::from_fn(|| splitter.next()));
-            assert!(splitter.buffer.len() <= if places == 0 { SMALL_MAX } else { MESSAGE_MAX });
+            assert!(splitter.buffer.len() <= room.clamp(SMALL_MAX, MESSAGE_MAX));
         }
         splitter.end();
         pieces.extend(std::iter::from_fn(|| splitter.next()));
@@ -234,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_without_a_place_passes_unread_and_the_next_is_read() {
+    fn a_message_without_room_passes_unread_and_the_next_is_read() {
         let framed =
             |length: u32| [&[0][..], &length.to_be_bytes(), &vec![7; length as usize]].concat();
         let line = |length: u32| [vec![b'x'; length as usize + 4], vec![b'\n']].concat();
@@ -242,8 +251,8 @@ mod tests {
             [(Framing::Grpc, &framed as &dyn Fn(u32) -> _), (Framing::Lines, &line)]
         {
             let input = [message(100_000), message(1), message(5 << 20), message(2)].concat();
-            for (places, expected) in [(0, vec![6, 7]), (1, vec![100_005, 6, 7])] {
-                let read = pieces(framing, places, &input, 16_000).into_iter();
+            for (room, expected) in [(50_000, vec![6, 7]), (HELD_MAX, vec![100_005, 6, 7])] {
+                let read = pieces(framing, room, &input, 16_000).into_iter();
                 let read = read.filter(|piece| matches!(piece, Piece::Message(_)));
                 let lengths: Vec<usize> = read.map(|piece| piece.into_bytes().len()).collect();
                 assert_eq!(lengths, expected, "{framing:?}");

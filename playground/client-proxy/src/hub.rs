@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Instant, UNIX_EPOCH};
 
 use client::User;
@@ -32,8 +32,10 @@ pub struct Hub {
     pub detours: Mutex<Vec<(String, String)>>,
     /// `None` before a remote cluster.
     pub links: Option<ClientLinks>,
-    /// The places for large messages.
-    pub places: Arc<Semaphore>,
+    /// The bytes that large messages may still take.
+    pub room: Arc<Semaphore>,
+    /// The open calls of all connections.
+    pub open_calls: Arc<AtomicUsize>,
     pub salt: u32,
     started: (Instant, u64),
     numbers: AtomicU64,
@@ -50,7 +52,8 @@ impl Hub {
             disconnects: broadcast::Sender::new(64),
             detours: Mutex::default(),
             links,
-            places: Arc::new(Semaphore::new(framing::LARGE_MAX)),
+            room: Arc::new(Semaphore::new(framing::HELD_MAX)),
+            open_calls: Arc::default(),
             salt: rand::random(),
             started: (Instant::now(), unix_us),
             numbers: AtomicU64::new(1),

@@ -58,7 +58,7 @@ impl Relayed {
     }
 
     fn new(body: Source, framing: Framing, line: &Line) -> Self {
-        let splitter = Splitter::new(framing, line.door.hub.places.clone());
+        let splitter = Splitter::new(framing, line.door.hub.room.clone());
         let end = body.has_ended().then_some(End::Whole(None));
         Self { body, splitter, end, ahead: None, line: None }
     }

@@ -61,7 +61,7 @@ pub async fn forward(mut exchange: Exchange, request: Request<Incoming>) -> Resp
     let watches = WatchStream::new(exchange.call.clone());
     let shared = Arc::new(Mutex::new(Watching { watches, ..Watching::default() }));
     let mut requests = Requests {
-        splitter: Splitter::new(Framing::Grpc, hub.places.clone()),
+        splitter: Splitter::new(Framing::Grpc, hub.room.clone()),
         objects: Some(Objects::default()),
         dialect: dialect.clone(),
         shared: shared.clone(),
