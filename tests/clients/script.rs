@@ -24,7 +24,7 @@ impl Client {
             Client::Python("etcd3") => "tools/clients/python-etcd3",
             Client::Python(_) => "tools/clients/python-others",
             Client::Node => "tools/clients/node",
-            Client::Rust => "debug/check-etcd-client",
+            Client::Rust => "debug/examples/check-etcd-client",
         })
     }
 
