@@ -74,7 +74,7 @@ def browse(lab: Lab) -> Pictures:
         ui.select("config/")
         ui.press("Right")
         ui.select("checkout")
-        all_read = r"(?s)\A(?!.*… ││)"
+        all_read = r"(?s)\A(?!.*…)"
         yield "keys", still(ui.until("shop/checkout:2.9.0", r"shard-\\xff", "● healthy", all_read))
         ui.press("H")
         yield "history", still(ui.until("created", r'\+ +"replicas": 6'))
