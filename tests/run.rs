@@ -132,6 +132,20 @@ fn nothing_outlives_a_killed_run() {
 }
 
 #[test]
+fn a_killed_run_whose_directory_was_deleted_ends() {
+    let machine = Machine::new();
+    let (mut child, _) = begin(&machine, "echo; exec sleep 600");
+    let pids = processes(&machine);
+    // Moved, because the nodes go on writing.
+    let elsewhere = tempfile::tempdir_in(machine.home.path().parent().unwrap()).unwrap();
+    let name = clusters(&machine).remove(0);
+    std::fs::rename(machine.directory(&name), elsewhere.path().join("gone")).unwrap();
+    kill(child.id().into());
+    await_nothing_left(&machine, &pids);
+    child.wait().unwrap();
+}
+
+#[test]
 fn the_temporary_cluster_of_a_killed_drill_ends() {
     let machine = Machine::new();
     let mut drill = machine.command(&["drill", "run", "kill-majority", "--ci"]).spawn().unwrap();

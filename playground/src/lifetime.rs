@@ -48,11 +48,14 @@ fn is_abandoned(dirs: &ClusterDirs) -> bool {
 
 /// Returns when the process of the cluster has ended; never if the cluster has none.
 pub(crate) async fn abandoned(dirs: ClusterDirs) {
-    while dirs.tie().exists() {
-        if is_abandoned(&dirs) {
+    if let Some(process) = tied_to(&dirs) {
+        while !process.has_ended() {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        // A cluster that was untied has its plan. Without both, its directory was deleted.
+        if dirs.tie().exists() || !dirs.spec().exists() {
             return;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
     }
     std::future::pending().await
 }
