@@ -262,6 +262,10 @@ impl MembershipChange {
             }
             StepResult::Failed(why) => self.fail(&why),
             StepResult::Refused(failure) => match retry_limit(failure.kind) {
+                Some(retry_limit) if self.waited(now) < retry_limit => {
+                    self.wait(cause(&failure), retry_limit, now)
+                }
+                // The last word is etcd's own.
                 Some(retry_limit) => self.wait(&failure.text, retry_limit, now),
                 None => self.fail(&failure.text),
             },
@@ -274,6 +278,7 @@ impl MembershipChange {
                 match self.wait(&why, retry_limit, now) {
                     // A short wait, such as for an election, is not reported.
                     Next::Wait { until, .. } if self.is_fresh(now) => {
+                        self.noted = None;
                         Next::Wait { until, note: None }
                     }
                     next => next,
@@ -282,18 +287,22 @@ impl MembershipChange {
         }
     }
 
+    fn waited(&mut self, now: Duration) -> Duration {
+        now.saturating_sub(*self.since.get_or_insert(now))
+    }
+
     fn wait(&mut self, why: &str, retry_limit: Duration, now: Duration) -> Next {
-        let waited = now.saturating_sub(*self.since.get_or_insert(now));
+        let waited = self.waited(now);
         let Some(left) = retry_limit.checked_sub(waited).filter(|left| !left.is_zero()) else {
             return self.fail(&format!("{why} (waited {} s)", waited.as_secs()));
         };
-        // One message a second.
-        let seconds = left.as_secs();
-        let note = (self.noted != Some(seconds)).then(|| {
+        // One message in ten seconds.
+        let period = Some(waited.as_secs() / 10);
+        let note = (self.noted != period).then(|| {
             let what = self.steps.front().map(describe).unwrap_or_default();
-            format!("{what}: {why}; retrying for up to {} s", seconds + 1)
+            format!("{what}: {why}; retrying for up to {} s", left.as_secs_f64().ceil())
         });
-        self.noted = Some(seconds);
+        self.noted = period;
         Next::Wait { until: now + PAUSE, note }
     }
 
@@ -304,6 +313,15 @@ impl MembershipChange {
     fn fail(&self, why: &str) -> Next {
         let at = self.steps.front().map(describe).unwrap_or_default();
         Next::Finished(Err(format!("{} stopped at {at}: {why}", self.title)))
+    }
+}
+
+/// Two refusals belong to every change, and must not read like faults.
+fn cause(failure: &Failure) -> &str {
+    match failure.kind {
+        FailureKind::LearnerBehind => "it has not caught up with the leader",
+        FailureKind::Unhealthy => "not all members have been connected for 5 s",
+        _ => &failure.text,
     }
 }
 
@@ -496,18 +514,15 @@ mod tests {
     }
 
     #[test]
-    fn the_five_second_rule_is_waited_out_with_a_countdown() {
+    fn the_five_second_rule_is_waited_out_with_one_message() {
         let mut procedure = MembershipChange::grow(&view(3, 3), &["n4".into()]).unwrap();
         assert!(matches!(procedure.resume(seconds(0)), Next::Do(Step::Add { .. })));
         let refused = || refused_with("etcdserver: unhealthy cluster");
         let Next::Wait { until, note } = procedure.answer(refused(), seconds(0)) else { panic!() };
         assert_eq!(until, PAUSE);
-        assert!(note.unwrap().contains("retrying for up to 31 s"));
+        assert!(note.unwrap().ends_with("connected for 5 s; retrying for up to 30 s"));
         procedure.resume(until);
-        // Within the same second there is no new message.
-        let soon = Duration::from_millis(100);
-        procedure.answer(refused(), soon);
-        let again = procedure.answer(refused(), soon + soon);
+        let again = procedure.answer(refused(), seconds(4));
         assert!(matches!(again, Next::Wait { note: None, .. }), "{again:?}");
         assert!(matches!(
             procedure.answer(StepResult::Done, seconds(5)),
@@ -522,7 +537,10 @@ mod tests {
         let refused = || refused_with("etcdserver: unhealthy cluster");
         assert!(matches!(procedure.answer(refused(), seconds(29)), Next::Wait { .. }));
         let Next::Finished(Err(why)) = procedure.answer(refused(), seconds(30)) else { panic!() };
-        assert!(why.contains("add n4 as a learner") && why.contains("waited 30 s"), "{why}");
+        assert!(
+            why.contains("add n4 as a learner") && why.contains("unhealthy cluster (waited 30 s)"),
+            "{why}"
+        );
     }
 
     #[test]
