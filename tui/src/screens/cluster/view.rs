@@ -13,7 +13,7 @@ use health::rules::QUOTA_HIGH;
 use operations::certificates::urgent;
 
 use operations::cluster::EndpointState;
-use protocol::{NodeState, NodeView};
+use protocol::NodeState;
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
@@ -202,16 +202,18 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
     if let Some(operation) = &cluster.view.operation {
         found.push((Tone::Accent, operation.to_string()));
     }
-    if let Some(progress) = &shared.load {
-        // Each client of the load stays with its member.
-        let is_down = |node: &&NodeView| node.state != NodeState::Running;
-        let why = match cluster.nodes().iter().find(is_down) {
-            Some(node) if cluster.has_quorum() => format!(" (calls to {} fail)", node.name),
-            _ => String::new(),
-        };
-        found.push((Tone::Accent, format!("load: {progress}{why} · press b to stop it")));
-    }
+    found.extend(load(shared));
     found
+}
+
+/// The progress of the load. Each of its clients stays with one member, and fails with it.
+fn load(shared: &Shared) -> Option<Piece> {
+    let (progress, cluster) = (shared.load.as_ref()?, &shared.cluster);
+    let why = match cluster.nodes().iter().find(|node| node.state != NodeState::Running) {
+        Some(node) if cluster.has_quorum() => format!(" (calls to {} fail)", node.name),
+        _ => String::new(),
+    };
+    Some((Tone::Accent, format!("load: {progress}{why} · press b to stop it")))
 }
 
 fn events(scroll: usize, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
