@@ -69,7 +69,7 @@ fn draw_matrix(screen: &AccessScreen, facts: &AuthFacts, canvas: &mut Canvas<'_>
     if matrix.rows.is_empty() {
         let empty = match (facts.is_complete, matrix.list.filter.is_empty()) {
             (_, false) => "nothing matches; esc clears the filter",
-            (true, _) => "There are no users and no roles yet. n adds a user, r a role.",
+            (true, _) => "There are no users and no roles yet. Press n to add a user, or r a role.",
             (false, _) => "This session has no user, and only root may see others. L logs in.",
         };
         for (y, line) in (inner.y..inner.bottom()).zip(text::wrap(empty, inner.width.into())) {

@@ -117,7 +117,7 @@ fn value(screen: &DeletedScreen, shared: &Shared, canvas: &mut Canvas<'_>, area:
     let room = inner.width.saturating_sub(2);
     let Some(row) = screen.rows.get(screen.list.cursor) else { return };
     if row.is_directory {
-        let text = "Press enter to see the keys, or u to put all of them back";
+        let text = "Press enter to see them, u to put all back";
         canvas.put(inner.x + 1, inner.y, room, text, Tone::Dim);
     } else if shared.masks(&row.name) {
         canvas.put(inner.x + 1, inner.y, room, MASKED, Tone::Dim);
