@@ -168,20 +168,18 @@ fn metadata(pane: &ValuePane, now: Now, lines: usize) -> Vec<Vec<Piece>> {
         (Tone::Text, format!("{}  ", meta.create_revision)),
         label("version"),
         (Tone::Text, format!("{}  ", meta.version)),
-        label("size"),
-        (Tone::Text, format!("{size}{cut}  ")),
     ];
+    let size = vec![label("size"), (Tone::Text, format!("{size}{cut}  "))];
     let trouble = match (&pane.failure, pane.gone) {
         (_, true) => Some((Tone::Warn, "deleted; this was its last value".to_owned())),
         (Some(failure), _) => Some((Tone::Bad, failure.text.clone())),
         _ => None,
     };
     if lines < 5 {
-        let second = trouble.map_or_else(|| [numbers, lease].concat(), |piece| vec![piece]);
+        let second = trouble.map_or_else(|| [numbers, size, lease].concat(), |piece| vec![piece]);
         return vec![name, second];
     }
-    let fourth = trouble.map_or_else(Vec::new, |piece| vec![piece]);
-    vec![name, numbers, lease, fourth, Vec::new()]
+    vec![name, numbers, size, lease, trouble.into_iter().collect()]
 }
 
 fn lease_pieces(pane: &ValuePane, now: Now, lease: i64) -> Vec<Piece> {

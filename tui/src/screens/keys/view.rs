@@ -30,7 +30,7 @@ pub fn parts(size: (u16, u16)) -> Parts {
     let path = Rect { height: 1.min(body.height), ..body };
     let rest = Rect { y: path.bottom(), height: body.height - path.height, ..body };
     if body.width >= SIDE_BY_SIDE {
-        let width = (body.width * 45 / 100).clamp(34, 70);
+        let width = (body.width * 45 / 100).clamp(38, 70);
         let value = Rect { x: rest.x + width, width: rest.width - width, ..rest };
         return Parts { path, tree: Rect { width, ..rest }, value };
     }
