@@ -61,9 +61,7 @@ impl Row for MemberLine {
         Column::<Self>::number("TERM", |it| Some(it.status()?.term as i64)).priority(5),
         Column::<Self>::number("APPLIED", |it| Some(it.status()?.applied_index as i64)).priority(2),
         Column::<Self>::number("COMMIT", |it| Some(it.status()?.commit_index as i64)).priority(7),
-        Column::<Self>::number("LAG", |it| Some(it.row.lag? as i64))
-            .cell(|it| lag_cell(it))
-            .priority(2),
+        Column::<Self>::number("LAG", |it| Some(it.row.lag? as i64)).cell(lag_cell).priority(2),
         Column::<Self>::size("DB", |it| Some(it.status()?.db_size)).priority(3),
         Column::<Self>::size("IN USE", |it| Some(it.status()?.db_in_use)).priority(7),
         Column::<Self>::size("QUOTA", |it| it.status()?.quota)
