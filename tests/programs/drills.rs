@@ -112,6 +112,15 @@ fn a_lease_that_is_renewed_late_counts_too() {
     assert!(code == 1 && said.contains("never put b again"), "{said}");
 }
 
+#[test]
+fn a_writer_that_stops_at_a_lost_answer_gives_up() {
+    let script = r#"
+        while curl -sf "${ETCDCTL_ENDPOINTS%%,*}/v3/kv/put" -d '{"key":"YQ=="}'; do sleep 0.1; done
+        sleep 600"#;
+    let (code, said) = run(&Machine::new(), &["answer-lost", "--patience", "5s"], &sh(script));
+    assert!(code == 1 && said.contains("gives-up: after one lost answer"), "{said}");
+}
+
 /// Reads one key, and then only waits, in a child.
 const IDLE: &str = r#"curl -s "${ETCDCTL_ENDPOINTS%%,*}/v3/kv/range" -d '{"key":"aw=="}'; sleep 600 & echo $! >> pids; wait"#;
 

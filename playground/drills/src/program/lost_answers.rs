@@ -20,6 +20,9 @@ const ROUNDS: usize = 4;
 const FAMILIES_MAX: usize = 4;
 /// Nothing can be called early in a quicker rhythm.
 const RHYTHM_MIN: Duration = Duration::from_millis(50);
+/// So many writes in their rhythm, each at most this late, show that a clock drives them.
+const STEADY_WRITES: usize = 4;
+const SLACK: Duration = Duration::from_secs(1);
 
 /// A write whose answer was lost, and the client's next write of that kind.
 #[derive(Clone, Debug)]
@@ -54,6 +57,22 @@ fn idle(calls: &[Call], from: &Call, to: &Call, family: &Key) -> Duration {
     };
     let busy_us: u64 = between.filter(is_about).map(|it| it.took_us).sum();
     Duration::from_micros(to.began_us().saturating_sub(from.unix_us + busy_us))
+}
+
+/// Whether the writes up to the lost one came by the clock, so that another one was due.
+fn keeps_time(calls: &[Call], lost: &Call, family: &Key, rhythm: Duration) -> bool {
+    let own = calls.iter().filter(|it| it.client == lost.client);
+    let (until, after): (Vec<&Call>, Vec<&Call>) = own.partition(|it| it.seq <= lost.seq);
+    let times: Vec<u64> =
+        until.iter().filter(|it| put_of(it, family).is_some()).map(|it| it.began_us()).collect();
+    // A program that sees that its write was applied has a reason to leave it at that.
+    let sees =
+        |it: &KeyUse| put_of(lost, family).is_some_and(|put| it.span.contains(&put.span.key));
+    let has_seen = after.iter().any(|it| it.error.is_none() && it.keys.iter().any(sees));
+    let needed = if has_seen { 2 * STEADY_WRITES } else { STEADY_WRITES };
+    let is_even =
+        |two: &[u64]| Duration::from_micros(two[1].saturating_sub(two[0])) <= 2 * rhythm + SLACK;
+    times.len() >= needed && times[times.len() - STEADY_WRITES..].windows(2).all(is_even)
 }
 
 impl Lost {
@@ -177,7 +196,7 @@ impl Program {
         }
         match count {
             0 => Err(Objection::Skip(
-                "the program has stopped writing, so no answer was lost".to_owned(),
+                "the program writes too seldom to show what it does after a lost answer".to_owned(),
             )),
             count => {
                 Ok(format!("{} applied and answered with a timeout", text::count(count, "write")))
@@ -191,44 +210,60 @@ impl Program {
         let rule = CallRule { prefix, times: Some(1), ..CallRule::new(CallFault::LoseAnswer) };
         let since = self.traffic.lock().calls.len();
         self.supervisor.perform(Request::CallFault(rule)).await?;
-        let (mut wait, mut limit) = (Wait::new(), 3 * rhythm + self.scaled(PATIENCE / 5));
-        let mut lost = None::<Call>;
-        loop {
-            let calls = self.traffic.lock().calls[since..].to_vec();
-            if lost.is_none() {
-                lost = calls.iter().find(|call| call.fault == Some(CallFault::LoseAnswer)).cloned();
-                limit += if lost.is_some() { self.scaled(PATIENCE) } else { Duration::ZERO };
+        let is_lost = |call: &&Call| call.fault == Some(CallFault::LoseAnswer);
+        let mut wait = Wait::new();
+        let lost = loop {
+            if let Some(lost) = self.traffic.lock().calls[since..].iter().find(is_lost) {
+                break lost.clone();
             }
-            let is_next = |lost: &Call, it: &Call| {
-                it.seq > lost.seq && it.client == lost.client && put_of(it, family).is_some()
-            };
-            if let Some((call, next)) = lost
-                .as_ref()
-                .and_then(|lost| Some((lost, calls.iter().find(|it| is_next(lost, it))?)))
-            {
-                return Ok(Some(Lost {
-                    family: family.clone(),
-                    call: call.clone(),
-                    next: next.clone(),
-                    idle: idle(&calls, call, next, family),
-                }));
-            }
-            if self.goes_on(&mut wait, limit).await? {
-                continue;
-            }
-            let Some(lost) = lost else {
+            if !self.goes_on(&mut wait, 3 * rhythm + self.scaled(PATIENCE / 5)).await? {
                 self.supervisor.perform(Request::Heal).await?;
                 return Ok(None);
-            };
-            // Another instance may have taken the job over.
-            if calls.iter().any(|it| it.seq > lost.seq && put_of(it, family).is_some()) {
-                return Ok(None);
             }
-            let what = format!("after one lost answer the program never wrote {family} again");
-            return Err(self.fail(Bug::GivesUp, what, |call| {
-                call.keys.iter().any(|it| it.span.key.family() == *family)
-            }));
+        };
+        // Other kinds of writes may have the same prefix.
+        let hit = self.regular_writes().into_iter().filter(|(it, _)| put_of(&lost, it).is_some());
+        match hit.min_by_key(|(it, _)| it != family) {
+            Some((family, rhythm)) => self.next_write(lost, family, rhythm).await,
+            None => Ok(None),
         }
+    }
+
+    /// Waits for the write that follows a lost one. `None` if none has to follow.
+    async fn next_write(
+        &self,
+        lost: Call,
+        family: Key,
+        rhythm: Duration,
+    ) -> Result<Option<Lost>, Objection> {
+        let is_later = |it: &Call| it.seq > lost.seq && put_of(it, &family).is_some();
+        let mut wait = Wait::new();
+        loop {
+            {
+                let calls = &self.traffic.lock().calls;
+                if let Some(next) = calls.iter().find(|it| is_later(it) && it.client == lost.client)
+                {
+                    let (idle, next) = (idle(calls, &lost, next, &family), next.clone());
+                    return Ok(Some(Lost { family, call: lost, next, idle }));
+                }
+            }
+            if !self.goes_on(&mut wait, 3 * rhythm + self.scaled(PATIENCE)).await? {
+                break;
+            }
+        }
+        // Another instance may have taken the job over.
+        if self.traffic.lock().calls.iter().any(is_later) {
+            return Ok(None);
+        }
+        let what = format!("after one lost answer the program never wrote {family} again");
+        if !keeps_time(&self.traffic.lock().calls, &lost, &family, rhythm) {
+            let remark = format!("{what}. It may write that only when something has changed.");
+            self.report.lock().remarks.push(remark.replacen("after", "After", 1));
+            return Ok(None);
+        }
+        Err(self.fail(Bug::GivesUp, what, |call| {
+            call.keys.iter().any(|it| it.span.key.family() == family)
+        }))
     }
 
     pub(super) fn writes_once(&self) -> Result<String, Objection> {
@@ -287,6 +322,24 @@ mod tests {
         let mut call = traffic::tests::put(at_ms, key, None);
         call.keys[0].fingerprint = Some(value);
         call
+    }
+
+    #[test]
+    fn only_a_write_that_a_clock_drives_has_to_come_again() {
+        let is_due = |seconds: &[u64], is_read_back: bool| {
+            let mut calls: Vec<Call> =
+                seconds.iter().map(|at| traffic::tests::put(at * 1000, "/a", None)).collect();
+            let mut read = traffic::tests::put(99_000, "/a", None);
+            read.keys[0].action = KeyAction::Get;
+            calls.extend(is_read_back.then_some(read));
+            calls.iter_mut().for_each(|call| call.seq = call.unix_us);
+            keeps_time(&calls, &calls[seconds.len() - 1], &"/a".into(), Duration::from_secs(2))
+        };
+        assert!(is_due(&[2, 4, 6, 8], false));
+        assert!(!is_due(&[2, 4, 6], false), "too few");
+        assert!(!is_due(&[2, 4, 6, 22], false), "its start, and then a change");
+        assert!(!is_due(&[2, 4, 6, 8], true), "it knows that the write was applied");
+        assert!(is_due(&[2, 4, 6, 8, 10, 12, 14, 16], true));
     }
 
     #[test]
