@@ -108,6 +108,26 @@ fn between(from: (u16, u16), to: (u16, u16), share: f64) -> (u16, u16) {
     (along(from.0, to.0), along(from.1, to.1))
 }
 
+/// The cells from one node to another, each with its symbol if it is part of a solid line. Up to
+/// three nodes are joined around a corner; the lines of more would cover each other.
+fn way(a: (u16, u16), b: (u16, u16), nodes: usize) -> Vec<((u16, u16), Option<&'static str>)> {
+    let straight = |a: (u16, u16), b: (u16, u16)| {
+        let steps = a.0.abs_diff(b.0).max(a.1.abs_diff(b.1)).max(1);
+        let line = (a.1 == b.1).then_some("─").or((a.0 == b.0).then_some("│"));
+        (0..=steps).map(move |step| (between(a, b, f64::from(step) / f64::from(steps)), line))
+    };
+    if nodes > 3 || a.0 == b.0 || a.1 == b.1 {
+        return straight(a, b).collect();
+    }
+    let (upper, lower) = if a.1 < b.1 { (a, b) } else { (b, a) };
+    let corner = (lower.0, upper.1);
+    let mut cells: Vec<_> = straight(a, corner).collect();
+    cells.pop();
+    cells.push((corner, Some(if lower.0 < upper.0 { "╭" } else { "╮" })));
+    cells.extend(straight(corner, b).skip(1));
+    cells
+}
+
 fn half(
     screen: &LinksScreen,
     shared: &Shared,
@@ -119,7 +139,6 @@ fn half(
     let link = shared.cluster.link(&names[from], &names[to]);
     let fault = link.map_or(LinkFault::Ok, |link| link.fault);
     let (a, b) = (places[from], places[to]);
-    let steps = a.0.abs_diff(b.0).max(a.1.abs_diff(b.1)).max(1);
     let selected = screen.cursor == (from, to);
     let tone = match link {
         _ if selected => Tone::Accent,
@@ -127,14 +146,12 @@ fn half(
         Some(link) if link.connections > 0 || fault != LinkFault::Ok => tone(fault),
         _ => Tone::Dim,
     };
-    let is_level = a.1 == b.1;
-    let glyph = glyph(fault).or(is_level.then_some("─"));
-    if glyph.is_none() {
+    let way = way(a, b, names.len());
+    if glyph(fault).or(way[0].1).is_none() {
         stroke(canvas, a, b, tone);
     }
-    for step in 0..=steps / 2 {
-        let (x, y) = between(a, b, f64::from(step) / f64::from(steps));
-        if let Some(glyph) = glyph {
+    for &((x, y), line) in &way[..way.len().div_ceil(2)] {
+        if let Some(glyph) = glyph(fault).or(line) {
             canvas.put(x, y, 1, glyph, tone);
         }
         canvas.hit(Rect::new(x, y, 1, 1), Hit::Cell(from as u8, to as u8));
@@ -160,7 +177,8 @@ fn label(
     if a.0.abs_diff(b.0) < 16 && a.1.abs_diff(b.1) < 6 {
         return;
     }
-    let (x, y) = between(a, b, 0.32);
+    let way = way(a, b, names.len());
+    let ((x, y), _) = way[way.len() / 3];
     let x = x.saturating_sub(text.width() as u16 / 2);
     canvas.put(x, y, text.width() as u16, &text, tone(link.fault));
 }
