@@ -101,8 +101,9 @@ fn longest_wait(voters: &[Voter], took: Option<f64>, network: Option<f64>) -> Op
     let disk = disks.max_by(|a, b| a.seconds.total_cmp(&b.seconds));
     // Only some writes meet a commit, so it can take longer than they do.
     let commit = leader.backend_commit.filter(|it| took.is_none_or(|took| *it <= took));
-    // A typical confirmation waits for a typical sync of the leader's disk as well.
-    let network = network.map(|seconds| seconds - leader.typical_sync.unwrap_or(0.0));
+    // A confirmation waits for a sync of the leader's disk as well, and under load for the one before.
+    let sync = leader.typical_sync.unwrap_or(0.0);
+    let network = network.filter(|seconds| *seconds > 3.0 * sync).map(|seconds| seconds - sync);
     let trip = needed.and_then(|at| {
         leader.round_trips.get(at).copied().into_iter().chain(network).max_by(f64::total_cmp)
     });
@@ -178,6 +179,8 @@ mod tests {
         let voters = [leader(48.0, 60.0), voter("n2", 2.0), voter("n3", 2.0)];
         let text = verdict(&voters, Some(0.06)).text;
         assert!(text.contains("disk of n1"), "a confirmation waits for the disk: {text}");
+        let text = verdict(&voters, Some(0.11)).text;
+        assert!(text.contains("disk of n1"), "under load it waits twice: {text}");
     }
 
     #[test]
