@@ -22,6 +22,7 @@ use node::api::listen::builder;
 use node::config;
 use node::net::cork::cork;
 use node::net::{Connection, Url};
+use node::util::when_woken::when_woken;
 use parking_lot::Mutex;
 use proxy::grpc::link::{Link, LinkError, Pings, Windows};
 use tokio::sync::broadcast::error::RecvError;
@@ -107,7 +108,7 @@ pub async fn serve(door: Door, connection: Connection) {
     let mut paused = door.paused.clone();
     tokio::select! {
         _ = serve_until_broken(door, connection) => {}
-        () = async { while paused.changed().await.is_ok() {} } => {}
+        () = when_woken(async { while paused.changed().await.is_ok() {} }) => {}
     }
 }
 
@@ -159,11 +160,18 @@ async fn serve_until_broken(door: Door, connection: Connection) -> Option<()> {
         }
     };
     let mut broken = line.broken.subscribe();
-    let answered = answer_calls(line.clone(), stream, stopping.boxed()).map(Ok);
+    // Each call wakes this task several times, and each time concerns only one of these futures.
+    let answered = answer_calls(line.clone(), stream, when_woken(stopping).boxed()).map(Ok);
+    let served = futures::future::try_join(when_woken(carried), when_woken(answered));
+    let broken = when_woken(async {
+        tokio::select! {
+            _ = broken.wait_for(|is_broken| *is_broken) => {}
+            () = disconnected => {}
+        }
+    });
     tokio::select! {
-        ended = futures::future::try_join(carried, answered) => ended.ok().map(drop),
-        _ = broken.wait_for(|is_broken| *is_broken) => None,
-        () = disconnected => None,
+        ended = served => ended.ok().map(drop),
+        () = broken => None,
     }
 }
 
@@ -194,7 +202,7 @@ async fn answer_calls(
     while paused.wait_for(|is_paused| !is_paused).await.is_ok() {
         tokio::select! {
             biased;
-            _ = paused.changed() => {}
+            _ = when_woken(paused.changed()) => {}
             () = &mut served => return,
         }
     }
