@@ -5,6 +5,7 @@
 //! the range, or a single zero byte for no end.
 
 use std::cell::Cell;
+use text::order::Order as _;
 
 thread_local! {
     /// Separates directories in a key. A session and its client share one thread, and a thread runs
@@ -150,7 +151,7 @@ impl std::fmt::Display for KeyRange {
 
 /// The same keys in as few ranges as possible, sorted.
 pub fn merge(mut ranges: Vec<KeyRange>) -> Vec<KeyRange> {
-    ranges.sort_by(|a, b| a.start.cmp(&b.start));
+    ranges.order_by(|a, b| a.start.cmp(&b.start));
     let mut merged: Vec<KeyRange> = Vec::new();
     for range in ranges {
         match merged.last_mut() {

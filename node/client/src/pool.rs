@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use text::order::Order as _;
 use tokio::time::Instant;
 
 /// Larger than any page of keys and values that is requested here.
@@ -258,7 +259,7 @@ impl Pool {
     pub fn best(&self) -> Vec<(String, Wire)> {
         let endpoints = self.endpoints.lock();
         let mut ranked: Vec<&Endpoint> = endpoints.iter().collect();
-        ranked.sort_by_key(|endpoint| endpoint.rank);
+        ranked.order_by_key(|endpoint| endpoint.rank);
         ranked.into_iter().filter_map(|it| Some((it.url.clone(), it.wire.clone().ok()?))).collect()
     }
 }

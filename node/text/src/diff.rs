@@ -2,7 +2,9 @@
 //!
 //! The search of `similar` is bounded without a clock, so the same texts always give the same diff.
 
-use similar::{Algorithm, DiffTag, capture_diff_slices};
+use similar::DiffTag;
+use similar::algorithms::{Capture, Compact, Replace, myers};
+use std::collections::HashMap;
 use std::hash::Hash;
 
 /// A line of a diff, by its index in the texts that have it.
@@ -15,8 +17,21 @@ pub enum Line {
 
 /// Compares two texts. Lines that replace each other are shown as removed ones, then added ones.
 pub fn compare<T: Eq + Hash>(old: &[T], new: &[T]) -> Vec<Line> {
+    let mut numbers = HashMap::new();
+    let mut number = |line| {
+        let next = numbers.len();
+        *numbers.entry(line).or_insert(next)
+    };
+    let old: Vec<usize> = old.iter().map(&mut number).collect();
+    compare_numbers(&old, &new.iter().map(number).collect::<Vec<_>>())
+}
+
+/// Not generic, and with one algorithm of `similar`: all six for each kind of line take long to compile.
+fn compare_numbers(old: &[usize], new: &[usize]) -> Vec<Line> {
+    let mut steps = Compact::new(Replace::new(Capture::new()), old, new);
+    let Ok(()) = myers::diff(&mut steps, old, 0..old.len(), new, 0..new.len());
     let mut lines = Vec::new();
-    for step in capture_diff_slices(Algorithm::Myers, old, new) {
+    for step in steps.into_inner().into_inner().into_ops() {
         let (tag, old, new) = step.as_tag_tuple();
         match tag {
             DiffTag::Equal => lines.extend(old.zip(new).map(|(old, new)| Line::Same { old, new })),

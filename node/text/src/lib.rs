@@ -7,6 +7,7 @@ pub mod diff;
 pub mod encoding;
 pub mod glyph;
 pub mod markup;
+pub mod order;
 pub mod parse;
 pub mod shell;
 

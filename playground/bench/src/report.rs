@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
+use text::order::Order as _;
 
 use crate::latency::{Bar, Latencies};
 use crate::measurement::CpuTimes;
@@ -231,7 +232,7 @@ impl Report {
     pub fn gaps(&self) -> Option<String> {
         let longest = format!("longest gap {}", time(self.longest_gap_us?));
         let mut gaps = self.failover_gaps_us.clone();
-        gaps.sort_by(f64::total_cmp);
+        gaps.order_by(f64::total_cmp);
         Some(match gaps[..] {
             [] => format!("{longest}; no kill of a leader was measured"),
             [gap] => format!("{longest}; after the kill of the leader {}", time(gap)),

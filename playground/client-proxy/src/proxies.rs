@@ -19,6 +19,7 @@ use playground::client_proxies::ClientProxies;
 use protocol::call::{CallPage, LeaseId};
 use protocol::call_fault::{CallFault, CallRule};
 use protocol::clients::ClientsView;
+use text::order::Order as _;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, oneshot, watch};
 
@@ -185,7 +186,7 @@ impl ClientProxies for Proxies {
             let stream = &stream.lock().watches;
             watches.extend(stream.views().map(|(at, view)| (at, stream.call.client.clone(), view)));
         }
-        watches.sort_by_key(|(number, ..)| *number);
+        watches.order_by_key(|(number, ..)| *number);
         let watches = watches.into_iter().map(|(_, client, view)| (client, view)).collect();
         let (members, faults) = (self.doors.lock().len(), self.hub.rules.lock().0.clone());
         let clients = self.hub.ledger.lock().views(watches, members, self.hub.now_us());

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 use std::net::IpAddr;
+use text::order::Order as _;
 
 const DAY_S: i64 = 24 * 60 * 60;
 /// A certificate with this much time left, or less, is a warning.
@@ -128,7 +129,7 @@ pub fn urgent(certificates: &[Certificate], unix_ms: u64) -> Vec<&Certificate> {
     let level = |it: &Certificate| it.state(unix_ms).0;
     let mut found: Vec<_> =
         certificates.iter().filter(|it| matches!(level(it), Level::Warn | Level::Bad)).collect();
-    found.sort_by_key(|it| (level(it) != Level::Bad, it.not_after));
+    found.order_by_key(|it| (level(it) != Level::Bad, it.not_after));
     found
 }
 
@@ -213,7 +214,7 @@ fn ports(endpoints: &[String], members: &[Member]) -> Vec<Source> {
         member.client_urls.iter().for_each(|url| add(CertificateRole::Server, url, Some(member)));
         member.peer_urls.iter().for_each(|url| add(CertificateRole::Peer, url, Some(member)));
     }
-    ports.sort_by_key(|port| port.role);
+    ports.order_by_key(|port| port.role);
     ports
 }
 

@@ -10,6 +10,7 @@ use client::metrics::{Histogram, MetricsPage, Requests};
 use health::rules::{Level, METRICS, Metric, RULES, Rule, Unit};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
+use text::order::Order as _;
 
 const MINUTE_MS: u64 = 60_000;
 const RATE_MS: u64 = 10_000;
@@ -104,7 +105,7 @@ impl Readings {
             .filter(high)
             .filter_map(|rule| Some((rule, self.value(rule.metric)?)))
             .collect();
-        found.sort_by_key(|(rule, value)| Reverse(rule.level(*value)));
+        found.order_by_key(|(rule, value)| Reverse(rule.level(*value)));
         found
     }
 
@@ -189,7 +190,7 @@ impl Readings {
             quantile(PART, &observed(&states))
         };
         let mut trips: Vec<f64> = peers.into_iter().filter_map(p99).collect();
-        trips.sort_by(f64::total_cmp);
+        trips.order_by(f64::total_cmp);
         trips
     }
 

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use protocol::selector::{Eligible, Selector};
 use protocol::view::Operation;
 use protocol::{ClusterView, NodeAction, NodeState, NodeView, Refusal, Request, Role};
+use text::order::Order as _;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -171,7 +172,7 @@ impl Remote {
             .resolve(&view, Eligible::for_action(action))?;
         let mut nodes: Vec<NodeView> =
             view.nodes.into_iter().filter(|it| names.contains(&it.name)).collect();
-        nodes.sort_by_key(|node| node.role == Role::Leader);
+        nodes.order_by_key(|node| node.role == Role::Leader);
         for node in &nodes {
             let state = node.state.as_str();
             let misfit = match (action, node.state) {

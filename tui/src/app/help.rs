@@ -11,6 +11,7 @@ use crate::widgets::layout;
 use crate::widgets::text_input::TextInput;
 use crate::widgets::theme::Tone;
 use ratatui::layout::Rect;
+use text::order::Order as _;
 use unicode_width::UnicodeWidthStr;
 
 /// Lines that a page key scrolls.
@@ -71,7 +72,7 @@ fn sections(model: &Model) -> Vec<(Mode, String)> {
     if shown.number().is_none() {
         sections.push((current, shown.title().to_owned()));
     }
-    sections.sort_by_key(|(mode, _)| *mode != current);
+    sections.order_by_key(|(mode, _)| *mode != current);
     sections
 }
 

@@ -14,6 +14,7 @@ use crate::screens::{Screen, Screens};
 use crate::widgets::theme::Tone;
 use operations::time::Now;
 use std::collections::HashMap;
+use text::order::Order as _;
 
 /// What lies over the screen: at most one of these.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +81,7 @@ impl Model {
         let screens = self.screens.all().into_iter();
         let mut screens: Vec<(u8, &dyn Screen)> =
             screens.filter_map(|screen| Some((numbered(screen)?, screen))).collect();
-        screens.sort_by_key(|(number, _)| (*number > 9, *number == 0, *number));
+        screens.order_by_key(|(number, _)| (*number > 9, *number == 0, *number));
         screens
     }
 

@@ -21,6 +21,7 @@ use proto::mvccpb::event::EventType;
 use proto::mvccpb::{Event, KeyValue};
 use std::sync::Arc;
 use std::time::Duration;
+use text::order::Order as _;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
@@ -213,7 +214,7 @@ impl Position {
         self.bytes = 0;
         let mut changes = std::mem::take(&mut self.changes);
         if self.parts.len() > 1 {
-            changes.sort_by_key(|change| change.meta.mod_revision);
+            changes.order_by_key(|change| change.meta.mod_revision);
         }
         FeedUpdate::Changes { revision: self.complete(), changes }
     }

@@ -16,6 +16,7 @@ use proto::etcdserverpb::{
 use proto::mvccpb::KeyValue;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use text::order::Order as _;
 use tokio::sync::mpsc;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
@@ -196,7 +197,7 @@ async fn queue(pool: &Pool, name: &[u8]) -> Result<Queue, Failure> {
     let claims = answer.kvs.iter().filter(|kv| queue_name(&kv.key, kv.lease) == Some(name));
     let claim = |kv: &KeyValue| Claim { meta: meta(kv), value: beginning(&kv.value) };
     let mut claims: Vec<Claim> = claims.map(claim).collect();
-    claims.sort_by_key(|claim| claim.meta.create_revision);
+    claims.order_by_key(|claim| claim.meta.create_revision);
     Ok(Queue { name: name.to_vec(), claims, more: answer.more })
 }
 

@@ -14,6 +14,7 @@ use proto::mvccpb::event::EventType;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
+use text::order::Order as _;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, interval, sleep_until};
 
@@ -46,7 +47,7 @@ impl Gathered {
 
     fn take(&mut self) -> (i64, Vec<Change>) {
         let mut changes: Vec<Change> = self.changes.drain().map(|(_, change)| change).collect();
-        changes.sort_by_key(|change| change.meta.mod_revision);
+        changes.order_by_key(|change| change.meta.mod_revision);
         self.due = None;
         (self.revision, changes)
     }

@@ -8,6 +8,7 @@ pub mod key;
 
 use action::Action;
 use key::Key;
+use text::order::Order as _;
 use toml::de::{DeTable, DeValue};
 
 /// Where a key is pressed.
@@ -80,7 +81,7 @@ impl Keymap {
                 KeymapError::Toml(line(at), error.message().replace('\n', ", "))
             })?,
         };
-        rows.sort_by_key(|row| row.at);
+        rows.order_by_key(|row| row.at);
         let mut bindings = Vec::new();
         for Row { at, section: (section_at, name), binding } in rows {
             let screen = screens.iter().find(|title| title.eq_ignore_ascii_case(&name));

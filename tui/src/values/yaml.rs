@@ -6,6 +6,7 @@
 //! finds them.
 
 use std::cmp::Ordering;
+use text::order::Order as _;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Node {
@@ -58,7 +59,7 @@ impl Node {
 /// With `begun`, the first key stands behind a dash, on a line that exists.
 fn write_map(out: &mut String, fields: &[(String, Node)], indent: usize, begun: bool) {
     let mut sorted: Vec<&(String, Node)> = fields.iter().collect();
-    sorted.sort_by(|(a, _), (b, _)| compare(a, b));
+    sorted.order_by(|(a, _), (b, _)| compare(a, b));
     for (index, (key, value)) in sorted.into_iter().enumerate() {
         if index > 0 || !begun {
             push_spaces(out, indent);

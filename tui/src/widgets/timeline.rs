@@ -8,6 +8,7 @@ use crate::widgets::canvas::Canvas;
 use crate::widgets::theme::Tone;
 use protocol::timeline::{CELL_MS, Cell, Series, Timeline};
 use ratatui::layout::Rect;
+use text::order::Order as _;
 use unicode_width::UnicodeWidthStr;
 
 /// Which part of the timeline is drawn.
@@ -104,7 +105,7 @@ fn chosen(timeline: &Timeline, room: usize) -> Vec<&Series> {
         _ => 0,
     };
     let mut by_rank: Vec<usize> = (0..timeline.series.len()).collect();
-    by_rank.sort_by_key(|at| rank(&timeline.series[*at]));
+    by_rank.order_by_key(|at| rank(&timeline.series[*at]));
     by_rank.truncate(room);
     by_rank.sort_unstable();
     by_rank.into_iter().map(|at| &timeline.series[at]).collect()

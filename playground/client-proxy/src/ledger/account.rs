@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hdrhistogram::Histogram;
 use protocol::call::{Call, Key, KeyAction, LeaseId};
 use protocol::clients::{ClientView, LeaseView, MethodView};
+use text::order::Order as _;
 
 use super::{LISTED_MAX, mistakes::Mistakes};
 use crate::process::Caller;
@@ -122,7 +123,7 @@ impl Account {
     pub fn view(&self, name: &str, members: usize, now_us: u64) -> ClientView {
         let ago_ms = |then_us: u64| now_us.saturating_sub(then_us) / 1000;
         let mut leases: Vec<_> = self.live_leases(now_us).collect();
-        leases.sort_by_key(|(_, lease)| lease.renewed_us.is_none());
+        leases.order_by_key(|(_, lease)| lease.renewed_us.is_none());
         let lease = |(id, lease): &(&LeaseId, &Lease)| {
             let keys = self.leased.iter().filter(|(_, of)| of == id).map(|(key, _)| key.clone());
             let (keys, renewed_ms_ago) =

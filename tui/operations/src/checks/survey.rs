@@ -11,6 +11,7 @@ use client::members::{Member, member_list};
 use client::{Failure, FailureKind, Pool, metrics};
 use futures::future::{join_all, join3};
 use std::time::Duration;
+use text::order::Order as _;
 
 /// Time between the two pages from which rates and times follow.
 const MEASURE_FOR: Duration = Duration::from_secs(2);
@@ -102,7 +103,7 @@ async fn member_lists(pool: &Pool, members: &[Reached]) -> Vec<(String, Vec<Memb
     for _ in 0..ATTEMPTS {
         let list = async |member: &Reached| {
             let mut list = member_list(pool, &member.endpoint).await.ok()?;
-            list.sort_by_key(|member| member.id);
+            list.order_by_key(|member| member.id);
             Some((member.name.clone(), list))
         };
         lists = join_all(members.iter().map(list)).await.into_iter().flatten().collect();

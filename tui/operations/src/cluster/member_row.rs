@@ -9,6 +9,7 @@ use client::{Failure, FailureKind};
 use health::Seen;
 use protocol::{NodeState, NodeView, Role};
 use text::natural;
+use text::order::Order as _;
 
 /// Whether the member's server answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -210,7 +211,7 @@ impl Cluster {
         if self.members.is_empty() && self.nodes().is_empty() {
             rows.extend(self.endpoints.iter().map(|it| MemberRow::of_endpoint(it, None)));
         }
-        rows.sort_by_key(|row| natural(&row.name));
+        rows.order_by_key(|row| natural(&row.name));
         rows
     }
 

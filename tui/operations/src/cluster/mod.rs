@@ -34,6 +34,7 @@ use std::time::Duration;
 pub use hosts_view::{as_listed, on_host};
 pub use poll_result::PollResult;
 use saved_plan::SavedPlan;
+use text::order::Order as _;
 pub use updates::Polling;
 
 /// Consecutive timeouts after which a member counts as down: a single answer may be late.
@@ -176,7 +177,7 @@ impl Cluster {
     /// The names of the nodes, `n2` before `n10`.
     pub fn node_names(&self) -> Vec<String> {
         let mut names: Vec<String> = self.nodes().iter().map(|node| node.name.clone()).collect();
-        names.sort_by_key(|name| text::natural(name));
+        names.order_by_key(|name| text::natural(name));
         names
     }
 

@@ -12,6 +12,7 @@ use client::{Failure, FailureKind};
 use health::State;
 use protocol::view::Measurement;
 use protocol::{ClusterEvent, ClusterView, NodeState, NodeView, Role};
+use text::order::Order as _;
 
 /// After an event younger than this, the members are polled at once.
 const RECENT_MS: u64 = 3_000;
@@ -250,7 +251,7 @@ impl Cluster {
         for url in members.iter_mut().flat_map(|member| &mut member.client_urls) {
             *url = normal_url(url);
         }
-        members.sort_by(|a, b| a.name.cmp(&b.name));
+        members.order_by(|a, b| a.name.cmp(&b.name));
         let before = std::mem::replace(&mut self.members, members);
         if !before.is_empty() {
             for text in membership_changes(&before, &self.members) {

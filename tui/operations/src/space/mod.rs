@@ -31,6 +31,7 @@ use futures::future::join_all;
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
+use text::order::Order as _;
 use tokio::sync::watch;
 
 const REPORT_EVERY: Duration = Duration::from_millis(100);
@@ -190,7 +191,7 @@ async fn members(pool: &Pool) -> Result<Vec<(String, Option<MemberStatus>)>, Fai
         return Err(failures.into_iter().next().unwrap_or_else(no_endpoint));
     }
     let newest = members.iter().filter_map(|(_, it)| Some(it.as_ref()?.revision)).max();
-    members.sort_by_key(|(_, status)| match status {
+    members.order_by_key(|(_, status)| match status {
         Some(it) if it.learner || it.leader == 0 => 2,
         Some(it) if it.revision + BEHIND_MAX < newest.unwrap_or(0) => 2,
         Some(it) => u8::from(it.leader == it.member_id),

@@ -8,6 +8,7 @@ use super::kubernetes;
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::hash::{DefaultHasher, Hasher as _};
+use text::order::Order as _;
 
 /// Entries that a directory lists.
 pub const CHILDREN_MAX: usize = 1_000;
@@ -151,7 +152,7 @@ impl Tally {
 }
 
 fn keep_largest<T>(list: &mut Vec<T>, size: fn(&T) -> u64) {
-    list.sort_by_key(|it| Reverse(size(it)));
+    list.order_by_key(|it| Reverse(size(it)));
     list.truncate(CHILDREN_MAX);
 }
 
@@ -201,7 +202,7 @@ impl Top {
     }
 
     fn cut(&mut self) {
-        self.keys.sort_by_key(|key| Reverse((self.score)(&key.usage)));
+        self.keys.order_by_key(|key| Reverse((self.score)(&key.usage)));
         self.keys.truncate(TOP_KEYS);
     }
 

@@ -11,6 +11,7 @@ use crate::screens::tab_key;
 use crate::widgets::theme::Theme;
 use operations::cluster::quorum::MemberAction;
 use protocol::NodeAction;
+use text::order::Order as _;
 
 /// All commands, in the order in which an empty line lists them.
 pub fn entries(model: &Model) -> Vec<Entry> {
@@ -26,7 +27,7 @@ pub fn entries(model: &Model) -> Vec<Entry> {
     let mut of_screens: Vec<Entry> =
         usable.flat_map(|screen| screen.entries(&model.shared)).collect();
     // Commands that end in a placeholder such as `KEY` come first: there are few of them.
-    of_screens.sort_by_key(|entry| !entry.text.ends_with(|c: char| c.is_ascii_uppercase()));
+    of_screens.order_by_key(|entry| !entry.text.ends_with(|c: char| c.is_ascii_uppercase()));
     list.extend(of_screens);
     list.extend(write_mode::entry(model));
     if let Some(name) = model.shared.session.file.as_ref().and_then(|file| file.beside.as_ref()) {

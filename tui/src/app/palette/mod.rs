@@ -20,6 +20,7 @@ use crate::widgets::list::List;
 use crate::widgets::text_input::TextInput;
 use crate::widgets::theme::Tone;
 use entries::entries;
+use text::order::Order as _;
 pub use view::draw;
 
 /// Entries that a page key moves.
@@ -101,7 +102,7 @@ pub fn matching(model: &Model, typed: &str) -> Vec<Entry> {
             Some((score, place, entry))
         })
         .collect();
-    scored.sort_by_key(|(score, place, _)| (-score, *place));
+    scored.order_by_key(|(score, place, _)| (-score, *place));
     found.extend(scored.into_iter().map(|(_, _, entry)| entry));
     found
 }

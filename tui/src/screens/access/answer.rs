@@ -5,6 +5,7 @@ use crate::messages::access::{AuthFacts, PermissionKind, ROOT};
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;
 use client::key_range::KeyRange;
+use text::order::Order as _;
 use unicode_width::UnicodeWidthStr;
 
 /// Reasons that are named for one user.
@@ -105,7 +106,7 @@ fn caveats(facts: &AuthFacts) -> Vec<Vec<Piece>> {
 /// Who can read or write a range of keys.
 fn who(facts: &AuthFacts, range: &KeyRange) -> Vec<Vec<Piece>> {
     let mut users: Vec<&String> = facts.users.keys().collect();
-    users.sort_by_key(|user| !is_root(facts, user));
+    users.order_by_key(|user| !is_root(facts, user));
     let found = table(users.into_iter().flat_map(|user| of_user(facts, user, range)).collect());
     let mut lines = caveats(facts);
     let nobody = found.is_empty();

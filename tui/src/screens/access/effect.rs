@@ -6,6 +6,7 @@ use crate::commands::dialog::Question;
 use crate::messages::access::{AuthChange, AuthFacts, Permission};
 use client::key_range::{KeyRange, subtract};
 use operations::cluster::quorum::Severity;
+use text::order::Order as _;
 
 /// Users whose gain or loss is named.
 const USERS_NAMED: usize = 5;
@@ -42,7 +43,7 @@ pub fn apply(facts: &mut AuthFacts, change: &AuthChange) {
             let Some(permissions) = facts.roles.get_mut(role) else { return };
             permissions.retain(|it| !it.is_same_range(permission));
             permissions.push(permission.clone());
-            permissions.sort_by(|a, b| (&a.key, &a.range_end).cmp(&(&b.key, &b.range_end)));
+            permissions.order_by(|a, b| (&a.key, &a.range_end).cmp(&(&b.key, &b.range_end)));
         }
         AuthChange::RevokePermission { role, permission } => {
             let permissions = facts.roles.get_mut(role).into_iter();

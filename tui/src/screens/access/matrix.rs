@@ -9,6 +9,7 @@ use crate::widgets::hit::Hit;
 use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
 use ratatui::layout::Rect;
+use text::order::Order as _;
 use unicode_width::UnicodeWidthStr;
 
 /// Columns of a role, with the gap before the next one.
@@ -58,7 +59,7 @@ impl Matrix {
         let passes = |name: &str| text::passes(name, &self.list.filter);
         let mut users: Vec<&String> = facts.users.keys().collect();
         // Who may do everything comes first.
-        users.sort_by_key(|user| !is_root(facts, user));
+        users.order_by_key(|user| !is_root(facts, user));
         let users = users
             .into_iter()
             .filter(|user| passes(user) || facts.users[*user].iter().any(|role| passes(role)));
@@ -70,7 +71,7 @@ impl Matrix {
             }
         }
         ranges.retain(|it| passes(&it.range().to_string()));
-        ranges.sort_by(|a, b| (&a.key, &a.range_end).cmp(&(&b.key, &b.range_end)));
+        ranges.order_by(|a, b| (&a.key, &a.range_end).cmp(&(&b.key, &b.range_end)));
         if !ranges.is_empty() {
             rows.push(Row::Heading);
             rows.extend(ranges.into_iter().cloned().map(Row::Keys));

@@ -6,6 +6,7 @@
 
 use client::key_range::{next_level, parent, separator};
 use std::collections::HashMap;
+use text::order::Order as _;
 
 /// The prefix of all keys.
 const ALL_KEYS: &[u8] = b"";
@@ -129,7 +130,7 @@ impl WriteRates {
             }
         }
         let mut rows: Vec<RateRow> = rows.into_iter().map(|(row, _)| row).collect();
-        rows.sort_by(|a, b| {
+        rows.order_by(|a, b| {
             b.changes_per_s.total_cmp(&a.changes_per_s).then_with(|| a.prefix.cmp(&b.prefix))
         });
         rows

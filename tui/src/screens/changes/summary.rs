@@ -5,6 +5,7 @@ use crate::values::{Content, Format};
 use crate::widgets::canvas::Piece;
 use crate::widgets::theme::Tone;
 use serde_json::Value;
+use text::order::Order as _;
 
 /// Fields that are named.
 const FIELDS_SHOWN: usize = 3;
@@ -104,7 +105,7 @@ fn name_fields(mut fields: Vec<Field>) -> Vec<Piece> {
     let has_digits = |value: &Option<String>| {
         value.as_ref().is_some_and(|it| it.contains(|c: char| c.is_ascii_digit()))
     };
-    fields.sort_by_key(|field| has_digits(&field.old) && has_digits(&field.new));
+    fields.order_by_key(|field| has_digits(&field.old) && has_digits(&field.new));
     let more = fields.len().saturating_sub(FIELDS_SHOWN);
     let mut pieces = Vec::new();
     for field in fields.iter().take(FIELDS_SHOWN) {

@@ -19,6 +19,7 @@ use operations::cluster::member_row::MemberRow;
 use protocol::{LinkFault, Role};
 use ratatui::layout::Rect;
 use ratatui::widgets::{Block, BorderType, Widget};
+use text::order::Order as _;
 use unicode_width::UnicodeWidthStr;
 
 /// The frame, the seats, the lines and the cards. One more row has the sentence about a member.
@@ -77,7 +78,7 @@ fn seats(cluster: &Cluster, rows: &[&MemberRow], width: u16) -> Vec<Piece> {
         Seen::Lost => (2, Tone::Bad, "░░"),
     };
     let mut seats: Vec<_> = rows.iter().filter(|row| row.voter).map(seat).collect();
-    seats.sort_by_key(|(order, ..)| *order);
+    seats.order_by_key(|(order, ..)| *order);
     let mut pieces = Vec::new();
     if !cluster.members.is_empty() || !cluster.nodes().is_empty() {
         let (needed, spare) = seats.split_at(health::quorum(seats.len()).min(seats.len()));

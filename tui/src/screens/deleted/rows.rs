@@ -3,6 +3,7 @@
 use client::key_range::next_level;
 use operations::edits::PastVersion;
 use std::collections::BTreeMap;
+use text::order::Order as _;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
@@ -31,7 +32,7 @@ pub fn rows(found: &BTreeMap<Vec<u8>, i64>, directory: &[u8]) -> Vec<Row> {
             None => rows.push(Row { name, is_directory, keys: 1, revision: *revision }),
         }
     }
-    rows.sort_by_key(|row| std::cmp::Reverse(row.revision));
+    rows.order_by_key(|row| std::cmp::Reverse(row.revision));
     rows
 }
 

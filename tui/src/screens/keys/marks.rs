@@ -4,6 +4,7 @@ use super::KeysScreen;
 use super::tree::{RowKind, TreeRow};
 use client::key_range::separator;
 use std::collections::BTreeSet;
+use text::order::Order as _;
 
 /// What a mark stands for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,7 +94,7 @@ impl KeysScreen {
             return self.tree.current().and_then(Marked::of).into_iter().collect();
         }
         let mut marked: Vec<Marked> = self.marks.marked.iter().cloned().collect();
-        marked.sort_by(|a, b| a.name().cmp(b.name()));
+        marked.order_by(|a, b| a.name().cmp(b.name()));
         marked
     }
 

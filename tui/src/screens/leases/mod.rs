@@ -33,6 +33,7 @@ use purpose::Kind;
 use ratatui::layout::Rect;
 use row::LeaseRow;
 use std::collections::{HashMap, HashSet};
+use text::order::Order as _;
 
 /// The list of leases is read again after this time; that of many leases later.
 const LIST_EVERY_MS: u64 = 3_000;
@@ -169,7 +170,7 @@ impl LeasesScreen {
             (known.purpose.kind, &known.purpose.name, known.purpose.place, **lease)
         }
         let mut known: Vec<(&i64, &Known)> = self.known.iter().collect();
-        known.sort_by(|a, b| order(a).cmp(&order(b)));
+        known.order_by(|a, b| order(a).cmp(&order(b)));
         let unknown = self.leases.iter().filter(|lease| !self.known.contains_key(lease));
         let rows =
             known.into_iter().map(|(lease, it)| LeaseRow::new(*lease, it, &self.revisions, now));

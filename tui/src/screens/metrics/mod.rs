@@ -31,6 +31,7 @@ use operations::time::Now;
 use protocol::Role;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use text::order::Order as _;
 use writes::{Verdict, Voter};
 
 /// Polls are a second apart, and a little more or less.
@@ -129,7 +130,7 @@ impl MetricsScreen {
         let named = named.filter(|it| row.id.is_some() && it.member == row.id);
         let own = row.endpoint.as_ref().and_then(|url| self.sources.get(url));
         let mut found: Vec<&Source> = named.chain(own).collect();
-        found.sort_by_key(|source| source.failure.is_some());
+        found.order_by_key(|source| source.failure.is_some());
         found.into_iter().next()
     }
 
@@ -230,7 +231,7 @@ impl MetricsScreen {
 fn median(samples: &Samples) -> Option<f64> {
     let value = |sample| if let Sample::Value(value) = sample { Some(value) } else { None };
     let mut values: Vec<f64> = samples.newest(READS).filter_map(value).collect();
-    values.sort_by(f64::total_cmp);
+    values.order_by(f64::total_cmp);
     values.get(values.len() / 2).copied()
 }
 

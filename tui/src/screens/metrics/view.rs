@@ -14,6 +14,7 @@ use operations::cluster::member_row::MemberRow;
 use operations::cluster::samples::Samples;
 use operations::readings::{finding, show};
 use ratatui::layout::Rect;
+use text::order::Order as _;
 use unicode_width::UnicodeWidthStr;
 
 /// The widest title of a metric.
@@ -114,7 +115,7 @@ fn sentences(screen: &MetricsScreen, shared: &Shared, rows: &[MemberRow]) -> Vec
             ));
         }
     }
-    found.sort_by_key(|(level, _)| std::cmp::Reverse(*level));
+    found.order_by_key(|(level, _)| std::cmp::Reverse(*level));
     lines.extend(found.into_iter().map(|(_, line)| line));
     lines
 }

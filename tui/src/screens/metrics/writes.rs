@@ -7,6 +7,7 @@
 use crate::widgets::theme::Tone;
 use health::quorum;
 use health::rules::{Level, Metric};
+use text::order::Order as _;
 
 /// Writes that take longer are worth an advice, even below all limits.
 const SLOW_S: f64 = 0.05;
@@ -87,7 +88,7 @@ fn longest_wait(voters: &[Voter], took: Option<f64>, network: Option<f64>) -> Op
     let leader = voters.iter().find(|voter| voter.leads)?;
     let mut followers: Vec<&Voter> =
         voters.iter().filter(|voter| !voter.leads && voter.disk_sync.is_some()).collect();
-    followers.sort_by(|a, b| a.disk_sync.unwrap_or(0.0).total_cmp(&b.disk_sync.unwrap_or(0.0)));
+    followers.order_by(|a, b| a.disk_sync.unwrap_or(0.0).total_cmp(&b.disk_sync.unwrap_or(0.0)));
     // The slowest follower that a majority needs, if the others are faster.
     let needed = quorum(voters.len()).checked_sub(2);
     let follower = needed.and_then(|at| followers.get(at));

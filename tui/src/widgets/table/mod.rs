@@ -40,6 +40,7 @@ use query::{Known, Query};
 use ratatui::layout::Rect;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
+use text::order::Order as _;
 pub use view::Look;
 
 /// A resource that is shown as a row.
@@ -180,7 +181,7 @@ impl<R: Row> Table<R> {
             let mut keys: Vec<(SortKey, usize)> =
                 shown.iter().map(|at| (SortKey::of(value(*at, column)), *at)).collect();
             // Rows without a value come last in either order.
-            keys.sort_by(|(a, _), (b, _)| match (a, b) {
+            keys.order_by(|(a, _), (b, _)| match (a, b) {
                 (SortKey::None, _) | (_, SortKey::None) => a.cmp(b),
                 _ if reverse => b.cmp(a),
                 _ => a.cmp(b),

@@ -14,6 +14,7 @@ use crate::cluster::saved_plan::{Choices, Rolling};
 use crate::level::Level;
 use checks::{CheckProgram, Snapshot};
 use restart::Turn;
+use text::order::Order as _;
 
 /// What the steps of one plan share.
 type Shared = Arc<Mutex<Rolling>>;
@@ -27,7 +28,7 @@ fn anew(seen: &Situation<'_>, program: Option<String>) -> Rolling {
     let members = rows.filter(|row| seen.cluster.members.iter().any(|it| Some(it.id) == row.id));
     let mut order: Vec<(String, u64)> =
         members.filter_map(|row| Some((row.name, row.id?))).collect();
-    order.sort_by_key(|(_, id)| Some(*id) == leader);
+    order.order_by_key(|(_, id)| Some(*id) == leader);
     Rolling { order, program, version: None }
 }
 

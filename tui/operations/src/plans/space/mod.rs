@@ -18,6 +18,7 @@ use defragment::Defragment;
 pub use hashes::CompareHashes;
 use health::rules::QUOTA_HIGH;
 use protocol::Role;
+use text::order::Order as _;
 use writes::{Disarm, HasRoom, TestWrites, is_nospace};
 
 /// The whole plan, or one of its steps alone.
@@ -155,7 +156,7 @@ impl Plan for Space {
             _ => {}
         }
         let mut rows = seen.cluster.rows();
-        rows.sort_by_key(|row| row.role == Role::Leader);
+        rows.order_by_key(|row| row.role == Role::Leader);
         let mut steps: Vec<Box<dyn Step>> = vec![Box::new(compact)];
         for id in rows.into_iter().filter_map(|row| row.id) {
             steps.push(Box::new(Defragment::new(id)));
