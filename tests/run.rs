@@ -233,6 +233,7 @@ fn a_cluster_gets_the_tls_users_keys_and_flags_of_the_file() {
         etcd-tui export all.json --endpoints {endpoints} || true
         etcd-tui wait value /secret/b 2
         grep -q max-txn-ops=7 $ETCD_TUI_HOME/clusters/$ETCD_TUI_CLUSTER/nodes/n1/argv.json
+        (unset ETCDCTL_ENDPOINTS; etcd-tui check --cluster $ETCD_TUI_CLUSTER || true) | grep 'the first expires'
         user=$ETCDCTL_USER
         unset ETCDCTL_USER
         eval "$(etcd-tui env)"

@@ -58,7 +58,7 @@ impl Scope {
         let wants = |check: &str| !self.skip.iter().any(|it| it == check);
         found.credentials.metrics_urls.clone_from(&self.metrics_urls);
         // Also of a local cluster: what its supervisor has said is old when an election ends.
-        let survey = checks::survey(found.observer(), wants).await;
+        let survey = checks::survey(found.observer(), found.view.is_some(), wants).await;
         (Checked::new(found.title, checks::findings(&survey, wants)), survey)
     }
 }

@@ -193,6 +193,11 @@ pub async fn read(pool: &Pool, endpoints: &[String], members: &[Member]) -> Vec<
     list(&chains, &connector.authorities())
 }
 
+/// The URLs for clients of a cluster on this machine. We call its plain ports, and these may be others.
+pub fn client_urls(members: &[Member]) -> Vec<String> {
+    members.iter().flat_map(|member| member.client_urls.clone()).collect()
+}
+
 /// The URLs with TLS, each once.
 fn ports(endpoints: &[String], members: &[Member]) -> Vec<Source> {
     let mut ports: Vec<Source> = Vec::new();

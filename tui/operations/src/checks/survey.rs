@@ -38,8 +38,12 @@ struct Reached {
     endpoint: String,
 }
 
-/// Asks what the checks need for which `wants` is true.
-pub async fn survey(mut observer: Observer, wants: impl Fn(&str) -> bool) -> Survey {
+/// Asks what the checks need for which `wants` is true. `is_local`: the launcher runs the cluster.
+pub async fn survey(
+    mut observer: Observer,
+    is_local: bool,
+    wants: impl Fn(&str) -> bool,
+) -> Survey {
     observer.survey().await;
     let (pool, cluster, now) = (observer.pool.clone(), observer.cluster.clone(), observer.now());
     drop(observer);
@@ -52,6 +56,7 @@ pub async fn survey(mut observer: Observer, wants: impl Fn(&str) -> bool) -> Sur
     let is_used = |it: &&EndpointState| it.answers() || cluster.given.contains(&it.url);
     let used: Vec<String> =
         cluster.endpoints.iter().filter(is_used).map(|it| it.url.clone()).collect();
+    let used = if is_local { certificates::client_urls(&cluster.members) } else { used };
     let certificates = async {
         match wants("certificates") {
             true => certificates::read(&pool, &used, &cluster.members).await,

@@ -42,7 +42,11 @@ struct Asked {
 
 impl CertificatesScreen {
     fn read(&mut self, shared: &Shared, out: &mut Outbox) {
-        let (endpoints, members) = (shared.cluster.given.clone(), shared.cluster.members.clone());
+        let members = shared.cluster.members.clone();
+        let endpoints = match shared.session.local {
+            true => operations::certificates::client_urls(&members),
+            false => shared.cluster.given.clone(),
+        };
         let answering = shared.cluster.answers().count();
         self.asked = Some(Asked { at: shared.now, members: members.clone(), answering });
         let advertised = members.iter().flat_map(|it| it.client_urls.iter().chain(&it.peer_urls));
