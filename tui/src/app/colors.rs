@@ -113,10 +113,10 @@ mod tests {
         for (setting, background, variables, accent) in [
             (AUTO, black, rich, Color::Rgb(0x6c, 0xb6, 0xff)),
             (AUTO, white, rich, Color::Rgb(0x05, 0x50, 0xae)),
-            (AUTO, None, rich, Color::Blue),
+            (AUTO, None, rich, Color::LightBlue),
             (AUTO, black, plain, Color::Indexed(75)),
-            (AUTO, black, "TERM=xterm", Color::Blue),
-            (AUTO, black, "TERM=linux COLORTERM=truecolor", Color::Blue),
+            (AUTO, black, "TERM=xterm", Color::LightBlue),
+            (AUTO, black, "TERM=linux COLORTERM=truecolor", Color::LightBlue),
             ("dark", white, plain, Color::Rgb(0x6c, 0xb6, 0xff)),
             ("mono", black, rich, Color::Reset),
         ] {
