@@ -67,7 +67,7 @@ fn pods_are_reached_by_their_own_names_and_a_route_that_is_down_is_no_loss() {
     ui.shows("● healthy");
     std::fs::rename(&list, machine.home.path().join("away")).unwrap();
     ui.wait("three members without a route", |screen| {
-        screen.contents().matches("route down").count() == 3
+        screen.contents().matches("unknown  ? route down").count() == 3
     });
     ui.wait("no loss", |screen| {
         !screen.contents().contains("no quorum") && screen.contents().contains("was refused")
