@@ -187,7 +187,7 @@ pub fn report(report: &Report) -> String {
     let mut rows = vec![["", "WHAT", "EXPECTED", "OBSERVED"].map(str::to_owned).to_vec()];
     rows.extend(report.table.iter().map(|row| {
         let tick = row.tick("ok", "NO");
-        let cell = |text: &str| text.chars().take(70).collect::<String>();
+        let cell = |cell: &str| text::fit(cell, 70);
         vec![tick.into(), cell(&row.what), cell(&row.expected), cell(&row.observed)]
     }));
     let table = if report.table.is_empty() { String::new() } else { text::table(&rows) + "\n" };

@@ -84,6 +84,6 @@ pub fn question(
     if own_cluster {
         return Question { title, lines, severity: Severity::Harmless };
     }
-    lines.push("other clients of this cluster are affected".to_owned());
+    lines.push("Other clients of this cluster are affected.".to_owned());
     Question { title, lines, severity: Severity::Narrow }
 }

@@ -71,7 +71,8 @@ fn process_refusal(
         }
         MemberAction::Replace => {
             let effect = effect_on(shared, action, row);
-            (effect.severity == Severity::Refused).then_some(effect.sentence)
+            let is_refused = effect.severity == Severity::Refused;
+            is_refused.then(|| format!("{name} cannot be replaced now: {}", effect.sentence))
         }
         _ => None,
     }

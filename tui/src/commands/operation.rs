@@ -164,7 +164,7 @@ impl Operation {
             let command = SupervisorCommand::StartDrill { id, application, own_cluster };
             return out.send(Effect::Supervisor(command));
         }
-        out.notify(Tone::Text, format!("{self} …"));
+        out.notify(Tone::Text, format!("requested: {self}"));
         out.request(self.requests());
     }
 

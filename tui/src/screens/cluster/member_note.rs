@@ -84,7 +84,9 @@ fn silent(row: &MemberRow) -> (Tone, String) {
         {
             "its data is gone: press R to replace it"
         }
-        Some(state) if !state.is_live() => "its process does not run: press s to start it",
+        Some(state) if !state.is_live() => {
+            "it does not run: press s to start it, or R to replace it"
+        }
         _ if row.reach == Reach::NotPolled && row.endpoint.is_some() => {
             return (Tone::Dim, "its state is not known yet".to_owned());
         }

@@ -35,6 +35,7 @@ use operations::plans::PlanKind;
 use protocol::{NodeAction, NodeState};
 use ratatui::layout::Rect;
 use snapshots::Snapshots;
+use text::order::Order as _;
 
 /// Events that a page key scrolls.
 const PAGE: i64 = 10;
@@ -186,6 +187,11 @@ impl Screen for ClusterScreen {
             (false, true) => vec![Action::Explain, Action::Backup, Action::FreeSpace],
         };
         hints.insert(1, Action::Picture);
+        // A narrow terminal shows only the first ones.
+        let is_down = |row: MemberRow| row.process.is_some_and(|node| !node.state.is_live());
+        if self.current_member().is_some_and(is_down) {
+            hints.order_by_key(|it| !matches!(it, Action::Start | Action::Replace));
+        }
         hints.push(Action::DiskUsage);
         if !shared.cluster.certificates.is_empty() {
             hints.push(Action::Certificates);
