@@ -79,8 +79,7 @@ impl Keyboard {
         self.decoder.answers.background
     }
 
-    /// Waits until the terminal has answered, or this long after it was asked. Keys that are typed meanwhile
-    /// are kept.
+    /// Waits for the terminal's answer. `limit` counts from the question. Typed keys are kept.
     pub async fn await_answers(&mut self, limit: Duration) {
         while let Some(asked) = self.asked.filter(|_| !self.decoder.answers.has_attributes)
             && asked.elapsed() < limit
