@@ -193,3 +193,8 @@ pub fn message_too_large(size: u64, limit: u64) -> Status {
     let text = format!("grpc: received message larger than max ({size} vs. {limit})");
     Status::resource_exhausted(text)
 }
+
+/// The status for a message that cannot be decoded, with the text of Go's gRPC.
+pub fn unreadable(error: impl std::fmt::Display) -> Status {
+    Status::internal(format!("grpc: error unmarshalling request: {error}"))
+}

@@ -431,19 +431,7 @@ pub mod peer_client {
             tonic::Response<super::MembersResponse>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/etcdtuipeer.Peer/Members");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("etcdtuipeer.Peer", "Members"));
-            self.inner.unary(req, path, codec).await
+            crate::call::unary(&mut self.inner, request.into_request(), "/etcdtuipeer.Peer/Members").await
         }
         pub async fn lease_renew(
             &mut self,
@@ -452,22 +440,7 @@ pub mod peer_client {
             tonic::Response<super::LeaseRenewResponse>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/etcdtuipeer.Peer/LeaseRenew",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("etcdtuipeer.Peer", "LeaseRenew"));
-            self.inner.unary(req, path, codec).await
+            crate::call::unary(&mut self.inner, request.into_request(), "/etcdtuipeer.Peer/LeaseRenew").await
         }
         pub async fn lease_time_to_live(
             &mut self,
@@ -476,22 +449,7 @@ pub mod peer_client {
             tonic::Response<super::LeaseTimeToLiveResponse>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/etcdtuipeer.Peer/LeaseTimeToLive",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("etcdtuipeer.Peer", "LeaseTimeToLive"));
-            self.inner.unary(req, path, codec).await
+            crate::call::unary(&mut self.inner, request.into_request(), "/etcdtuipeer.Peer/LeaseTimeToLive").await
         }
         pub async fn promote(
             &mut self,
@@ -500,37 +458,13 @@ pub mod peer_client {
             tonic::Response<super::PromoteResponse>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/etcdtuipeer.Peer/Promote");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("etcdtuipeer.Peer", "Promote"));
-            self.inner.unary(req, path, codec).await
+            crate::call::unary(&mut self.inner, request.into_request(), "/etcdtuipeer.Peer/Promote").await
         }
         pub async fn hash_kv(
             &mut self,
             request: impl tonic::IntoRequest<super::HashKvAsk>,
         ) -> std::result::Result<tonic::Response<super::HashKvAnswer>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/etcdtuipeer.Peer/HashKv");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("etcdtuipeer.Peer", "HashKv"));
-            self.inner.unary(req, path, codec).await
+            crate::call::unary(&mut self.inner, request.into_request(), "/etcdtuipeer.Peer/HashKv").await
         }
     }
 }

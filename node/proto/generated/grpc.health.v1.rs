@@ -152,22 +152,7 @@ pub mod health_client {
             tonic::Response<super::HealthCheckResponse>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/grpc.health.v1.Health/Check",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("grpc.health.v1.Health", "Check"));
-            self.inner.unary(req, path, codec).await
+            crate::call::unary(&mut self.inner, request.into_request(), "/grpc.health.v1.Health/Check").await
         }
         pub async fn watch(
             &mut self,

@@ -6,6 +6,7 @@
 
 #![allow(clippy::all, clippy::unwrap_used)]
 
+mod call;
 pub mod codec;
 
 /// Key-value pairs and events.

@@ -50,7 +50,31 @@ fn generate(out: &Path) -> Result<(), Box<dyn Error>> {
         .bytes(".")
         .codec_path("crate::codec::Codec")
         .compile_fds(descriptors)?;
+    for file in fs::read_dir(out)? {
+        let path = file?.path();
+        fs::write(&path, with_shared_calls(&fs::read_to_string(&path)?))?;
+    }
     Ok(())
+}
+
+/// Replaces the body of each unary method of a client by `call::unary`.
+fn with_shared_calls(code: &str) -> String {
+    const BEGIN: &str = "self.inner\n                .ready()";
+    const END: &str = "self.inner.unary(req, path, codec).await";
+    let mut methods = code.split(BEGIN);
+    let mut shared = methods.next().unwrap_or_default().to_owned();
+    for method in methods {
+        let path = method.split('"').find(|text| text.starts_with('/'));
+        shared += &match method.split_once(END).zip(path) {
+            Some(((_, rest), path)) => {
+                format!(
+                    "crate::call::unary(&mut self.inner, request.into_request(), {path:?}).await{rest}"
+                )
+            }
+            None => format!("{BEGIN}{method}"),
+        };
+    }
+    shared
 }
 
 /// Removes comments and line numbers, which are not needed at run time.

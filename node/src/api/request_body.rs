@@ -12,12 +12,12 @@ use futures::{StreamExt as _, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
 use prost::Message;
+use proto::codec::BytesCodec;
 use tonic::body::Body;
 use tonic::codec::Codec as _;
 use tonic::{Status, Streaming};
 
 use super::packed::PREFIX;
-use crate::util::bytes_codec::BytesCodec;
 
 /// Far below every size limit of a request.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;

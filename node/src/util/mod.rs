@@ -1,6 +1,5 @@
 //! General-purpose helpers that know nothing of raft or the applied state; any module may use them.
 
-pub mod bytes_codec;
 pub mod faults;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) mod fuzz;

@@ -10,6 +10,7 @@ use futures::FutureExt as _;
 use http::{Request, Response, Version, header};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use proto::codec::BytesCodec;
 use tonic::body::Body;
 use tonic::server::Grpc;
 use tonic::{Code, Status, Streaming};
@@ -28,7 +29,6 @@ use node::net::cork::cork;
 use node::net::pings::PingLimited;
 use node::net::{Connection, Listener};
 use node::rpc_methods::{RpcMethod, unknown_method};
-use node::util::bytes_codec::BytesCodec;
 
 /// Size limit of a client's message (grpc-go's default).
 const RECEIVE_MAX: usize = 4 << 20;

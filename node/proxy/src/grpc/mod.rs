@@ -3,7 +3,7 @@
 //! Many clients share one connection to each member ([`upstream`]) and use a single address. The
 //! proxy may use other TLS settings towards clients than towards members, and can present a part of
 //! the key space as the whole ([`namespace`]). Messages are forwarded as bytes ([`relay`],
-//! [`node::util::bytes_codec`]); only the methods in [`methods`] are decoded.
+//! [`proto::codec::BytesCodec`]); only the methods in [`methods`] are decoded.
 //!
 //! Invariant: every response comes from a member and belongs to the same call. Unlike etcd's proxy,
 //! this one has no cache and does not merge watches. etcd's cache answers serializable reads with

@@ -22,8 +22,8 @@ use tonic::Status;
 
 use super::methods;
 use node::rpc_errors::to_status;
+use node::rpc_errors::unreadable;
 use node::state::mvcc::KvError;
-use node::util::bytes_codec::unreadable;
 
 /// The key prefix; empty if no namespace is used.
 #[derive(Clone, Debug)]

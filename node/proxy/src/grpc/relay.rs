@@ -20,6 +20,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use http::uri::PathAndQuery;
 use prost::Message;
+use proto::codec::BytesCodec;
 use proto::etcdserverpb::CompactionResponse;
 use tokio::sync::watch;
 use tonic::client::Grpc;
@@ -31,8 +32,8 @@ use super::methods;
 use super::namespace::Namespace;
 use super::upstream::Upstream;
 use node::api::route::map_decode_error;
+use node::rpc_errors::unreadable;
 use node::rpc_methods::{Flow, RpcMethod};
-use node::util::bytes_codec::{BytesCodec, unreadable};
 use node::util::when_woken::when_woken;
 
 /// Metadata for the member: credentials, leader requirement, client version and timeout.

@@ -27,6 +27,7 @@ use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Request, Response};
 use http_body::Body as HttpBody;
 use prost_reflect::MethodDescriptor;
+use proto::codec::BytesCodec;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_stream::StreamExt as _;
 use tonic::body::Body;
@@ -38,7 +39,6 @@ use super::Service;
 use super::offload::LargeResponse;
 use super::route::{Loopback, receive_limit};
 use super::{ClientCertificate, FromGateway, deadline, offload};
-use crate::util::bytes_codec::BytesCodec;
 use input::Messages;
 
 /// Prefix of HTTP headers that are passed to the service as gRPC metadata.
