@@ -44,7 +44,8 @@ use commands::{
     membership, node, node_action, open, proxy, ps, report, snapshot, supervise, up,
 };
 
-fn main() -> ExitCode {
+/// Runs the program with the arguments of this process.
+pub fn main() -> ExitCode {
     let mut arguments = std::env::args_os();
     let program = arguments.next().unwrap_or_default();
     let mut arguments: Vec<OsString> = arguments.collect();
