@@ -8,6 +8,7 @@ use futures::future::join_all;
 use operations::checks::{self, CHECKS, Finding, Survey, Verdict};
 use playground::launch;
 use serde::Serialize;
+use text::order::Order as _;
 
 use super::target::{Found, Target};
 use crate::contexts::Contexts;
@@ -108,7 +109,7 @@ pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
     };
     let mut checked = join_all(clusters.into_iter().map(check)).await;
     drop(meter);
-    checked.sort_by_key(|it| std::cmp::Reverse(it.status));
+    checked.order_by_key(|it| std::cmp::Reverse(it.status));
     let status = checked.first().map_or(Verdict::Unknown, |it| it.status);
     match arguments.json {
         true => output::print_json(&serde_json::json!({ "status": status, "clusters": checked }))?,

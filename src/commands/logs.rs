@@ -9,6 +9,7 @@ use protocol::selector::{Eligible, Selector};
 use std::io::{IsTerminal as _, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
+use text::order::Order as _;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
@@ -152,7 +153,7 @@ fn render(
             }
             keyed.push((last.clone(), (node, line)));
         }
-        keyed.sort_by(|left, right| left.0.cmp(&right.0));
+        keyed.order_by(|left, right| left.0.cmp(&right.0));
         lines = keyed.into_iter().map(|(_, line)| line).collect();
     }
     lines

@@ -21,6 +21,7 @@ use client::User;
 use playground::PlaygroundError;
 use protocol::LaterFormat;
 use serde::{Deserialize, Serialize};
+use text::order::Order as _;
 use tui::{ContextColor, ContextFields};
 
 pub use connection::{Connection, edit_context};
@@ -254,7 +255,7 @@ impl Contexts {
             name.strip_suffix(".toml").map(str::to_owned)
         });
         let mut names: Vec<String> = names.collect();
-        names.sort_unstable();
+        names.order();
         Ok(names)
     }
 

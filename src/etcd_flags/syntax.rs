@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use text::order::Order as _;
+
 use super::groups::{SECTIONS, legacy};
 use super::table::{self, Flag, Kind, Section};
 use super::{FlagError, values};
@@ -224,7 +226,7 @@ pub fn read_environment(
     settings: &mut Settings,
 ) {
     let mut variables: Vec<_> = environment.into_iter().filter(|(name, _)| is_ours(name)).collect();
-    variables.sort();
+    variables.order();
     for (variable, value) in variables {
         // `--version` is no setting, and etcd's own test for it would end every start.
         if variable == "ETCD_VERSION" {

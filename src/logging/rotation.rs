@@ -13,6 +13,7 @@ use std::time::{Duration, SystemTime};
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, civil};
+use text::order::Order as _;
 
 use crate::etcd_flags::LogRotation;
 
@@ -103,7 +104,7 @@ fn name_parts(path: &Path) -> (String, String) {
 fn tidy(path: &Path, config: &LogRotation, now: SystemTime) -> io::Result<()> {
     let mut old = rotated_files(path)?;
     // Newest first, by the time in the name.
-    old.sort_by(|left, right| right.file_name().cmp(&left.file_name()));
+    old.order_by(|left, right| right.file_name().cmp(&left.file_name()));
     let kept = if config.max_backups == 0 { old.len() } else { config.max_backups.min(old.len()) };
     let mut removed = old.split_off(kept);
     if config.max_age_days > 0 {

@@ -11,6 +11,7 @@ use proto::etcdserverpb::{
     MemberUpdateRequest, MemberUpdateResponse, ResponseHeader,
 };
 use proto::peer;
+use text::order::Order as _;
 use tonic::{Request, Response, Status};
 
 use super::Service;
@@ -108,7 +109,7 @@ impl Service {
 fn check_urls(urls: &[String]) -> Result<Vec<String>, Status> {
     members::check_urls(urls).map_err(to_status)?;
     let mut urls = urls.to_vec();
-    urls.sort();
+    urls.order();
     urls.dedup();
     Ok(urls)
 }

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use etcd_log::{Damage, Entry, Reader, SegmentName, Summary};
 use proto::command::{MemberAttributes, MemberChange, member_change};
 use proto::mvccpb;
+use text::order::Order as _;
 
 use super::Error;
 use super::file::Backup;
@@ -68,7 +69,7 @@ pub(crate) fn segments(directory: &Path) -> Result<Vec<Segment>, Error> {
         let numbers = SegmentName::parse(&name).filter(|_| file.path().is_file());
         segments.extend(numbers.map(|numbers| Segment { numbers, name }));
     }
-    segments.sort();
+    segments.order();
     Ok(segments)
 }
 

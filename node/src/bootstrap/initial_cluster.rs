@@ -6,6 +6,8 @@
 
 use std::net::SocketAddr;
 
+use text::order::Order as _;
+
 use crate::bootstrap::discovery::dns::Dns;
 use crate::config::Config;
 
@@ -107,7 +109,7 @@ fn text(cluster: &[(String, Vec<String>)]) -> String {
         urls.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>()
     };
     let mut pairs: Vec<String> = cluster.iter().flat_map(of).collect();
-    pairs.sort();
+    pairs.order();
     pairs.join(",")
 }
 
@@ -127,8 +129,8 @@ async fn same_addresses(
     let dns = Dns::new(name_server);
     let mut left = resolved(&dns, left).await?;
     let mut right = resolved(&dns, right).await?;
-    left.sort();
-    right.sort();
+    left.order();
+    right.order();
     match left.iter().zip(&right).find(|(left, right)| left != right) {
         Some((left, right)) => Err(format!("resolved urls: {left:?} != {right:?}")),
         None => Ok(()),

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 pub use etcd_log::{Tip, rank};
 pub use problem::{Problem, Weight};
 use proto::etcdserverpb::AlarmType;
+use text::order::Order as _;
 
 use crate::backup::tail;
 use crate::consensus::wal;
@@ -102,7 +103,7 @@ pub fn examine(named: &Path, wal_dir: Option<&Path>, room: Room<'_>) -> Report {
             Engine::Builtin => builtin::examine(&member, &log, room, &mut report),
         });
     report.problems.extend(examined.err());
-    report.problems.sort_by_key(|problem| std::cmp::Reverse(problem.weight()));
+    report.problems.order_by_key(|problem| std::cmp::Reverse(problem.weight()));
     report
 }
 

@@ -27,6 +27,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use raft::eraftpb::ConfState;
+use text::order::Order as _;
 
 use super::disk;
 use crate::state::mvcc::Revision;
@@ -146,7 +147,7 @@ pub fn list(dir: &Path) -> Result<Vec<SnapshotName>, SnapshotError> {
             names.push(SnapshotName { path, index, term });
         }
     }
-    names.sort_by_key(|name| std::cmp::Reverse((name.index, name.term)));
+    names.order_by_key(|name| std::cmp::Reverse((name.index, name.term)));
     Ok(names)
 }
 

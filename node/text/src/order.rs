@@ -1,5 +1,5 @@
 //! A stable sort that is compiled once. That of the standard library is compiled anew for each closure,
-//! at about 5 kB of code each. This one runs slower, so the server keeps the other.
+//! at about 5 kB of code each. This one runs slower, so code that sorts much keeps the other.
 //!
 //! Invariant: the result is that of `sort_by`.
 
@@ -9,6 +9,14 @@ use std::cmp::Ordering;
 pub trait Order<T> {
     /// Like `sort_by`.
     fn order_by(&mut self, compare: impl FnMut(&T, &T) -> Ordering);
+
+    /// Like `sort`.
+    fn order(&mut self)
+    where
+        T: Ord,
+    {
+        self.order_by(T::cmp);
+    }
 
     /// Like `sort_by_key`.
     fn order_by_key<K: Ord>(&mut self, mut key: impl FnMut(&T) -> K) {

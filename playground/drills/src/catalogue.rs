@@ -1,5 +1,7 @@
 //! The drills that come with the program: the files of `assets/drills`, compiled in.
 
+use text::order::Order as _;
+
 use crate::format::{Drill, FormatError};
 
 macro_rules! files {
@@ -90,7 +92,7 @@ pub fn client_suite() -> Result<Vec<Drill>, FormatError> {
 pub fn all() -> Result<Vec<Drill>, FormatError> {
     let drills = FILES.iter().map(|(file, text)| Drill::parse(file, text));
     let mut drills: Vec<Drill> = drills.collect::<Result<_, _>>()?;
-    drills.sort_by_key(|drill| drill.number);
+    drills.order_by_key(|drill| drill.number);
     Ok(drills)
 }
 

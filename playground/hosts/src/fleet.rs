@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use text::order::Order as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -101,7 +102,7 @@ impl Fleet {
                     }
                 }
             }
-            sites.sort_by_key(|site| text::natural(&site.name));
+            sites.order_by_key(|site| text::natural(&site.name));
         });
     }
 

@@ -5,6 +5,7 @@
 use std::io::Read as _;
 
 use protocol::NodeAction;
+use text::order::Order as _;
 use text::shell::quote;
 
 use crate::commands::{self, copied_wal, script};
@@ -179,7 +180,7 @@ async fn summary(shell: &Shell, before: &str, wal_dir: &str) -> Result<etcd_log:
     let names = String::from_utf8_lossy(&names).into_owned();
     let mut names: Vec<&str> =
         names.lines().filter(|it| etcd_log::SegmentName::parse(it).is_some()).collect();
-    names.sort_unstable();
+    names.order();
     let mut reader = etcd_log::Reader::default();
     for name in &names[names.len().saturating_sub(2)..] {
         let packed = shell.run(&format!("{before}\ngzip -1c <{wal_dir}/{name}")).await?;

@@ -9,6 +9,7 @@ use crate::NodeAction;
 use std::str::FromStr;
 
 use health::quorum;
+use text::order::Order as _;
 
 use crate::{ClusterView, NodeState, NodeView, Refusal, Role, UsageError};
 
@@ -134,7 +135,7 @@ impl Selector {
     pub fn among(&self, nodes: &[NodeView], eligible: Eligible) -> Result<Vec<String>, String> {
         let with = |role: Role| nodes.iter().filter(move |node| node.role == role);
         let mut fitting: Vec<&NodeView> = nodes.iter().filter(|it| eligible.admits(it)).collect();
-        fitting.sort_by_key(|node| node.role == Role::Leader);
+        fitting.order_by_key(|node| node.role == Role::Leader);
         let some = |count: usize| fitting.iter().copied().take(count).collect();
         let selected: Vec<&NodeView> = match self {
             Self::Named(names) => {

@@ -13,6 +13,7 @@ use node::doctor::{self, Engine, Report, Weight};
 use node::state::membership::Member;
 use protocol::UsageError;
 use serde_json::{Value, json};
+use text::order::Order as _;
 use tokio::sync::oneshot;
 
 use super::interrupt::{Interrupted, stop_signal};
@@ -186,7 +187,7 @@ fn clusters(all: &[Examined]) -> Vec<Vec<usize>> {
 fn compare(all: &mut [Examined], mut cluster: Vec<usize>) {
     // Of equal logs, the one that needs no fix and knows more to be committed comes first.
     cluster
-        .sort_by_key(|at| (all[*at].status() != "ok", std::cmp::Reverse(all[*at].report.commit)));
+        .order_by_key(|at| (all[*at].status() != "ok", std::cmp::Reverse(all[*at].report.commit)));
     let tip = |at: usize| Some((at, all[at].report.cluster_id.and(all[at].report.tip.clone())?));
     let (places, tips): (Vec<usize>, Vec<_>) = cluster.into_iter().filter_map(tip).unzip();
     let mut has_best = false;

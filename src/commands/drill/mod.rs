@@ -12,6 +12,7 @@ use drills::run::Supervisor;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
+use text::order::Order as _;
 
 use anyhow::Context as _;
 use arguments::{Command, Compare, Run, Show, Suite};
@@ -336,7 +337,7 @@ fn reports_in(directory: &Path) -> anyhow::Result<report::overview::Run> {
         std::fs::read_dir(directory).with_context(|| format!("cannot read {}", shown()))?;
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
-    paths.sort();
+    paths.order();
     if paths.is_empty() {
         let why = format!("{} contains no reports; `drill run --out` writes them", shown());
         return Err(PlaygroundError::Usage(why).into());

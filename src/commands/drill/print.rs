@@ -2,6 +2,7 @@
 
 use protocol::clients::Mistake;
 use std::io::Write as _;
+use text::order::Order as _;
 
 use drills::{Drill, Report, report};
 use playground::spec::ClusterSpec;
@@ -177,7 +178,7 @@ pub fn advice(reports: &[Report]) -> String {
     let mut all: Vec<_> = programs.iter().flat_map(|program| &program.advice).collect();
     // The drills that fail a member show better whether it can change to another.
     all.retain(|it| !matches!(it.mistake, Mistake::RetriesWithoutPause | Mistake::OneEndpoint));
-    all.sort_by_key(|it| it.mistake);
+    all.order_by_key(|it| it.mistake);
     all.dedup_by_key(|it| it.mistake);
     all.iter().map(|it| format!("advice: {} {}\n", it.seen, it.fix)).collect()
 }

@@ -16,7 +16,7 @@ const DAY_S: i64 = 24 * 60 * 60;
 /// A certificate with this much time left, or less, is a warning.
 pub const WARN_WITHIN_S: i64 = 30 * DAY_S;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CertificateRole {
     /// Presented at a client URL.

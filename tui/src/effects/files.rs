@@ -5,6 +5,7 @@ use client::{Failure, FailureKind};
 use std::env;
 use std::io::ErrorKind;
 use std::path::PathBuf;
+use text::order::Order as _;
 use tokio::fs::OpenOptions;
 use tokio::io::AsyncWriteExt;
 
@@ -47,7 +48,7 @@ pub async fn complete(typed: String) -> Msg {
             }
         }
     }
-    found.sort_unstable();
+    found.order();
     let common = common_start(&found).filter(|common| common.len() > start.len());
     let path = common.map_or_else(|| typed.clone(), |common| format!("{directory}{common}"));
     let more = found.len() > NAMES_SHOWN;

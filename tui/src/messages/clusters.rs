@@ -4,7 +4,7 @@ use crate::widgets::theme::ContextColor;
 use health::State;
 
 /// What can be shown in place of the session.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
     /// The list of all clusters.
     Home,

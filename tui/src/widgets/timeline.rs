@@ -107,7 +107,7 @@ fn chosen(timeline: &Timeline, room: usize) -> Vec<&Series> {
     let mut by_rank: Vec<usize> = (0..timeline.series.len()).collect();
     by_rank.order_by_key(|at| rank(&timeline.series[*at]));
     by_rank.truncate(room);
-    by_rank.sort_unstable();
+    by_rank.order();
     by_rank.into_iter().map(|at| &timeline.series[at]).collect()
 }
 

@@ -8,6 +8,7 @@ use proto::etcdserverpb::cluster_server::Cluster;
 use proto::etcdserverpb::{
     Member as Listed, MemberAddRequest, MemberRemoveRequest, MemberUpdateRequest,
 };
+use text::order::Order as _;
 use tonic::body::Body;
 use tonic::{Request, Status};
 
@@ -54,7 +55,7 @@ pub fn machines(service: &Service) -> Response<Body> {
     let state = service.member.state.read();
     let mut urls: Vec<&str> =
         state.members.iter().flat_map(|member| &member.client_urls).map(String::as_str).collect();
-    urls.sort_unstable();
+    urls.order();
     reply::whole(StatusCode::OK, "text/plain; charset=utf-8", urls.join(", "))
 }
 
@@ -174,7 +175,7 @@ fn parse_urls(body: &[u8]) -> Result<Vec<String>, String> {
         None => Err(mismatch(value, "struct field .peerURLs of type string")),
     };
     let mut urls = list.iter().map(url).collect::<Result<Vec<_>, _>>()?;
-    urls.sort();
+    urls.order();
     Ok(urls)
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use simple_dns::rdata::{RData, SRV};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
+use text::order::Order as _;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
@@ -64,7 +65,7 @@ impl Dns {
     pub async fn records(&self, service: &str, domain: &str) -> Result<Vec<Record>, String> {
         let name = format!("_{service}._tcp.{}", domain.trim_end_matches('.'));
         let mut records = self.lookup(&name, TYPE::SRV, srv_record).await?;
-        records.sort();
+        records.order();
         Ok(records)
     }
 
@@ -80,7 +81,7 @@ impl Dns {
         } else {
             self.lookup(host, TYPE::A, address).await?
         };
-        addresses.sort();
+        addresses.order();
         addresses.dedup();
         Ok(addresses)
     }

@@ -1,5 +1,7 @@
 //! The rules of a discovery registry: which of the registered members form the cluster. Pure.
 
+use text::order::Order as _;
+
 use super::DiscoveryError;
 
 /// A registered member.
@@ -16,7 +18,7 @@ pub struct Registered {
 /// The value that a member registers: its name with each peer URL.
 pub fn entry((name, urls): &(String, Vec<String>)) -> String {
     let mut urls = urls.clone();
-    urls.sort();
+    urls.order();
     urls.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
 }
 
@@ -35,7 +37,7 @@ pub fn admitted(
     size: usize,
     own: &str,
 ) -> Result<Vec<Registered>, DiscoveryError> {
-    all.sort_by_key(|one| one.created);
+    all.order_by_key(|one| one.created);
     all.truncate(size);
     if all.len() >= size && !all.iter().any(|one| one.id == own) {
         return Err(DiscoveryError::Full);

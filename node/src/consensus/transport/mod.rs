@@ -40,6 +40,7 @@ use parking_lot::{Mutex, RwLock};
 use proto::peer::frame;
 use proto::peer::peer_client::PeerClient;
 use raft::eraftpb::{Message, MessageType};
+use text::order::Order as _;
 use tokio::sync::{Notify, mpsc, watch};
 use tonic::transport::Channel;
 
@@ -339,7 +340,7 @@ impl Transport {
         let links = self.links.read();
         let mut counts: Vec<_> =
             links.iter().map(|(id, link)| (*id, link.state.counts.clone())).collect();
-        counts.sort_unstable_by_key(|(id, _)| *id);
+        counts.order_by_key(|(id, _)| *id);
         counts
     }
 

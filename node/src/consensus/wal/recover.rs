@@ -10,6 +10,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use text::order::Order as _;
+
 use super::batch::{self, Item};
 use super::record::{self, Chain, Kind, RecordError, is_zero};
 use super::segment::{self, FullSegment, Header, Name, Segment};
@@ -45,7 +47,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<(Name, PathBuf)>, WalError> {
         })?;
         segments.push((name, path));
     }
-    segments.sort_by_key(|(name, _)| name.sequence);
+    segments.order_by_key(|(name, _)| name.sequence);
     Ok(segments)
 }
 

@@ -7,6 +7,8 @@
 
 use std::collections::BTreeMap;
 
+use text::order::Order as _;
+
 use crate::api::hash::MemberHash;
 
 /// The result of comparing the hashes.
@@ -57,7 +59,7 @@ pub fn compare(own: MemberHash, others: &[MemberHash], members: usize) -> Verdic
     };
     let wrong = by_hash.into_iter().filter(|(hash, _)| *hash != right).flat_map(|(_, who)| who);
     let mut wrong: Vec<u64> = wrong.collect();
-    wrong.sort_unstable();
+    wrong.order();
     Verdict::Corrupt(wrong)
 }
 

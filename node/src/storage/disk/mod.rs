@@ -17,6 +17,8 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use text::order::Order as _;
+
 pub(crate) use file::File;
 #[cfg(test)]
 pub(crate) use simulated::SimulatedDisk;
@@ -43,7 +45,7 @@ pub(crate) fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     if_simulated!(directory, |disk| disk.list(directory));
     let entries = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
     let mut paths = entries.collect::<io::Result<Vec<_>>>()?;
-    paths.sort();
+    paths.order();
     Ok(paths)
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use protocol::Request;
 use protocol::call::{Call, Fingerprint, Key, KeyAction, KeyUse};
 use protocol::call_fault::{CallFault, CallRule};
+use text::order::Order as _;
 
 use super::{Objection, PATIENCE, Program, Wait, listed, traffic};
 use crate::report::program::Bug;
@@ -134,7 +135,7 @@ impl Lost {
         let own: Vec<&Call> = own.collect();
         let mut usual: Vec<Duration> =
             own.windows(2).map(|two| idle(before, two[0], two[1], &self.family)).collect();
-        usual.sort_unstable();
+        usual.order();
         let rhythm = usual.get(usual.len().saturating_sub(1) / 2).copied().unwrap_or_default();
         rhythm >= RHYTHM_MIN && self.idle < rhythm * 3 / 4 && self.is_blind(before)
     }
@@ -175,7 +176,7 @@ impl Program {
     /// Loses an answer of each kind of write, and further ones while the program looks guilty.
     pub(super) async fn lose_answers(&self) -> Result<String, Objection> {
         let mut writes: Vec<(Key, Duration)> = self.regular_writes().into_iter().collect();
-        writes.sort_by_key(|(_, rhythm)| *rhythm);
+        writes.order_by_key(|(_, rhythm)| *rhythm);
         let mut count = 0;
         for (family, rhythm) in writes.into_iter().take(FAMILIES_MAX) {
             let (mut early, mut others) = (0, 0);

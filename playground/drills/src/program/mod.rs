@@ -27,6 +27,7 @@ use proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use proto::mvccpb::KeyValue;
 use protocol::call::{Call, KeySpan};
 use protocol::clients::{ClientAdvice, Mistake};
+use text::order::Order as _;
 
 use crate::applications::run::ClientAction;
 use crate::format::program::{Conduct, Feature, ProgramAction};
@@ -392,7 +393,7 @@ impl Program {
             .filter(|it| instances.has(&it.name))
             .flat_map(|it| it.advice)
             .collect();
-        advice.sort_by_key(|it| it.mistake);
+        advice.order_by_key(|it| it.mistake);
         advice.dedup_by_key(|it| it.mistake);
         Ok(advice)
     }
@@ -448,7 +449,7 @@ impl Program {
 /// `/a/*, /b and 3 more`.
 fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     let mut all: Vec<String> = items.into_iter().map(|it| it.to_string()).collect();
-    all.sort();
+    all.order();
     all.dedup();
     match all.len() {
         ..=3 => all.join(", "),

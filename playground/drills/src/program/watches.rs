@@ -9,6 +9,7 @@ use std::time::Duration;
 use client::FailureKind;
 use proto::etcdserverpb::{PutRequest, kv_client::KvClient};
 use protocol::call::{Call, Key, KeyAction, KeySpan, KeyUse, WatchStep};
+use text::order::Order as _;
 
 use super::{Objection, PATIENCE, Program, Wait, listed, traffic};
 use crate::report::program::Bug;
@@ -165,7 +166,7 @@ impl Program {
             })
         };
         let mut ranges: Vec<Watched> = open.filter_map(range).collect();
-        ranges.sort();
+        ranges.order();
         ranges.dedup();
         ranges
     }

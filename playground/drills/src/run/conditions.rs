@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use protocol::selector::Eligible;
 use protocol::{ClusterView, NodeState, NodeView};
+use text::order::Order as _;
 use tokio::time::Instant;
 
 use super::context::{Context, InitialState};
@@ -184,8 +185,8 @@ async fn probed(
             Err(error) => bad.push(error.to_string()),
         }
     }
-    good.sort();
-    bad.sort();
+    good.order();
+    bad.order();
     // Each named member must answer; otherwise one is enough to serve a client.
     let served = if at.is_some() { bad.is_empty() } else { !good.is_empty() };
     let text = match (good.is_empty(), bad.is_empty()) {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use text::order::Order as _;
 
 use playground::spec::{Engine, EngineChoice};
 use playground::{Client, Home, PlaygroundError};
@@ -353,7 +354,7 @@ fn version_of(view: &ClusterView, own: &str) -> String {
     }
     let mut versions: Vec<&str> =
         view.nodes.iter().filter_map(|node| node.version.as_deref()).collect();
-    versions.sort_unstable();
+    versions.order();
     versions.dedup();
     versions.join("+")
 }

@@ -6,6 +6,7 @@ use client::Wire;
 use futures::StreamExt as _;
 use protocol::selector::Eligible;
 use protocol::{ClusterView, NodeView, Request, Role};
+use text::order::Order as _;
 use tokio::time::Instant;
 
 use super::context::Context;
@@ -175,7 +176,7 @@ async fn by_api(context: &Context, view: &ClusterView, action: &Action) -> Resul
         Action::Defragment => {
             // The leader last: a member answers no requests while it is defragmented.
             let mut nodes: Vec<&NodeView> = view.nodes.iter().collect();
-            nodes.sort_by_key(|node| node.role == Role::Leader);
+            nodes.order_by_key(|node| node.role == Role::Leader);
             for node in nodes {
                 let channel = context.target(node)?.channel;
                 member_api::defragment(channel)

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use protocol::drill::{DrillPhase, DrillProgress, DrillStep, StepState};
 use protocol::timeline::{CELL_MS, FaultSpan, FeedLine, Series, Timeline};
+use text::order::Order as _;
 
 use super::observer;
 use super::{RunState, RunningLoad};
@@ -45,7 +46,7 @@ pub fn progress(state: &RunState, machine: &DrillMachine) -> DrillProgress {
     if let Some(application) = &progress.application {
         // The application starts a moment after the load, so its times are slightly early.
         progress.feed.extend(application.happened.iter().cloned());
-        progress.feed.sort_by_key(|line: &FeedLine| line.at_ms);
+        progress.feed.order_by_key(|line: &FeedLine| line.at_ms);
     }
     progress
 }

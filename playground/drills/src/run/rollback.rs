@@ -7,6 +7,7 @@ use super::Supervisor;
 use std::time::Duration;
 
 use protocol::{ClusterView, LinkFault, LinkView, NodeAction, NodeFault, NodeState, Request};
+use text::order::Order as _;
 use tokio::time::Instant;
 
 use super::member_api;
@@ -108,7 +109,7 @@ async fn start(client: &dyn Supervisor) -> Result<Vec<String>, String> {
             Err(_) => gone.extend(named(&client.view().await?, |state| !state.is_live())),
         }
     }
-    gone.sort();
+    gone.order();
     gone.dedup();
     for node in gone {
         said.extend(client.perform(Request::Replace { selector: node }).await?);

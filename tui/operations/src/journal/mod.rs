@@ -19,6 +19,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use text::order::Order as _;
 
 const FORMAT: u32 = 1;
 /// A longer file of entries loses the older half of them.
@@ -80,7 +81,7 @@ impl Journal {
             .filter(|entry| entry.path().extension().is_some_and(|it| it == "saved"))
             .filter_map(|entry| Some((entry.path(), entry.metadata().ok()?.len())))
             .collect();
-        files.sort();
+        files.order();
         let mut size = 0;
         for (index, (path, length)) in files.into_iter().rev().enumerate() {
             size += length;

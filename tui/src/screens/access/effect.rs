@@ -26,7 +26,7 @@ pub fn apply(facts: &mut AuthFacts, change: &AuthChange) {
         AuthChange::GrantRole { user, role } => {
             if let Some(roles) = facts.users.get_mut(user).filter(|roles| !roles.contains(role)) {
                 roles.push(role.clone());
-                roles.sort();
+                roles.order();
             }
         }
         AuthChange::RevokeRole { user, role } => {

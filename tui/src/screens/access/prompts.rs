@@ -8,6 +8,7 @@ use crate::commands::dialog::Prompt;
 use crate::commands::{Command, Outbox};
 use crate::messages::access::{AccessRequest, AuthChange, Permission, PermissionKind, Secret};
 use client::key_range::KeyRange;
+use text::order::Order as _;
 
 /// What the open prompt asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -201,7 +202,7 @@ impl AccessScreen {
         let ranges = facts.roles.values().flatten().map(|it| it.range().to_string());
         let mut names: Vec<String> = facts.users.keys().cloned().chain(ranges).collect();
         names.retain(|name| name.starts_with(typed));
-        names.sort();
+        names.order();
         names.dedup();
         if let Some(first) = names.first() {
             let path = if names.len() == 1 { first.clone() } else { typed.to_owned() };

@@ -270,7 +270,7 @@ fn lines(cluster: &Cluster, canvas: &mut Canvas<'_>, cards: &[(&MemberLine, Rect
         return;
     }
     ports.push(port(from));
-    ports.sort_unstable();
+    ports.order();
     let (first, last) = (ports[0], ports[ports.len() - 1]);
     for x in first..=last {
         let glyph = match x {

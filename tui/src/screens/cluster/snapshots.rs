@@ -12,7 +12,7 @@ use health::rules::LAG_HIGH;
 use operations::cluster::member_row::MemberRow;
 use operations::time::Now;
 use protocol::{NodeState, Role};
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 /// Polls are a second apart, and a little more or less.
 const READ_EVERY_MS: u64 = 1_900;
@@ -31,7 +31,7 @@ struct Source {
 
 /// The pages, by URL.
 #[derive(Debug, Default)]
-pub struct Snapshots(BTreeMap<String, Source>);
+pub struct Snapshots(HashMap<String, Source>);
 
 /// Whether a member is far behind, or may run without answering, as a new etcd does until it has the data.
 fn may_need_one(row: &MemberRow) -> bool {

@@ -22,7 +22,7 @@ use operations::cluster::quorum::Severity;
 use operations::time::Now;
 use ratatui::layout::Rect;
 use row::ClusterRow;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 /// How often the clusters are listed while the screen is shown.
 const LIST_EVERY_MS: u64 = 2_000;
@@ -36,7 +36,7 @@ pub struct HomeScreen {
     table: Table<ClusterRow>,
     list: ClusterList,
     /// By the names of the contexts.
-    health: BTreeMap<String, ContextHealth>,
+    health: HashMap<String, ContextHealth>,
     listing: Option<RequestId>,
     listed: Option<Now>,
     /// The contexts whose health is followed.

@@ -14,6 +14,7 @@ use crate::widgets::theme::Tone;
 use client::key_range::parent;
 use client::{Failure, FailureKind};
 use operations::time::Now;
+use text::order::Order as _;
 
 /// A few screens, so that loading stays ahead of scrolling.
 const CHILDREN_PER_PAGE: usize = 200;
@@ -250,7 +251,7 @@ impl Tree {
 
     /// Counts the keys of directories that lost one.
     fn check_emptied(&mut self, shared: &Shared, out: &mut Outbox, mut directories: Vec<Vec<u8>>) {
-        directories.sort();
+        directories.order();
         directories.dedup();
         for prefix in directories {
             if prefix == self.root || self.checking.contains_key(&prefix) {

@@ -12,7 +12,7 @@ use crate::messages::totals::{Size, Subject, Total};
 use client::Failure;
 use client::key_range::separator;
 use operations::time::Now;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 const KEYS_AT_ONCE_MAX: usize = 4;
 /// With more rows, those that are not visible are forgotten.
@@ -35,8 +35,8 @@ struct Entry {
 pub struct Totals {
     /// That of the tree. It changes when all is read again.
     generation: u64,
-    rows: BTreeMap<Subject, Entry>,
-    pub reading: BTreeMap<RequestId, Subject>,
+    rows: HashMap<Subject, Entry>,
+    pub reading: HashMap<RequestId, Subject>,
 }
 
 fn subject(row: &TreeRow) -> Option<Subject> {

@@ -11,7 +11,7 @@ use client::Failure;
 use client::key_range::{KeyRange, next_level};
 use client::keys::KeyMeta;
 use operations::time::Now;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The children of one prefix, as far as they are loaded.
 #[derive(Clone, Debug, Default)]
@@ -73,7 +73,7 @@ pub struct Scan {
     pub stopped: Option<String>,
     /// Changes since the search began. Pages are read at the revision of its beginning, so a change
     /// may arrive before the page that has the key's old state.
-    pub(super) changes: BTreeMap<Vec<u8>, Change>,
+    pub(super) changes: HashMap<Vec<u8>, Change>,
 }
 
 impl Scan {
@@ -155,9 +155,9 @@ pub struct Tree {
     /// Changes that arrived while a page was loading, to be applied to that page.
     pub recent: Vec<Change>,
     /// Directories that lost a key and may be empty, with the request that counts their keys.
-    pub checking: BTreeMap<Vec<u8>, RequestId>,
+    pub checking: HashMap<Vec<u8>, RequestId>,
     /// When keys changed on the screen, for marking them.
-    pub changed: BTreeMap<Vec<u8>, Now>,
+    pub changed: HashMap<Vec<u8>, Now>,
     pub scan: Option<Scan>,
     /// Whether a directory that is the only child of the root is unfolded when it is loaded.
     pub unfold_single: bool,

@@ -30,7 +30,7 @@ use operations::readings::Readings;
 use operations::time::Now;
 use protocol::Role;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use text::order::Order as _;
 use writes::{Verdict, Voter};
 
@@ -54,7 +54,7 @@ struct Source {
 #[derive(Debug, Default)]
 pub struct MetricsScreen {
     /// By URL.
-    sources: BTreeMap<String, Source>,
+    sources: HashMap<String, Source>,
     metrics: List,
     /// The name of the selected member.
     member: Option<String>,

@@ -38,15 +38,16 @@ pub use column::{Column, Value};
 use operations::time::Now;
 use query::{Known, Query};
 use ratatui::layout::Rect;
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::fmt::Debug;
+use std::hash::Hash;
 use text::order::Order as _;
 pub use view::Look;
 
 /// A resource that is shown as a row.
 pub trait Row: Debug + Sized + 'static {
     /// What cursor and marks stay on when rows change.
-    type Id: Ord + Clone + Debug;
+    type Id: Eq + Hash + Clone + Debug;
 
     const COLUMNS: &'static [Column<Self>];
 
@@ -65,7 +66,7 @@ pub struct Table<R: Row> {
     /// The rows that pass the filter, in the order shown.
     shown: Vec<usize>,
     list: List,
-    marks: BTreeSet<R::Id>,
+    marks: HashSet<R::Id>,
     /// Where a range of marks begins.
     anchor: Option<R::Id>,
     query: Query,
@@ -81,7 +82,7 @@ impl<R: Row> Default for Table<R> {
             rows: Vec::new(),
             shown: Vec::new(),
             list: List::default(),
-            marks: BTreeSet::new(),
+            marks: HashSet::new(),
             anchor: None,
             query: Query::default(),
             order: None,
@@ -224,7 +225,7 @@ impl<R: Row> Table<R> {
 
     /// Marks all rows that are shown, or none if they are marked already.
     fn mark_all(&mut self) {
-        let ids: BTreeSet<R::Id> = self.shown.iter().map(|at| self.rows[*at].id()).collect();
+        let ids: HashSet<R::Id> = self.shown.iter().map(|at| self.rows[*at].id()).collect();
         match ids.is_subset(&self.marks) {
             true => self.marks.retain(|id| !ids.contains(id)),
             false => self.marks.extend(ids),

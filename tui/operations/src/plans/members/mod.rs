@@ -19,6 +19,7 @@ use crate::plans::{MemberPlan, Situation};
 use client::members::Member;
 pub(super) use hand_over::HandOver;
 use rebuild::{Join, MoveAside, Verify};
+use text::order::Order as _;
 
 use steps::{AddLearner, Asked, Promote, Remove, StartProcess, UpdatePeerUrls};
 use test_read::TestRead;
@@ -81,7 +82,7 @@ fn peer_urls(text: &str) -> Result<Vec<String>, String> {
         None if urls.is_empty() => Err("write a peer URL, such as http://HOST:2380".to_owned()),
         None => {
             // etcd keeps them in this order.
-            urls.sort();
+            urls.order();
             Ok(urls)
         }
     }

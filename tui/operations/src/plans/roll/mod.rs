@@ -57,7 +57,7 @@ impl Plan for Roll {
     fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
         let mut versions: Vec<&str> =
             seen.cluster.answers().map(|it| it.version.as_str()).collect();
-        versions.sort_unstable();
+        versions.order();
         versions.dedup();
         let voters = seen.cluster.voters();
         let level = if voters.spare() > 0 { Level::Good } else { Level::Warn };
