@@ -2,8 +2,10 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd as _;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::thread::{self, ThreadId};
 
 use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
@@ -28,6 +30,8 @@ pub struct Connection {
     pub remote: Option<SocketAddr>,
     /// Bytes that [`Connection::begins_with`] has read and others have to read again.
     unread: Bytes,
+    /// The thread whose runtime the socket is registered with, if its task may move.
+    thread: Option<ThreadId>,
     /// Counts against the limit of open connections until it is dropped.
     _permit: Option<OwnedSemaphorePermit>,
 }
@@ -46,6 +50,17 @@ impl Socket {
             Socket::Unix(_) => None,
         }
     }
+
+    /// Registers the socket with the current runtime in place of its own. An error changes nothing.
+    fn register_here(&mut self) -> io::Result<()> {
+        match self {
+            Socket::Tcp(it) => *it = TcpStream::from_std(it.as_fd().try_clone_to_owned()?.into())?,
+            Socket::Unix(it) => {
+                *it = UnixStream::from_std(it.as_fd().try_clone_to_owned()?.into())?
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Connection {
@@ -63,12 +78,33 @@ impl Connection {
     }
 
     fn new(stream: Stream, common_name: Option<String>, remote: Option<SocketAddr>) -> Self {
-        Self { stream, common_name, remote, unread: Bytes::new(), _permit: None }
+        Self { stream, common_name, remote, unread: Bytes::new(), thread: None, _permit: None }
     }
 
     /// Keeps a permit until the connection is closed.
     pub fn holding(self, permit: OwnedSemaphorePermit) -> Self {
         Self { _permit: Some(permit), ..self }
+    }
+
+    /// For a task that may move between runtimes of one thread each. `thread` has registered the socket.
+    pub fn following_its_task(self, thread: ThreadId) -> Self {
+        Self { thread: Some(thread), ..self }
+    }
+
+    /// After a move, the thread that was left would have to pass on each wake-up.
+    fn follow_its_task(&mut self, context: &Context<'_>) {
+        let Some(thread) = self.thread.as_mut().filter(|it| **it != thread::current().id()) else {
+            return;
+        };
+        *thread = thread::current().id();
+        let socket = match &mut self.stream {
+            Stream::Plain(socket) => socket,
+            Stream::Tls(stream) => stream.get_mut().0,
+        };
+        if socket.register_here().is_ok() {
+            // A write may have waited for the old registration.
+            context.waker().wake_by_ref();
+        }
     }
 
     /// Whether the connection uses TLS.
@@ -111,6 +147,7 @@ impl AsyncRead for Connection {
         out: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
+        this.follow_its_task(context);
         if !this.unread.is_empty() {
             let count = this.unread.len().min(out.remaining());
             out.put_slice(&this.unread[..count]);

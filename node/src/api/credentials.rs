@@ -109,14 +109,18 @@ impl Service {
     async fn owner_of(&self, token: &str) -> Result<String, Status> {
         let invalid = || to_status(AuthError::InvalidToken);
         let (secret, index) = Tokens::parse(token).ok_or_else(invalid)?;
+        let hash = Tokens::hash(secret);
+        let find =
+            || self.member.tokens.read().find(hash, index, self.member.now()).map(str::to_owned);
+        if let Some(owner) = find() {
+            return Ok(owner);
+        }
         if index > self.handle.applied() {
             // A linearizable read applies every login that completed before this request. A token
             // with a later index was never issued.
             self.linearize().await?;
         }
-        let mut tokens = self.member.tokens.lock();
-        let owner = tokens.find(Tokens::hash(secret), index, self.member.now());
-        owner.map(str::to_owned).ok_or_else(invalid)
+        find().ok_or_else(invalid)
     }
 }
 

@@ -58,7 +58,7 @@ pub mod watch;
 pub use gateway::fuzz::gateway_request;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicUsize};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 use prost::Message as _;
 use proto::command::{Command, command::Kind};
@@ -108,7 +108,7 @@ impl Service {
             cluster_id: self.member.identity.cluster_id,
             member_id: self.member.id(),
             revision,
-            raft_term: self.handle.leadership().term,
+            raft_term: self.handle.progress().term.load(Ordering::Relaxed),
         }
     }
 

@@ -15,6 +15,7 @@ use tonic::{Response, Status};
 
 use super::Service;
 use super::offload::{self, LargeResponse};
+use super::split_body::SplitBody;
 
 /// Keys, leases or other items that the client thread processes for one request.
 pub const ITEMS_MAX: usize = 1000;
@@ -126,7 +127,7 @@ fn http_response(bytes: Bytes) -> http::Response<Body> {
     let is_large = bytes.len() > BYTES_MAX;
     let trailers = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
     let frames = [Frame::data(bytes), Frame::trailers(trailers)].map(Ok::<_, Infallible>);
-    let body = StreamBody::new(futures::stream::iter(frames));
+    let body = SplitBody::new(StreamBody::new(futures::stream::iter(frames)));
     let mut response = grpc_response(Body::new(body));
     if is_large {
         // Tells the gateway to decode it on another thread as well.

@@ -3,6 +3,8 @@
 //! Invariant: as in etcd, every such call is refused while the member knows no leader, and a stream
 //! that is open ends after three election timeouts without one.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use http::HeaderMap;
 use tonic::{Request, Status};
 
@@ -18,7 +20,7 @@ fn requires_leader(headers: &HeaderMap) -> bool {
 impl Service {
     /// Refuses a call that requires a leader while there is none.
     pub(super) fn check_leader(&self, headers: &HeaderMap) -> Result<(), Status> {
-        match requires_leader(headers) && self.handle.leadership().leader == 0 {
+        match requires_leader(headers) && self.handle.progress().leader.load(Relaxed) == 0 {
             true => Err(rpc_errors::no_leader()),
             false => Ok(()),
         }

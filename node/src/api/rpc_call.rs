@@ -13,6 +13,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::message_count::MessageCounter;
+use super::split_body::SplitBody;
 use crate::context::ServerContext;
 use crate::metrics::rpc_counts::{EndedCall, code_name};
 use crate::metrics::spans::{CallSpan, Remote};
@@ -84,7 +85,7 @@ impl Call {
             return response;
         }
         let messages = MessageCounter::default();
-        response.map(|body| Body::new(Counted { body, call: self, messages }))
+        response.map(|body| Body::new(SplitBody::new(Counted { body, call: self, messages })))
     }
 
     fn conclude(&mut self, status: &Status) {

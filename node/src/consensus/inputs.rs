@@ -115,6 +115,9 @@ pub struct Leadership {
 /// Counters of the raft loop that other threads read.
 #[derive(Default)]
 pub struct Progress {
+    /// Copies from [`Leadership`] for every call of a client, which take no lock.
+    pub leader: AtomicU64,
+    pub term: AtomicU64,
     pub commit: AtomicU64,
     pub last_index: AtomicU64,
     pub pending_proposals: AtomicU64,

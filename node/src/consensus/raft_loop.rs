@@ -195,6 +195,8 @@ impl RaftLoop {
             if *seen == now {
                 return false;
             }
+            self.progress.leader.store(now.leader, Ordering::Relaxed);
+            self.progress.term.store(now.term, Ordering::Relaxed);
             if now.leader != 0 && seen.leader != now.leader {
                 self.progress.leader_changes.fetch_add(1, Ordering::Relaxed);
             }

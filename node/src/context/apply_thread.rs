@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RwLockWriteGuard};
+use parking_lot::Mutex;
 use prost::Message as _;
 use proto::command::{Command, MemberChange, command::Kind, member_change};
 use raft::eraftpb::{ConfChange, ConfState, Entry, SnapshotMetadata};
@@ -36,6 +36,7 @@ use crate::state::v2;
 use crate::storage::snapshots::{self, SnapshotJob};
 use crate::storage::store::{AppliedMark, Batch, Compaction};
 use crate::util::mailbox::{Receiver, Sender};
+use crate::util::sharded::WriteGuard;
 
 /// Entries are gathered into one round up to this size. A round also ends when its new versions
 /// have this size: a small put that keeps the value of its key copies that value.
@@ -150,19 +151,19 @@ impl Applier {
     /// Applies the commands that fit into one round, and delivers the results.
     fn round(
         &self,
-        mut state: RwLockWriteGuard<'_, apply::State>,
+        mut locked: WriteGuard<'_, apply::State>,
         entries: &mut std::slice::Iter<'_, Entry>,
     ) {
-        let mut round = Round::default();
+        let (state, mut round) = (&mut *locked, Round::default());
         while !round.is_full()
             && let Some(entry) = entries.next()
         {
             state.applied.index = entry.index;
             state.applied.term = entry.term;
-            self.command(&mut state, entry, &mut round);
+            self.command(state, entry, &mut round);
         }
-        let mark = snapshots::mark(&state);
-        drop(state);
+        let mark = snapshots::mark(state);
+        drop(locked);
         self.finish(round, mark);
     }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, MutexGuard};
 use raft::eraftpb::Entry;
 use tokio::sync::{mpsc, watch};
 
@@ -36,6 +36,7 @@ use crate::storage::data_dir::DataDir;
 use crate::storage::snapshots::Snapshots;
 use crate::storage::store::{Store, StoreError};
 use crate::util::go_format;
+use crate::util::sharded::Sharded;
 use crate::watch::service::Watchers;
 use crate::watch::v2::V2Watchers;
 
@@ -59,14 +60,14 @@ pub struct ServerContext {
     pub config: Config,
     pub identity: Identity,
     pub directories: Directories,
-    pub state: RwLock<State>,
+    pub state: Sharded<State>,
     pub store: Store,
     pub watchers: Arc<Watchers>,
     /// Used through [`ServerContext::leases`].
     pub lease_keeper: Mutex<LeaseKeeper>,
     pub leadership: watch::Receiver<Leadership>,
     pub login: Login,
-    pub tokens: Mutex<Tokens>,
+    pub tokens: Sharded<Tokens>,
     /// The last log index at the start of this server. Replaying entries up to it must not
     /// restore auth tokens: they may have expired long ago.
     pub replayed: u64,
@@ -179,8 +180,11 @@ impl ServerContext {
     }
 
     fn auth_changed(&self, events: &[AuthEvent]) {
+        if events.is_empty() {
+            return;
+        }
         let now = self.now();
-        let mut tokens = self.tokens.lock();
+        let mut tokens = self.tokens.write();
         for event in events {
             match event {
                 AuthEvent::Token { user, hash, index } if *index > self.replayed => {
@@ -215,7 +219,8 @@ impl ServerContext {
 
     /// Waits until this member has a key space again, if it is installing a snapshot.
     pub async fn wait_installed(&self) {
-        if *self.installing.borrow() {
+        // The gauge is set for longer, and takes no lock.
+        if self.metrics.snapshots_installing.load(Ordering::Relaxed) > 0 {
             let _ = self.installing.subscribe().wait_for(|installs| !installs).await;
         }
     }
@@ -223,7 +228,7 @@ impl ServerContext {
     /// Called after a snapshot from the leader replaced the state. The skipped entries may have
     /// changed passwords, so all tokens are revoked.
     pub fn restored(&self, revision: i64, compacted: i64) {
-        self.tokens.lock().forget_all();
+        self.tokens.write().forget_all();
         self.recheck_watchers();
         self.watchers.restored(revision, compacted);
         self.v2.hub.restored(&self.state.read().v2);

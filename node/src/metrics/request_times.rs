@@ -3,25 +3,25 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use proto::command::command::Kind;
 
 use super::applied::op_name;
 use crate::util::prometheus::histogram::Histogram;
 use crate::util::prometheus::page::Page;
+use crate::util::sharded::Sharded;
 
 /// A histogram for each kind and outcome that has occurred.
 pub struct TimesByKind {
     /// The smallest bucket in seconds, and the number of buckets, each twice as large as the
     /// previous.
     bounds: (f64, i32),
-    series: Mutex<BTreeMap<(&'static str, bool), Histogram>>,
+    series: Sharded<BTreeMap<(&'static str, bool), Histogram>>,
 }
 
 impl TimesByKind {
     /// Creates the histograms with these buckets.
     pub fn new(first: f64, count: i32) -> Self {
-        Self { bounds: (first, count), series: Mutex::default() }
+        Self { bounds: (first, count), series: Sharded::new(BTreeMap::new()) }
     }
 
     /// Starts a measurement. It counts as failed unless [`Timed::end`] reports success.
@@ -31,8 +31,11 @@ impl TimesByKind {
 
     /// Records a duration.
     pub fn observe(&self, kind: &'static str, success: bool, took: Duration) {
+        if let Some(histogram) = self.series.read().get(&(kind, success)) {
+            return histogram.observe(took);
+        }
         let new = || Histogram::doubling(self.bounds.0, self.bounds.1);
-        self.series.lock().entry((kind, success)).or_insert_with(new).observe(took);
+        self.series.write().entry((kind, success)).or_insert_with(new).observe(took);
     }
 
     /// Writes the histograms, if there are any.
@@ -42,7 +45,7 @@ impl TimesByKind {
         (name, help): (&str, &str),
         labels: impl Fn(&str, bool) -> String,
     ) {
-        let series = self.series.lock();
+        let series = self.series.read();
         if series.is_empty() {
             return;
         }

@@ -1,6 +1,7 @@
 //! Metrics of RPCs: started and completed calls, messages and durations of each method.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -8,29 +9,44 @@ use tonic::Code;
 
 use super::{Histogram, Page};
 use crate::rpc_methods::{Flow, METHODS, RpcMethod};
+use crate::util::per_thread::PerThread;
 use crate::util::prometheus::page::escaped;
 
-/// Calls by method and result. A single lock is enough: each call takes it twice, for nanoseconds.
-#[derive(Default)]
+/// Calls by method and result.
 pub struct RpcCounts {
+    threads: PerThread<Mutex<OfThread>>,
     /// By [`RpcMethod::index`].
-    methods: Mutex<BTreeMap<usize, Counts>>,
-    /// Number of calls by kind and by the version that the client reports.
-    versions: Mutex<BTreeMap<(&'static str, String), u64>>,
+    times: Vec<OnceLock<Histogram>>,
 }
 
-#[derive(Default)]
+struct OfThread {
+    /// By [`RpcMethod::index`].
+    methods: Vec<Counts>,
+    /// The calls by the version that the client reports: unary ones, and streams.
+    versions: BTreeMap<String, [u64; 2]>,
+}
+
+#[derive(Clone, Default)]
 struct Counts {
     started: u64,
-    handled: BTreeMap<&'static str, u64>,
+    /// By the number of the code.
+    handled: [u64; CODES.len()],
     received: u64,
     sent: u64,
-    times: Option<Histogram>,
+}
+
+impl Default for RpcCounts {
+    fn default() -> Self {
+        let methods = vec![Counts::default(); METHODS.len()];
+        let of_thread = || OfThread { methods: methods.clone(), versions: BTreeMap::new() };
+        let times = METHODS.iter().map(|_| OnceLock::new()).collect();
+        Self { threads: PerThread::new(|| Mutex::new(of_thread())), times }
+    }
 }
 
 /// Buckets of the duration histogram, as in Go's gRPC library.
 const TIME_BOUNDS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
-/// Limit of distinct versions, because clients can send any text.
+/// Limit of distinct versions on each thread, because clients can send any text.
 const VERSIONS_MAX: usize = 64;
 
 /// All gRPC codes, sorted by name.
@@ -100,60 +116,74 @@ fn labels(method: &RpcMethod) -> String {
 impl RpcCounts {
     /// Records the start of a call; `version` is the API version that the client reports.
     pub fn started(&self, method: &RpcMethod, version: &str) {
-        self.methods.lock().entry(method.index()).or_default().started += 1;
-        self.count_version(if method.is_unary() { "unary" } else { "stream" }, version);
+        let OfThread { methods, versions } = &mut *self.threads.own().lock();
+        methods[method.index()].started += 1;
+        let kind = usize::from(!method.is_unary());
+        if let Some(counts) = versions.get_mut(version) {
+            return counts[kind] += 1;
+        }
+        let version = if versions.len() < VERSIONS_MAX { version } else { "other" };
+        versions.entry(version.to_owned()).or_default()[kind] += 1;
     }
 
     /// Records the end of a call.
     pub fn handled(&self, method: &RpcMethod, call: &EndedCall) {
-        let mut methods = self.methods.lock();
-        let counts = methods.entry(method.index()).or_default();
-        *counts.handled.entry(code_name(call.code)).or_default() += 1;
+        if let Some(took) = call.took {
+            let times = &self.times[method.index()];
+            times.get_or_init(|| Histogram::of(TIME_BOUNDS.to_vec())).observe(took);
+        }
+        let counts = &mut self.threads.own().lock().methods[method.index()];
+        counts.handled[call.code as usize] += 1;
         counts.received += call.received;
         counts.sent += call.sent;
-        if let Some(took) = call.took {
-            let times = counts.times.get_or_insert_with(|| Histogram::of(TIME_BOUNDS.to_vec()));
-            times.observe(took);
-        }
     }
 
-    fn count_version(&self, kind: &'static str, version: &str) {
-        let mut versions = self.versions.lock();
-        let full = versions.len() >= VERSIONS_MAX;
-        let key = (kind, version.to_owned());
-        let key =
-            if full && !versions.contains_key(&key) { (kind, "other".to_owned()) } else { key };
-        *versions.entry(key).or_default() += 1;
+    /// The rows of the metric of versions.
+    fn versions(&self) -> Vec<(String, f64)> {
+        let mut sums = BTreeMap::<String, [u64; 2]>::new();
+        for thread in self.threads.all() {
+            for (version, [unary, streams]) in &thread.lock().versions {
+                let sum = sums.entry(version.clone()).or_default();
+                *sum = [sum[0] + unary, sum[1] + streams];
+            }
+        }
+        let mut rows = Vec::new();
+        for (at, kind) in [(1, "stream"), (0, "unary")] {
+            for (version, counts) in sums.iter().filter(|(_, counts)| counts[at] > 0) {
+                let labels = format!("client_api_version=\"{}\",type=\"{kind}\"", escaped(version));
+                rows.push((labels, counts[at] as f64));
+            }
+        }
+        rows
     }
 
     /// Writes all metrics. As in etcd every method and code has a series from the start, because a
     /// rate would miss the first call of a series that appears later. Only the services `Lock` and
     /// `Election` appear with their first call.
     pub fn write(&self, page: &mut Page, extensive: bool) {
-        let counts = self.methods.lock();
+        let threads: Vec<_> = self.threads.all().map(|it| it.lock().methods.clone()).collect();
         let (mut received, mut sent) = (Vec::new(), Vec::new());
         let mut started = Vec::new();
         let mut handled = Vec::new();
         let mut times = Vec::new();
         for method in METHODS {
             let labels = labels(method);
-            let counts = counts.get(&method.index());
-            if counts.is_none() && method.service.starts_with("v3") {
+            let of = |pick: &dyn Fn(&Counts) -> u64| {
+                threads.iter().map(|counts| pick(&counts[method.index()])).sum::<u64>() as f64
+            };
+            if of(&|counts| counts.started) == 0.0 && method.service.starts_with("v3") {
                 continue;
             }
-            for code in CODES.map(code_name) {
-                let count = counts.and_then(|counts| counts.handled.get(code));
-                let labels = format!("grpc_code=\"{code}\",{labels}");
-                handled.push((labels, count.copied().unwrap_or(0) as f64));
+            for code in CODES {
+                let labels = format!("grpc_code=\"{}\",{labels}", code_name(code));
+                handled.push((labels, of(&|counts| counts.handled[code as usize])));
             }
             if extensive {
-                let known = counts.and_then(|counts| counts.times.as_ref());
-                times.push((labels.clone(), known));
+                times.push((labels.clone(), self.times[method.index()].get()));
             }
-            let of = |pick: fn(&Counts) -> u64| counts.map_or(0, pick) as f64;
-            received.push((labels.clone(), of(|counts| counts.received)));
-            sent.push((labels.clone(), of(|counts| counts.sent)));
-            started.push((labels, of(|counts| counts.started)));
+            received.push((labels.clone(), of(&|counts| counts.received)));
+            sent.push((labels.clone(), of(&|counts| counts.sent)));
+            started.push((labels, of(&|counts| counts.started)));
         }
         page.labelled(
             "grpc_server_started_total",
@@ -181,16 +211,11 @@ impl RpcCounts {
                 times.unwrap_or(&unused).write_series(page, name, &labels);
             }
         }
-        let versions = self.versions.lock();
-        let rows = versions.iter().map(|((kind, version), count)| {
-            let version = escaped(version);
-            (format!("client_api_version=\"{version}\",type=\"{kind}\""), *count as f64)
-        });
         page.labelled(
             "etcd_server_client_requests_total",
             "counter",
             "The total number of client requests per client version.",
-            &rows.collect::<Vec<_>>(),
+            &self.versions(),
         );
     }
 }

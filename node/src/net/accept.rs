@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::tls::Tls;
 use super::{Connection, Listener, Socket, sniff};
+use crate::util::client_threads::Spawner;
 use crate::util::turns;
 
 /// Timeout for the first byte and the TLS handshake.
@@ -40,6 +41,8 @@ pub struct AcceptOptions {
     pub side: &'static str,
     pub tls: Option<Arc<Tls>>,
     pub limit: Arc<Semaphore>,
+    /// Without it, connections stay on the thread that accepts them.
+    pub threads: Option<Spawner>,
 }
 
 /// Accepts connections until the runtime shuts down, and calls `serve` for each.
@@ -67,12 +70,16 @@ where
                 continue;
             }
         };
-        let (options, serve) = (options.clone(), serve.clone());
-        turns::spawn("connection", async move {
-            if let Some(connection) = establish(socket, rules, &options).await {
-                serve(connection.holding(permit)).await;
+        let (own, serve, thread) = (options.clone(), serve.clone(), std::thread::current().id());
+        let connection = Box::pin(async move {
+            if let Some(connection) = establish(socket, rules, &own).await {
+                serve(connection.holding(permit).following_its_task(thread)).await;
             }
         });
+        match &options.threads {
+            Some(threads) => threads.spawn(connection),
+            None => drop(turns::spawn("connection", connection)),
+        }
     }
 }
 

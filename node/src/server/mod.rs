@@ -4,7 +4,7 @@
 //! | thread | what runs there |
 //! |---|---|
 //! | main | signals, start and stop; never work on behalf of clients |
-//! | clients | gRPC, HTTP, watch streams (one `current_thread` runtime) |
+//! | clients | gRPC, HTTP, watch streams; more of them under load ([`ClientThreads`]) |
 //! | duties | lease expiry, corruption check, cluster version, compaction (a runtime of its own) |
 //! | peers | messages between members (a runtime of its own) |
 //! | raft | [`SharedRaft`] |
@@ -14,7 +14,7 @@
 //!
 //! Shutdown: open calls of clients end while the leader transfers its leadership, both within a
 //! time limit. Then the threads `raft`, `wal` and `apply` stop in this order, and the applied state
-//! is synced so that the next start need not replay the log. Shutdown never joins the `clients`
+//! is synced so that the next start need not replay the log. Shutdown never joins a `clients`
 //! thread, which a slow request can occupy.
 
 mod ports;
@@ -24,7 +24,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::api;
@@ -59,9 +59,11 @@ use crate::state::lease::Lessor;
 use crate::storage::data_dir::{DataDir, new_directory_id};
 use crate::storage::filesystem;
 use crate::storage::store::StoreOptions;
+use crate::util::client_threads::ClientThreads;
 use crate::util::mailbox::{Receiver, Sender, mailbox};
+use crate::util::runtime::Runtime;
+use crate::util::sharded::Sharded;
 use crate::util::task;
-use crate::util::turns;
 use crate::watch::service::Watchers;
 
 /// The most leases revoked at one tick of lease expiry (two ticks a second), as in etcd.
@@ -105,11 +107,9 @@ impl Server {
         let directories = Directories::of(&directory);
         // Ports first: a port in use is reported before anything is written to disk.
         let ports = Ports::open(&config)?;
-        let runtimes = Runtimes::start()?;
-        let login = Login::open(&config.auth)?;
         let metrics = Metrics::default();
-        let polls = metrics.polls.clone();
-        runtimes.clients.handle.spawn(async move { turns::measure(polls) });
+        let runtimes = Runtimes::start(&metrics).map_err(Error::Runtime)?;
+        let login = Login::open(&config.auth)?;
         let spans = config.tracing.as_ref().map(Spans::start).transpose();
         let spans = spans.map_err(Error::Tracing)?;
         let store = StoreOptions {
@@ -156,7 +156,7 @@ impl Server {
         maintenance::corruption_check::before_serving(&service)
             .await
             .map_err(Error::Inconsistent)?;
-        ports.serve(&server.runtimes.peers.handle, &server.runtimes.clients.handle, &service);
+        ports.serve(&server.runtimes.peers.handle, &server.runtimes.clients, &service);
         server.start_tasks(&service);
         Ok(server)
     }
@@ -251,41 +251,16 @@ fn join(thread: Option<JoinHandle<()>>) {
 /// The tokio runtimes of a server. Each has a thread of its own, so that client requests cannot
 /// delay lease expiry or messages between members.
 struct Runtimes {
-    clients: Runtime,
+    clients: ClientThreads,
     duties: Runtime,
     peers: Runtime,
 }
 
 impl Runtimes {
-    fn start() -> Result<Self, Error> {
-        Ok(Self {
-            clients: Runtime::start("clients")?,
-            duties: Runtime::start("duties")?,
-            peers: Runtime::start("peers")?,
-        })
-    }
-}
-
-/// A tokio runtime on a thread of its own. Dropping it requests shutdown without waiting for the
-/// task that is running.
-struct Runtime {
-    handle: tokio::runtime::Handle,
-    _stop: oneshot::Sender<()>,
-}
-
-impl Runtime {
-    fn start(name: &str) -> Result<Self, Error> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(Error::Runtime)?;
-        let handle = runtime.handle().clone();
-        let (stop, stopped) = oneshot::channel::<()>();
-        spawn(name, move || {
-            let _ = runtime.block_on(stopped);
-            runtime.shutdown_background();
-        })?;
-        Ok(Self { handle, _stop: stop })
+    fn start(metrics: &Metrics) -> std::io::Result<Self> {
+        let start = |name| Runtime::start(name, Box::new(|| ()));
+        let clients = ClientThreads::start(metrics.polls.clone())?;
+        Ok(Self { clients, duties: start("duties")?, peers: start("peers")? })
     }
 }
 
@@ -380,12 +355,12 @@ fn start_threads(open: Open) -> Result<Server, Error> {
     let member = Arc::new(ServerContext {
         lease_keeper: Mutex::new(lease_keeper(&config)),
         leadership: leadership_seen.clone(),
-        tokens: Mutex::new(Tokens::new(config.auth.token_ttl)),
+        tokens: Sharded::new(Tokens::new(config.auth.token_ttl)),
         config,
         identity,
         directories,
         watchers: Arc::new(Watchers::new(state.kv.revision(), state.kv.compacted())),
-        state: RwLock::new(state),
+        state: Sharded::new(state),
         store,
         login: open.login,
         replayed,
@@ -411,7 +386,7 @@ fn start_threads(open: Open) -> Result<Server, Error> {
         applied: applied_seen,
         progress,
         answers: answered,
-        clients: open.runtimes.clients.handle.clone(),
+        clients: open.runtimes.clients.first.clone(),
     };
     let (handle, replies) = Handle::new(parts, proposals::first_id(rand::random()));
     let wal = log_thread(&member, wal, &base, queues.log_jobs, &raft);

@@ -7,6 +7,7 @@ use crate::bootstrap::Error;
 use crate::config::Config;
 use crate::net::accept::{AcceptOptions, connection_limit};
 use crate::net::{self, Dialer, Listener, SecurityError, url_without_pair};
+use crate::util::client_threads::ClientThreads;
 use crate::util::turns;
 
 /// Bound sockets that do not accept connections yet.
@@ -46,13 +47,18 @@ impl Ports {
             let bound = net::bind(urls, listen.socket)?;
             clients.extend(bound.into_iter().map(|listener| (listener, traffic)));
         }
-        let client_options =
-            AcceptOptions { side: "client", tls: Some(security.client), limit: connection_limit() };
+        let client_options = AcceptOptions {
+            side: "client",
+            tls: Some(security.client),
+            limit: connection_limit(),
+            threads: None,
+        };
         // A limit of their own: clients that use up all connections must not cut off the peers.
         let peer_options = AcceptOptions {
             side: "peer",
             tls: Some(security.peer.clone()),
             limit: connection_limit(),
+            threads: None,
         };
         Ok(Self {
             dialer: Dialer::new(security.peer).through(config.peer_proxy.as_deref()),
@@ -63,24 +69,26 @@ impl Ports {
         })
     }
 
-    /// Starts accepting peers on one runtime and clients on the other.
+    /// Starts accepting peers on their runtime, and clients on their threads.
     ///
     /// Client connections wait until this member has caught up with its cluster, as with etcd.
     /// `--listen-metrics-urls` (metrics and health) accepts at once.
-    pub fn serve(self, peer_runtime: &Handle, client_runtime: &Handle, service: &Service) {
+    pub fn serve(self, peer_runtime: &Handle, threads: &ClientThreads, service: &Service) {
         for listener in self.peers {
             let options = self.peer_options.clone();
             peer_runtime.spawn(api::peer::serve(listener, options, service.clone()));
         }
         for (listener, traffic) in self.clients {
-            let (options, service) = (self.client_options.clone(), service.clone());
+            let options =
+                AcceptOptions { threads: Some(threads.spawner()), ..self.client_options.clone() };
+            let service = service.clone();
             let accepting = async move {
                 if traffic != Traffic::Metrics {
                     service.wait_caught_up().await;
                 }
                 api::listen::serve(listener, options, traffic, service).await;
             };
-            client_runtime.spawn(async {
+            threads.first.spawn(async {
                 turns::spawn("listener", accepting);
             });
         }

@@ -1,11 +1,12 @@
-//! Measures how long single polls of tasks block the clients' thread.
+//! Measures how long single polls of tasks block the threads of clients.
 //!
-//! All client requests share one thread, which switches tasks only between polls. So the longest
-//! poll is the longest time that one request delayed all others.
+//! A thread switches tasks only between polls. So the longest poll is the longest time that one
+//! request delayed the others of its thread.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use super::per_thread::PerThread;
 use super::prometheus::histogram::Histogram;
 use super::prometheus::page::Page;
 
@@ -15,14 +16,14 @@ const SLOT: Duration = Duration::from_secs(10);
 /// Each slot packs its longest poll in microseconds into this many low bits, and its number above.
 const LENGTH_BITS: u32 = 40;
 
-/// Durations of polls. One thread records them, any thread may read them.
+/// Durations of polls. Client threads record them, any thread may read them.
 #[derive(Debug)]
 pub struct PollTimes {
     started: Instant,
     times: Histogram,
     longest: [AtomicU64; SLOTS as usize],
     /// Start of the running poll in microseconds since `started`; 0 if there is none.
-    running_since: AtomicU64,
+    running_since: PerThread<AtomicU64>,
 }
 
 impl Default for PollTimes {
@@ -31,7 +32,7 @@ impl Default for PollTimes {
             started: Instant::now(),
             times: Histogram::doubling(0.0001, 16),
             longest: Default::default(),
-            running_since: AtomicU64::new(0),
+            running_since: PerThread::default(),
         }
     }
 }
@@ -41,19 +42,20 @@ impl PollTimes {
     pub fn begin(&self, now: Instant) {
         let since = now.saturating_duration_since(self.started).as_micros();
         self.running_since
+            .own()
             .store(u64::try_from(since).unwrap_or(u64::MAX).max(1), Ordering::Relaxed);
     }
 
-    /// How long the running poll has taken so far; `None` if there is none.
+    /// How long the oldest running poll has taken so far; `None` if there is none.
     pub fn so_far(&self, now: Instant) -> Option<Duration> {
-        let began = self.running_since.load(Ordering::Relaxed);
-        let began = (began > 0).then(|| self.started + Duration::from_micros(began))?;
+        let all = self.running_since.all().map(|began| began.load(Ordering::Relaxed));
+        let began = self.started + Duration::from_micros(all.filter(|began| *began > 0).min()?);
         Some(now.saturating_duration_since(began))
     }
 
     /// Records a poll that ended at `now`.
     pub fn observe(&self, now: Instant, took: Duration) {
-        self.running_since.store(0, Ordering::Relaxed);
+        self.running_since.own().store(0, Ordering::Relaxed);
         self.times.observe(took);
         let number = self.slot(now);
         let length = u64::try_from(took.as_micros()).unwrap_or(u64::MAX) & ((1 << LENGTH_BITS) - 1);
@@ -61,7 +63,7 @@ impl PollTimes {
         let slot = &self.longest[(number % SLOTS) as usize];
         // The slot number is in the high bits, so this also replaces values of earlier slots.
         if slot.load(Ordering::Relaxed) < value {
-            slot.store(value, Ordering::Relaxed);
+            slot.fetch_max(value, Ordering::Relaxed);
         }
     }
 
@@ -83,11 +85,11 @@ impl PollTimes {
         self.times.write(
             page,
             "etcd_tui_debugging_client_thread_poll_duration_seconds",
-            "How long single polls of tasks occupied the thread that serves all clients.",
+            "How long single polls of tasks occupied a thread that serves clients.",
         );
         page.gauge(
             "etcd_tui_debugging_client_thread_longest_poll_seconds",
-            "The longest poll on the thread that serves all clients in the last minute.",
+            "The longest poll on a thread that serves clients in the last minute.",
             self.longest(Instant::now()).as_secs_f64(),
         );
     }

@@ -1,9 +1,9 @@
-//! Cooperative scheduling on the clients' thread: a *turn* is one poll of a task, which should end
+//! Cooperative scheduling on a thread of the clients: a *turn* is one poll of a task, which should end
 //! after 100 µs.
 //!
-//! tokio switches tasks only between polls, so a poll that takes a second delays all clients by a
-//! second. Therefore:
-//! - tasks on the clients' thread are started with [`spawn`], which measures their polls;
+//! tokio switches tasks only between polls, so a poll that takes a second delays all clients of its
+//! thread by a second. Therefore:
+//! - tasks on these threads are started with [`spawn`], which measures their polls;
 //! - loops whose length depends on a request check [`is_over`] or await [`pause`] in each step.
 //!
 //! Polls are measured only on a thread that called [`measure`]. `is_over` and `pause` work in every
@@ -154,7 +154,7 @@ fn cpu_time_at(now: Instant) -> Option<Duration> {
 }
 
 /// The CPU time of this thread, where the kernel reports it.
-fn cpu_time() -> Option<Duration> {
+pub fn cpu_time() -> Option<Duration> {
     ClockId::CLOCK_THREAD_CPUTIME_ID.now().ok().map(Duration::from)
 }
 

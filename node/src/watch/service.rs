@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use foldhash::HashMap;
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, MutexGuard};
 use proto::etcdserverpb::RangeRequest;
 use tokio::sync::Notify;
 
@@ -17,6 +17,7 @@ use super::{CatchUp, Counts, Delivery, Hub, Limits, StreamId, WatchRange, WatchS
 use crate::state::apply::State;
 use crate::state::mvcc::{Change, History, KeyValue, Record, Revision};
 use crate::storage::store::{Store, StoreError};
+use crate::util::sharded::Sharded;
 use crate::util::signal::Signal;
 
 /// Bytes of history that one catch-up job reads: the maximum size of one response.
@@ -139,7 +140,7 @@ impl Watchers {
     }
 
     /// Runs catch-up jobs until none is left. Blocks on the store.
-    pub fn catch_up(&self, store: &Store, state: &RwLock<State>) -> Result<(), StoreError> {
+    pub fn catch_up(&self, store: &Store, state: &Sharded<State>) -> Result<(), StoreError> {
         loop {
             let Some(mut job) = self.hub.lock().next_catch_up() else { return Ok(()) };
             match read(&mut job, store, state) {
@@ -159,7 +160,7 @@ impl Watchers {
 pub(crate) fn read(
     job: &mut CatchUp,
     store: &Store,
-    state: &RwLock<State>,
+    state: &Sharded<State>,
 ) -> Result<Vec<Change>, StoreError> {
     let Some((from, to)) = job.read() else { return Ok(Vec::new()) };
     let epoch = store.epoch();
@@ -190,7 +191,7 @@ pub(crate) fn read(
 }
 
 /// The version that `record` replaced, if it is not compacted.
-fn previous(record: &Record, store: &dyn History, state: &RwLock<State>) -> Option<KeyValue> {
+fn previous(record: &Record, store: &dyn History, state: &Sharded<State>) -> Option<KeyValue> {
     let request = RangeRequest {
         key: bytes::Bytes::copy_from_slice(record.key()),
         revision: record.revision.main - 1,

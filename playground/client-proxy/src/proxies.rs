@@ -94,8 +94,12 @@ impl Proxies {
         thread.spawn(run).map_err(refused)?;
         // Each connection needs up to three files.
         let most = (accept::connection_limit().available_permits() / 3).min(CONNECTIONS_MAX);
-        let accepting =
-            AcceptOptions { side: "client", tls, limit: Arc::new(Semaphore::new(most)) };
+        let accepting = AcceptOptions {
+            side: "client",
+            tls,
+            limit: Arc::new(Semaphore::new(most)),
+            threads: None,
+        };
         let (hub, doors) = (Arc::new(hub), Mutex::default());
         Ok(Self { hub, members, accepting, doors, runtime: handle, _end: end })
     }

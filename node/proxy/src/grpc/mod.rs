@@ -136,7 +136,8 @@ impl GrpcProxy {
         };
         let (register, log_calls) = (config.register, config.log_calls);
         let port = Arc::new(Port { plain, register, rules: config.http, log_calls });
-        let options = AcceptOptions { side: "client", tls, limit: connection_limit() };
+        let options =
+            AcceptOptions { side: "client", tls, limit: connection_limit(), threads: None };
         tracing::info!(address = %config.listen, endpoints = ?urls, "started gRPC proxy");
         let auto_sync = config.auto_sync;
         Ok(Self { listener, metrics, options, port, auto_sync, scheme: member_scheme })

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use http::{HeaderValue, Response, StatusCode, header};
 use http_body::Frame;
+use http_body_util::Full;
 use http_body_util::StreamBody;
 use prost_reflect::MessageDescriptor;
 use serde_json::json;
@@ -25,7 +26,7 @@ fn reply(status: StatusCode, body: Body) -> Reply {
 }
 
 fn full(text: Vec<u8>) -> Body {
-    Body::new(SplitBody(text.into()))
+    Body::new(SplitBody::new(Full::new(text.into())))
 }
 
 /// etcd passes the metadata of the gRPC response on; this header is all there is.

@@ -1,6 +1,7 @@
 //! HTTP responses of the v2 API: content types, headers and errors.
 
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
+use http_body_util::Full;
 use tonic::body::Body;
 
 use super::json;
@@ -9,7 +10,7 @@ use crate::state::v2::Error;
 
 /// A response with a body.
 pub fn whole(status: StatusCode, content_type: &'static str, body: String) -> Response<Body> {
-    let mut reply = Response::new(Body::new(SplitBody(body.into())));
+    let mut reply = Response::new(Body::new(SplitBody::new(Full::new(body.into()))));
     *reply.status_mut() = status;
     set_header(&mut reply, "content-type", content_type);
     reply

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use parking_lot::RwLock;
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
 use raft::eraftpb::Entry;
@@ -178,7 +177,7 @@ impl SimulatedCluster {
         let MemberHub { hub, job } = &mut run.watch;
         // A job lasts until the next step, so entries and snapshots are applied meanwhile.
         if let Some(mut job) = job.take() {
-            let state = RwLock::new(std::mem::take(&mut run.state));
+            let state = crate::util::sharded::Sharded::new(std::mem::take(&mut run.state));
             let read = service::read(&mut job, &run.store, &state);
             run.state = state.into_inner();
             match read {

@@ -4,11 +4,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::page::Page;
+use crate::util::per_thread::PerThread;
 
 /// Counts observed values in buckets.
 #[derive(Debug)]
 pub struct Histogram {
     bounds: Vec<f64>,
+    counts: PerThread<Counts>,
+}
+
+#[derive(Debug)]
+struct Counts {
     buckets: Vec<AtomicU64>,
     count: AtomicU64,
     /// The bits of an `f64`.
@@ -30,8 +36,10 @@ impl Histogram {
 
     /// A histogram with these upper bounds, in ascending order.
     pub fn of(bounds: Vec<f64>) -> Self {
-        let buckets = bounds.iter().map(|_| AtomicU64::new(0)).collect();
-        Self { bounds, buckets, count: AtomicU64::new(0), sum: AtomicU64::new(0) }
+        let buckets = || bounds.iter().map(|_| AtomicU64::new(0)).collect();
+        let counts =
+            PerThread::new(|| Counts { buckets: buckets(), count: 0.into(), sum: 0.into() });
+        Self { bounds, counts }
     }
 
     /// Observes a duration in seconds.
@@ -47,12 +55,13 @@ impl Histogram {
     /// Observes a value.
     pub fn observe_value(&self, value: f64) {
         let at = self.bounds.partition_point(|bound| *bound < value);
-        if let Some(bucket) = self.buckets.get(at) {
+        let counts = self.counts.own();
+        if let Some(bucket) = counts.buckets.get(at) {
             bucket.fetch_add(1, Ordering::Relaxed);
         }
-        self.count.fetch_add(1, Ordering::Relaxed);
+        counts.count.fetch_add(1, Ordering::Relaxed);
         let add = |sum: u64| Some((f64::from_bits(sum) + value).to_bits());
-        let _ = self.sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let _ = counts.sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
     /// Writes the metric with a single series without labels.
@@ -64,16 +73,17 @@ impl Histogram {
     /// The lines of one series; `labels` is empty or `key="value",…`.
     pub fn write_series(&self, page: &mut Page, name: &str, labels: &str) {
         // Read first: a concurrent observation must not make a bucket exceed the count.
-        let count = self.count.load(Ordering::Relaxed);
+        let count: u64 = self.counts.all().map(|it| it.count.load(Ordering::Relaxed)).sum();
         let comma = if labels.is_empty() { "" } else { "," };
         let mut total = 0;
-        for (bucket, bound) in self.buckets.iter().zip(&self.bounds) {
-            total = (total + bucket.load(Ordering::Relaxed)).min(count);
+        for (at, bound) in self.bounds.iter().enumerate() {
+            let bucket = self.counts.all().map(|it| it.buckets[at].load(Ordering::Relaxed));
+            total = (total + bucket.sum::<u64>()).min(count);
             page.line(&format!("{name}_bucket{{{labels}{comma}le=\"{bound}\"}}"), total as f64);
         }
         page.line(&format!("{name}_bucket{{{labels}{comma}le=\"+Inf\"}}"), count as f64);
         let labels = if labels.is_empty() { String::new() } else { format!("{{{labels}}}") };
-        let sum = f64::from_bits(self.sum.load(Ordering::Relaxed));
+        let sum = self.counts.all().map(|it| f64::from_bits(it.sum.load(Ordering::Relaxed))).sum();
         page.line(&format!("{name}_sum{labels}"), sum);
         page.line(&format!("{name}_count{labels}"), count as f64);
     }

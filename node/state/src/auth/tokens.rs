@@ -8,6 +8,7 @@
 //! A token expires some time after its last use. Time is an argument.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
@@ -29,7 +30,18 @@ pub struct Tokens {
 #[derive(Debug)]
 struct Token {
     user: String,
-    until: Duration,
+    /// In milliseconds. Atomic, so that several threads can use tokens at the same time.
+    until: AtomicU64,
+}
+
+impl Token {
+    fn is_valid(&self, now: Duration) -> bool {
+        self.until.load(Relaxed) > millis(now)
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Tokens {
@@ -53,17 +65,20 @@ impl Tokens {
     /// Adds a token that was issued.
     pub fn insert(&mut self, hash: TokenHash, index: u64, user: &str, now: Duration) {
         if now >= self.next_sweep {
-            self.known.retain(|_, token| token.until > now);
+            self.known.retain(|_, token| token.is_valid(now));
             self.next_sweep = now + SWEEP_EVERY;
         }
-        let token = Token { user: user.to_owned(), until: now + self.ttl };
+        let token = Token { user: user.to_owned(), until: millis(now + self.ttl).into() };
         self.known.insert((hash, index), token);
     }
 
     /// Returns the user of a token and extends its lifetime.
-    pub fn find(&mut self, hash: TokenHash, index: u64, now: Duration) -> Option<&str> {
-        let token = self.known.get_mut(&(hash, index)).filter(|token| token.until > now)?;
-        token.until = now + self.ttl;
+    pub fn find(&self, hash: TokenHash, index: u64, now: Duration) -> Option<&str> {
+        let token = self.known.get(&(hash, index)).filter(|token| token.is_valid(now))?;
+        let until = millis(now + self.ttl);
+        if token.until.load(Relaxed) < until {
+            token.until.fetch_max(until, Relaxed);
+        }
         Some(&token.user)
     }
 
