@@ -105,6 +105,7 @@ impl SettingsArguments {
             quota_backend_bytes: self.quota_backend_bytes,
             pre_vote: self.pre_vote,
             failover: self.failover.map(Failover::from),
+            direct_links: false,
         }
     }
 }

@@ -24,6 +24,9 @@ const OPTIONS: Options = Options {
     range_keys: 1,
     serializable: false,
     timeout: Duration::from_secs(1),
+    connections: CONNECTIONS,
+    sender: bench::Sender::Library,
+    upkeep: None,
 };
 /// At least one for each member.
 const CONNECTIONS: u32 = 9;

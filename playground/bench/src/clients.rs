@@ -4,21 +4,18 @@ use client::{Failure, FailureKind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::Wire;
 use futures::future::join_all;
+use prost::Message as _;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use proto::etcdserverpb::kv_client::KvClient;
-use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
-    Compare, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
-    PutRequest, RangeRequest, RequestOp, TxnRequest,
+    Compare, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
+    LeaseRevokeRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp,
+    TxnRequest, TxnResponse,
 };
-use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
 
+use crate::line::{Line, Stream};
 use crate::measurement::Measurement;
 use crate::workload::Workload;
 
@@ -34,29 +31,25 @@ const GET: usize = 0;
 const PUT: usize = 1;
 
 /// One client.
-#[derive(Debug)]
 pub struct Client {
     run: Arc<Measurement>,
-    wire: Wire,
-    kv: KvClient<Wire>,
+    line: Line,
     lease: Option<Lease>,
 }
 
 /// A lease and the stream that renews it.
-#[derive(Debug)]
 struct Lease {
     id: i64,
-    requests: mpsc::Sender<LeaseKeepAliveRequest>,
-    answers: Streaming<LeaseKeepAliveResponse>,
+    stream: Stream,
 }
 
 /// Prepares all clients; those of the lease workload get a lease each.
-pub async fn open(run: &Arc<Measurement>, wires: &[Wire]) -> Result<Vec<Client>, Failure> {
-    let wires = wires.iter().cycle().take(run.options.clients as usize);
-    let clients = wires.map(|wire| async {
-        let mut client = Client::new(run, wire);
+pub async fn open(run: &Arc<Measurement>, lines: &[Line]) -> Result<Vec<Client>, Failure> {
+    let lines = lines.iter().cycle().take(run.options.clients as usize);
+    let clients = lines.map(|line| async {
+        let mut client = Client { run: run.clone(), line: line.clone(), lease: None };
         if run.options.workload == Workload::Lease {
-            client.lease = Some(run.within(Lease::open(wire)).await?);
+            client.lease = Some(run.within(Lease::open(line)).await?);
         }
         Ok(client)
     });
@@ -71,21 +64,19 @@ pub async fn send(clients: Vec<Client>) -> Vec<Client> {
 
 /// Revokes the leases. One that is left ends by itself.
 pub async fn close(clients: Vec<Client>) {
-    let leases = clients.into_iter().filter_map(|it| Some((it.lease?.id, it.wire, it.run)));
-    join_all(leases.map(|(id, wire, run)| async move {
-        let mut client = LeaseClient::new(wire);
-        run.answer(client.lease_revoke(LeaseRevokeRequest { id })).await.map(drop)
+    let leases = clients.into_iter().filter_map(|it| Some((it.lease?.id, it.line, it.run)));
+    join_all(leases.map(|(id, line, run)| async move {
+        run.within(line.call::<()>("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest { id }))
+            .await
     }))
     .await;
 }
 
-impl Client {
-    pub fn new(run: &Arc<Measurement>, wire: &Wire) -> Self {
-        // Ranges of large values exceed tonic's default.
-        let kv = KvClient::new(wire.clone()).max_decoding_message_size(usize::MAX);
-        Self { run: run.clone(), wire: wire.clone(), kv, lease: None }
-    }
+pub async fn put(line: &Line, request: PutRequest) -> Result<(), Failure> {
+    line.call::<PutResponse>("/etcdserverpb.KV/Put", request).await.map(drop)
+}
 
+impl Client {
     async fn send(mut self) -> Self {
         let run = self.run.clone();
         while let Some(start) = run.pacer.next().await {
@@ -125,9 +116,7 @@ impl Client {
     }
 
     async fn put(&mut self) -> Result<(), Failure> {
-        let request = self.random_put();
-        self.kv.put(request).await?;
-        Ok(())
+        put(&self.line, self.random_put()).await
     }
 
     async fn get(&mut self) -> Result<(), Failure> {
@@ -150,7 +139,8 @@ impl Client {
 
     /// Reads keys that exist. An answer without them is an error.
     async fn read(&mut self, request: RangeRequest, count: u64) -> Result<(), Failure> {
-        match self.kv.range(request).await?.get_ref().kvs.len() as u64 {
+        let answer: RangeResponse = self.line.call("/etcdserverpb.KV/Range", request).await?;
+        match answer.kvs.len() as u64 {
             found if found == count => Ok(()),
             _ => Err(Failure::new(
                 FailureKind::Unclear,
@@ -171,7 +161,7 @@ impl Client {
         let put = RequestOp { request: Some(Request::RequestPut(put)) };
         let request =
             TxnRequest { compare: vec![exists], success: vec![put], ..TxnRequest::default() };
-        match self.kv.txn(request).await?.get_ref().succeeded {
+        match self.line.call::<TxnResponse>("/etcdserverpb.KV/Txn", request).await?.succeeded {
             true => Ok(()),
             false => {
                 Err(Failure::new(FailureKind::Unclear, "a key that was written does not exist"))
@@ -184,7 +174,7 @@ impl Client {
         // answer would count for the next call.
         let mut lease = match self.lease.take() {
             Some(lease) => lease,
-            None => Lease::open(&self.wire).await?,
+            None => Box::pin(Lease::open(&self.line)).await?,
         };
         lease.renew().await?;
         self.lease = Some(lease);
@@ -193,31 +183,26 @@ impl Client {
 }
 
 impl Lease {
-    async fn open(wire: &Wire) -> Result<Self, Failure> {
-        let mut client = LeaseClient::new(wire.clone());
-        let granted = client.lease_grant(LeaseGrantRequest { ttl: TTL, id: 0 }).await?;
-        let id = granted.into_inner().id;
-        let (requests, queue) = mpsc::channel(1);
-        // etcd opens its side of the stream with the first answer, so a request must be under way.
-        let first = requests.send(LeaseKeepAliveRequest { id });
-        first.await.map_err(|_| Failure::new(FailureKind::Broken, "the stream has ended"))?;
-        let answers = client.lease_keep_alive(ReceiverStream::new(queue)).await?.into_inner();
-        let mut lease = Self { id, requests, answers };
+    async fn open(line: &Line) -> Result<Self, Failure> {
+        let grant = LeaseGrantRequest { ttl: TTL, id: 0 };
+        let LeaseGrantResponse { id, .. } =
+            line.call("/etcdserverpb.Lease/LeaseGrant", grant).await?;
+        let first = LeaseKeepAliveRequest { id }.encode_to_vec();
+        let stream = line.stream("/etcdserverpb.Lease/LeaseKeepAlive", first).await?;
+        let mut lease = Self { id, stream };
         lease.renewed().await?;
         Ok(lease)
     }
 
     async fn renew(&mut self) -> Result<(), Failure> {
-        let sent = self.requests.send(LeaseKeepAliveRequest { id: self.id }).await;
-        sent.map_err(|_| Failure::new(FailureKind::Broken, "the stream has ended"))?;
+        self.stream.send(LeaseKeepAliveRequest { id: self.id });
         self.renewed().await
     }
 
     async fn renewed(&mut self) -> Result<(), Failure> {
-        match self.answers.message().await? {
-            Some(answer) if answer.ttl > 0 => Ok(()),
-            Some(_) => Err(Failure::new(FailureKind::NoSuchLease, "the lease has expired")),
-            None => Err(Failure::new(FailureKind::Broken, "the stream has ended")),
+        match self.stream.answer().await? {
+            LeaseKeepAliveResponse { ttl: 1.., .. } => Ok(()),
+            _ => Err(Failure::new(FailureKind::NoSuchLease, "the lease has expired")),
         }
     }
 }

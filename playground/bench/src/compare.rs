@@ -1,23 +1,37 @@
-//! Runs the same workloads on temporary local clusters of two engines, one after the other.
+//! Runs the same workloads on temporary local clusters of two engines, in alternating pairs.
 //!
 //! Both clusters have the defaults of their programs, so both sync every write to the disks of a
-//! majority before they acknowledge it. A cluster is deleted when its runs are done, also after an
-//! interruption; one whose comparison was killed is deleted by the next comparison.
+//! majority before they acknowledge it. Their members call each other directly, without the proxies
+//! for faults. Each workload gets new clusters. Both run, so that the runs of a pair follow each
+//! other closely: the speed of a machine changes within a minute.
+//!
+//! Invariant: a cluster is deleted when its runs are done, also after an interruption; one whose
+//! comparison was killed is deleted by the next comparison.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use playground::launch::{self, UpRequest};
-use playground::spec::{Binary, Engine, EngineChoice};
+use playground::spec::{Binary, Engine, EngineChoice, Settings};
 use playground::{Client, Home, PlaygroundError};
 use tokio::sync::watch;
 
 use crate::comparison::{Comparison, Row};
 use crate::report::Report;
 use crate::run::{BenchError, Target, run, stopped};
-use crate::workload::Options;
+use crate::usage::MembersUsage;
+use crate::workload::{Options, Sender, Workload};
 
 /// How the names of the clusters begin. The pid of the comparison follows.
 const NAME: &str = "bench-compare-";
+
+/// The longest run that is not counted, with which each cluster begins.
+const WARM_UP: Duration = Duration::from_millis(500);
+/// A run begins when the other cluster has used at most a tenth of a processor for this long.
+const CALM: Duration = Duration::from_millis(200);
+const CALM_CHECKS_MAX: u32 = 50;
+
+type Tell<'a> = &'a mut (dyn FnMut(&str) + Send);
 
 /// What is compared.
 #[derive(Clone, Debug)]
@@ -29,8 +43,9 @@ pub struct CompareOptions {
     pub other: EngineChoice,
     /// Members of each cluster.
     pub nodes: usize,
-    pub connections: u32,
-    /// The runs on each cluster.
+    /// How often each run is made on both engines.
+    pub pairs: u32,
+    pub sender: Sender,
     pub runs: Vec<Options>,
 }
 
@@ -46,90 +61,136 @@ pub async fn compare(
     // Before the first cluster runs for minutes, because it may be missing.
     let binary = Binary::find(options.other.etcd_bin.as_deref())?;
     delete_leftovers(&options.home).await?;
-    let ours = EngineChoice { engine: Some(Engine::Builtin), ..EngineChoice::default() };
-    let first = measure(options, ours, stop, tell).await?;
-    let second = measure(options, options.other.clone(), stop, tell).await?;
-    let rows = options.runs.iter().zip(first.into_iter().zip(second));
+    let mut rows = Vec::new();
+    for (done, run) in options.runs.iter().enumerate() {
+        let place = format!("{}/{}", done + 1, options.runs.len());
+        let mut tell = |line: &str| tell(&format!("{place} {line}"));
+        // The light generator does not connect again.
+        let sender =
+            if run.workload == Workload::Failover { Sender::Library } else { options.sender };
+        let pairs = measure(options, &Options { sender, ..run.clone() }, stop, &mut tell).await?;
+        rows.extend(Row::new(title(run, &options.runs), pairs));
+    }
     Ok(Comparison {
         engines: ["etcd-tui".to_owned(), format!("etcd {}", binary.version)],
         members: options.nodes,
         processors: std::thread::available_parallelism().map_or(1, usize::from),
-        rows: rows
-            .map(|(run, (first, second))| Row {
-                title: title(run, &options.runs),
-                reports: [first, second],
-            })
-            .collect(),
+        generator: options.sender,
+        rows,
     })
 }
 
-/// The title of a run, with the sizes in which it differs from others.
+/// The title of a run, with the sizes in which it differs from others. What most have is left out.
 fn title(run: &Options, all: &[Options]) -> String {
+    let differs = |of: fn(&Options) -> u64| {
+        let alike = all.iter().filter(|other| of(other) == of(run)).count();
+        (2 * alike <= all.len()).then(|| text::number(of(run)))
+    };
     let mut title = run.title();
-    if all.iter().any(|other| other.keys != run.keys) {
-        title += &format!(", {} keys", text::number(run.keys));
-    }
-    if all.iter().any(|other| other.value_size != run.value_size) {
-        title += &format!(", {} B", text::number(run.value_size as u64));
-    }
+    title.extend(differs(|it| it.connections.into()).map(|count| format!(", {count} connections")));
+    title.extend(differs(|it| it.keys).map(|count| format!(", {count} keys")));
+    title.extend(differs(|it| it.value_size as u64).map(|size| format!(", {size} B")));
     title
 }
 
-/// Starts a cluster, does all runs on it, and deletes it.
+/// Starts both clusters, makes the pairs of one run on them, and deletes them.
 async fn measure(
     options: &CompareOptions,
-    engine: EngineChoice,
+    run: &Options,
     stop: &mut watch::Receiver<bool>,
-    tell: &mut (dyn FnMut(&str) + Send),
-) -> Result<Vec<Report>, BenchError> {
+    tell: Tell<'_>,
+) -> Result<Vec<[Report; 2]>, BenchError> {
     if *stop.borrow() {
         return Err(BenchError::Interrupted);
     }
-    let kind = engine.engine.unwrap_or_default().as_str();
-    let request = UpRequest {
-        name: format!("{NAME}{}-{kind}", std::process::id()),
+    let ours = EngineChoice { engine: Some(Engine::Builtin), ..EngineChoice::default() };
+    let requests = [ours, options.other.clone()].map(|engine| UpRequest {
+        name: format!(
+            "{NAME}{}-{}",
+            std::process::id(),
+            engine.engine.unwrap_or_default().as_str()
+        ),
         nodes: Some(options.nodes),
         ephemeral: true,
         tied: true,
+        settings: Settings { direct_links: true, ..Settings::default() },
         engine,
         ..UpRequest::default()
-    };
-    tell(&format!("{kind}: starting {} members", options.nodes));
+    });
+    tell(&format!("starting {} members of each engine", options.nodes));
     // A stop is noticed afterwards: a supervisor that is about to start could not be ended.
-    let measured = match launch::up(&options.home, &request, &options.program, None).await {
-        Ok(up) => measure_cluster(options, &up.client, kind, stop, tell).await,
-        Err(error) => Err(error.into()),
+    let measured = async {
+        let mut clients = Vec::new();
+        for request in &requests {
+            clients.push(launch::up(&options.home, request, &options.program, None).await?.client);
+        }
+        measure_pairs(options.pairs, run, &clients, stop, tell).await
     };
-    let deleted = launch::down(&options.home, &request.name, true, true).await;
-    let reports = measured?;
+    let measured = measured.await;
+    let mut deleted = Ok(());
+    for request in &requests {
+        deleted =
+            deleted.and(launch::down(&options.home, &request.name, true, true).await.map(drop));
+    }
+    let pairs = measured?;
     deleted?;
-    Ok(reports)
+    Ok(pairs)
 }
 
-async fn measure_cluster(
-    options: &CompareOptions,
-    client: &Client,
-    kind: &str,
+async fn measure_pairs(
+    pairs: u32,
+    options: &Options,
+    clusters: &[Client],
     stop: &mut watch::Receiver<bool>,
-    tell: &mut (dyn FnMut(&str) + Send),
-) -> Result<Vec<Report>, BenchError> {
-    tokio::select! {
-        view = launch::wait_ready(client) => view?,
-        () = stopped(stop) => return Err(BenchError::Interrupted),
-    };
-    let mut reports = Vec::new();
-    for (done, options_of_run) in options.runs.iter().enumerate() {
-        // Each run has connections of its own, as separate programs would.
-        let target = Target::local(client, options.connections).await?;
-        let place = format!("{kind} {}/{}", done + 1, options.runs.len());
-        let mut tell = |line: &str| tell(&format!("{place}  {line}"));
-        let report = run(options_of_run.clone(), &target, stop, &mut tell).await?;
-        if report.interrupted {
-            return Err(BenchError::Interrupted);
+    tell: Tell<'_>,
+) -> Result<Vec<[Report; 2]>, BenchError> {
+    let warm_up =
+        Options { duration: options.duration.min(WARM_UP), upkeep: None, ..options.clone() };
+    let mut measured = Vec::new();
+    for pair in 0..=pairs {
+        let mut reports = [None, None];
+        for side in if pair % 2 == 1 { [0, 1] } else { [1, 0] } {
+            let engine = ["etcd-tui", "etcd"][side];
+            let (options, place) = match pair {
+                0 => (&warm_up, format!("{engine}, warming up")),
+                _ => (options, format!("{engine}, pair {pair} of {pairs}")),
+            };
+            // Each run has connections of its own, as separate programs would.
+            let target = tokio::select! {
+                target = when_calm(&clusters[side], &clusters[1 - side], options) => target?,
+                () = stopped(stop) => return Err(BenchError::Interrupted),
+            };
+            let mut tell = |line: &str| tell(&format!("{place}  {line}"));
+            let report = run(options.clone(), &target, stop, &mut tell).await?;
+            if report.interrupted {
+                return Err(BenchError::Interrupted);
+            }
+            reports[side] = Some(report).filter(|_| pair > 0);
         }
-        reports.push(report);
+        if let [Some(first), Some(second)] = reports {
+            measured.push([first, second]);
+        }
     }
-    Ok(reports)
+    Ok(measured)
+}
+
+/// Connects to a cluster when the other one has finished the work that its last run has left.
+async fn when_calm<'a>(
+    cluster: &'a Client,
+    other: &Client,
+    options: &Options,
+) -> Result<Target<'a>, PlaygroundError> {
+    launch::wait_ready(cluster).await?;
+    let pids: Vec<u32> = other.view().await?.nodes.iter().filter_map(|node| node.pid).collect();
+    for _ in 0..CALM_CHECKS_MAX {
+        let before = MembersUsage::now(&pids);
+        tokio::time::sleep(CALM).await;
+        let used = MembersUsage::now(&pids).zip(before).map(|(now, before)| now.since(before));
+        if used.is_none_or(|used| used.cpu <= CALM / 10) {
+            break;
+        }
+    }
+    Target::local(cluster, options.connections).await
 }
 
 /// Deletes the clusters of comparisons that were killed.

@@ -1,9 +1,17 @@
-//! Two engines side by side: the same workloads, with ratios.
+//! Two engines side by side: the same workloads, with the medians of their pairs of runs.
+//!
+//! Invariant: a ratio is the median of the ratios within pairs, and above 1 the first engine is better.
 
 use serde::Serialize;
+use text::order::Order as _;
 
+use crate::recorder::Second;
 use crate::report::{Limit, Report, blocks};
 use crate::table::{columns, short};
+use crate::workload::Sender;
+
+/// From runs of so many seconds on, their single seconds are compared too.
+const LONG_RUN: usize = 10;
 
 /// The result of [`crate::compare()`].
 #[derive(Clone, Debug, Serialize)]
@@ -14,15 +22,18 @@ pub struct Comparison {
     pub members: usize,
     /// Processors that members and generator shared.
     pub processors: usize,
+    pub generator: Sender,
     pub rows: Vec<Row>,
 }
 
-/// One workload on both engines.
+/// One workload on both engines. Reports are in the order of the engines.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
     pub title: String,
-    /// In the order of the engines.
+    /// The pair with the median ratio of calls per second.
     pub reports: [Report; 2],
+    /// All pairs, by that ratio.
+    pub pairs: Vec<[Report; 2]>,
 }
 
 impl Comparison {
@@ -30,18 +41,21 @@ impl Comparison {
     pub fn text(&self) -> String {
         let [first, second] = &self.engines;
         let (members, processors) = (self.members, self.processors);
+        let pairs = self.rows.first().map_or(0, |row| row.pairs.len());
+        let generator = if self.generator == Sender::Light { "light generator" } else { "library" };
         let mut text = format!(
-            "{first} beside {second}: {members} members each, one cluster after the other, on \
-             {processors} processors with the generator\n\n"
+            "{first} / {second}: {members} members each, on {processors} processors with the {generator}; \
+             medians of {pairs} pair{}\n\n",
+            if pairs == 1 { "" } else { "s" }
         );
-        let mut head = vec![String::new()];
-        for measure in ["calls/s", "p99 ms", "CPU µs"] {
-            head.extend([measure, "other", "ratio"].map(str::to_owned));
-        }
+        let head = ["", "calls/s", "ratio", "spread", "p99 ms", "CPU µs", "ratio", "MiB", "disk B"];
         let rows = self.rows.iter().map(Row::cells);
-        text += &columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>());
+        text += &columns(
+            &[head.map(str::to_owned).to_vec()].into_iter().chain(rows).collect::<Vec<_>>(),
+        );
         text += &format!(
-            "\nother: {second}. CPU: of all members, per call. ratio: above 1, {first} is better.\n"
+            "\nratio: above 1, {first} is better. spread: the lowest and highest ratio of a pair.\n\
+             CPU, disk: of all members, per call. MiB: resident memory of the largest member.\n"
         );
         for remark in self.rows.iter().flat_map(|row| row.remarks(&self.engines)) {
             text += &format!("{remark}\n");
@@ -69,45 +83,111 @@ impl Comparison {
     }
 }
 
+/// The upper one of two in the middle; `None` if any value is unknown.
+fn median(values: &mut dyn Iterator<Item = Option<f64>>) -> Option<f64> {
+    let mut values: Vec<f64> = values.collect::<Option<_>>()?;
+    values.order_by(f64::total_cmp);
+    values.get(values.len() / 2).copied()
+}
+
+/// `None` if nothing was measured.
+fn ratio(better: f64, worse: f64) -> Option<f64> {
+    Some(better / worse).filter(|ratio| ratio.is_finite() && *ratio > 0.0)
+}
+
+fn rate_ratio([first, second]: &[Report; 2]) -> Option<f64> {
+    ratio(first.calls_per_second, second.calls_per_second)
+}
+
+fn shown(ratio: Option<f64>) -> String {
+    ratio.map_or("-".to_owned(), |ratio| format!("{ratio:.1}"))
+}
+
 impl Row {
-    fn cells(&self) -> Vec<String> {
-        let [first, second] = &self.reports;
-        let rates = [first, second].map(|report| report.calls_per_second);
-        let latencies = [first, second].map(|report| report.p99_us() / 1000.0);
-        let cpu = [first, second].map(|report| report.members_cpu_us_per_call.unwrap_or(0.0));
-        let rate = [short(rates[0]), short(rates[1]), ratio(rates[0], rates[1])];
-        let less = [latencies, cpu]
-            .map(|[first, second]| [short(first), short(second), ratio(second, first)]);
-        let cells = std::iter::once(rate).chain(less).flatten();
-        std::iter::once(self.title.clone()).chain(cells).collect()
+    /// `None` without a pair.
+    pub(crate) fn new(title: String, mut pairs: Vec<[Report; 2]>) -> Option<Self> {
+        let key = |pair: &[Report; 2]| rate_ratio(pair).unwrap_or(0.0);
+        pairs.order_by(|a, b| key(a).total_cmp(&key(b)));
+        Some(Self { title, reports: pairs.get(pairs.len() / 2)?.clone(), pairs })
     }
 
-    /// What makes the figures of a row doubtful.
+    /// The medians of both engines.
+    fn both(&self, of: fn(&Report) -> Option<f64>) -> String {
+        let side = |at: usize| median(&mut self.pairs.iter().map(|pair| of(&pair[at])));
+        let figure = |value: f64| if value == 0.0 { "0".to_owned() } else { short(value) };
+        [0, 1].map(|at| side(at).map_or("-".to_owned(), figure)).join(" / ")
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let [least, most] =
+            [self.pairs.first(), self.pairs.last()].map(|it| shown(it.and_then(rate_ratio)));
+        let cpu = |[first, second]: &[Report; 2]| {
+            ratio(second.members_cpu_us_per_call?, first.members_cpu_us_per_call?)
+        };
+        vec![
+            self.title.clone(),
+            self.both(|it| Some(it.calls_per_second)),
+            shown(rate_ratio(&self.reports)),
+            format!("{least}–{most}"),
+            self.both(|it| (it.calls > 0).then(|| it.p99_us() / 1000.0)),
+            self.both(|it| it.members_cpu_us_per_call),
+            shown(median(&mut self.pairs.iter().map(cpu))),
+            self.both(|it| Some(it.member_memory_bytes? as f64 / f64::from(1 << 20))),
+            self.both(|it| it.members_disk_bytes_per_call),
+        ]
+    }
+
+    /// The worst seconds of long runs, and how often the first engine was behind in the same second.
+    fn seconds(&self) -> Option<String> {
+        let both = |[first, second]: &[Report; 2]| -> Vec<[Second; 2]> {
+            first.each_second.iter().zip(&second.each_second).map(|(a, b)| [*a, *b]).collect()
+        };
+        let all: Vec<[Second; 2]> = self.pairs.iter().flat_map(both).collect();
+        if all.len() < LONG_RUN * self.pairs.len() {
+            return None;
+        }
+        let worst = |at: usize| {
+            let calls = all.iter().map(|it| it[at].calls).min().unwrap_or(0);
+            let p99_us = all.iter().filter_map(|it| it[at].p99_us).fold(0.0, f64::max);
+            (text::number(calls), short(p99_us / 1000.0))
+        };
+        let ((calls, p99), (other_calls, other_p99)) = (worst(0), worst(1));
+        let p99_us = |second: Second| second.p99_us.unwrap_or(f64::INFINITY);
+        let slower = all.iter().filter(|[first, second]| p99_us(*first) > p99_us(*second)).count();
+        let mut text = format!(
+            "{}: fewest calls in a second {calls} / {other_calls}, highest p99 of a second {p99} / \
+             {other_p99} ms. Of {} seconds, {slower} had the higher p99",
+            self.title,
+            all.len()
+        );
+        // With a rate, the engine that was behind answers more calls when it catches up.
+        if self.reports[0].rate.is_none() {
+            let fewer = all.iter().filter(|[first, second]| first.calls < second.calls).count();
+            text += &format!(" and {fewer} fewer calls");
+        }
+        Some(text + " on the first engine.")
+    }
+
+    /// What the table does not show, and what makes its figures doubtful.
     fn remarks(&self, engines: &[String; 2]) -> Vec<String> {
-        let mut remarks = Vec::new();
-        for (engine, report) in engines.iter().zip(&self.reports) {
+        let mut remarks = Vec::from_iter(self.seconds());
+        for (at, engine) in engines.iter().enumerate() {
             let mut add = |what: String| remarks.push(format!("{}, {engine}: {what}.", self.title));
-            report.gaps().into_iter().for_each(&mut add);
-            let errors: u64 = report.errors.values().sum();
-            if let Some(kind) = report.errors.keys().next() {
+            let reports = || self.pairs.iter().map(|pair| &pair[at]);
+            self.reports[at].gaps().into_iter().for_each(&mut add);
+            let errors: u64 = reports().flat_map(|it| it.errors.values()).sum();
+            if let Some(kind) = reports().flat_map(|it| it.errors.keys()).next() {
                 add(format!("{} errors, among them: {kind}", text::number(errors)));
             }
-            if report.unsent > 0 {
-                add(format!("{} planned calls were not sent", text::number(report.unsent)));
+            let unsent: u64 = reports().map(|it| it.unsent).sum();
+            if unsent > 0 {
+                add(format!("{} planned calls were not sent", text::number(unsent)));
             }
-            if report.generator.limit == Some(Limit::Generator) {
+            if self.reports[at].generator.limit == Some(Limit::Generator) {
                 add("the generator was the limit".to_owned());
             }
         }
         remarks
-    }
-}
-
-/// `-` if one of them is unknown or nothing was measured.
-fn ratio(better: f64, worse: f64) -> String {
-    match better / worse {
-        ratio if ratio.is_finite() && ratio > 0.0 => format!("{ratio:.2}"),
-        _ => "-".to_owned(),
     }
 }
 
@@ -116,47 +196,52 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::cpu::GeneratorTime;
-    use crate::measurement::CpuTimes;
+    use crate::measurement::Usage;
     use crate::recorder::Recorder;
+    use crate::usage::{GeneratorTime, MembersUsage};
     use crate::workload::{Options, Workload};
 
-    fn report(calls: u64, latency_ms: u64, members_ms: u64) -> Report {
-        let options = Options {
-            workload: Workload::Put,
-            duration: Duration::from_secs(1),
-            rate: None,
-            clients: 1,
-            keys: 1,
-            value_size: 1,
-            range_keys: 1,
-            serializable: false,
-            timeout: Duration::from_secs(1),
-        };
+    /// A run with these calls in each second, in which the members used 10 ms.
+    fn report(calls: &[u64], latency_ms: u64) -> Report {
+        let duration = Duration::from_secs(calls.len() as u64);
+        let options = Options { duration, ..Options::of_one_client(Workload::Put) };
         let mut recorder = Recorder::new(1);
-        let latency = Duration::from_millis(latency_ms);
-        (0..calls).for_each(|_| recorder.answered(0, Duration::ZERO, latency));
-        let members = Some(Duration::from_millis(members_ms));
-        let cpu = CpuTimes { generator: GeneratorTime::default(), members };
-        Report::new(&options, 1, &recorder, Duration::from_secs(1), cpu)
+        for (start, calls) in (0..).map(Duration::from_secs).zip(calls) {
+            let end = start + Duration::from_millis(latency_ms);
+            (0..*calls).for_each(|_| recorder.answered(0, start, end));
+        }
+        let cpu = Duration::from_millis(10);
+        let members = Some(MembersUsage { cpu, written: None, memory: Some(3 << 20) });
+        let used = Usage { generator: GeneratorTime::default(), members };
+        Report::new(&options, 1, &recorder, duration, used)
     }
 
     #[test]
-    fn a_ratio_above_one_means_that_the_first_engine_is_better() {
-        let mut slower = report(50, 4, 10);
-        slower.errors.insert("no leader".to_owned(), 3);
-        let row = Row { title: "put".to_owned(), reports: [report(100, 2, 10), slower] };
-        let cells = row.cells();
-        assert_eq!(cells[..4], ["put", "100", "50.0", "2.00"]);
-        assert_eq!(cells[6..], ["2.00", "100", "200", "2.00"]);
+    fn a_row_has_medians_the_spread_and_the_errors_of_all_pairs() {
+        let mut pairs = [200, 60, 100].map(|calls| [report(&[calls], 2), report(&[50], 4)]);
+        pairs[0][1].errors.insert("no leader".to_owned(), 3);
+        let row = Row::new("put".to_owned(), pairs.to_vec()).unwrap();
+        assert_eq!(
+            row.cells().join("|"),
+            "put|100 / 50.0|2.0|1.2–4.0|2.00 / 4.00|100 / 200|2.0|3.00 / 3.00|- / -"
+        );
         let engines = ["a".to_owned(), "b".to_owned()];
         assert_eq!(row.remarks(&engines), ["put, b: 3 errors, among them: no leader."]);
-        let comparison = Comparison { engines, members: 3, processors: 2, rows: vec![row] };
-        assert!(comparison.text().contains("above 1, a is better"));
+    }
+
+    #[test]
+    fn a_stall_in_a_long_run_is_shown_although_the_average_is_better() {
+        let stalls = report(&[9, 9, 9, 0, 9, 9, 9, 9, 9, 9], 2);
+        let row = Row::new("put".to_owned(), vec![[stalls, report(&[3; 10], 4)]]).unwrap();
+        assert_eq!(
+            row.seconds().unwrap(),
+            "put: fewest calls in a second 0 / 3, highest p99 of a second 2.00 / 4.00 ms. \
+             Of 10 seconds, 1 had the higher p99 and 1 fewer calls on the first engine."
+        );
     }
 
     #[test]
     fn nothing_measured_has_no_ratio() {
-        assert_eq!([ratio(0.0, 0.0), ratio(1.0, 0.0), ratio(0.0, 1.0)], ["-"; 3]);
+        assert_eq!([ratio(0.0, 0.0), ratio(1.0, 0.0), ratio(0.0, 1.0)], [None; 3]);
     }
 }

@@ -1,7 +1,7 @@
 //! The load generator: measures the calls of clients on any etcd v3 cluster, and compares engines.
 //!
 //! [`run()`] sends the calls of one [`Workload`] and returns a [`Report`]. [`compare()`] does so on
-//! temporary local clusters of two engines in turn, and returns a [`Comparison`]. Command line and
+//! temporary local clusters of two engines in alternating pairs, and returns a [`Comparison`]. Command line and
 //! choice of the cluster are left to the caller.
 //!
 //! # Invariants
@@ -13,10 +13,11 @@
 mod clients;
 pub mod compare;
 pub mod comparison;
-mod cpu;
 mod failover;
+mod frames;
 mod keys;
 mod latency;
+mod line;
 mod measurement;
 mod pacer;
 mod recorder;
@@ -24,6 +25,8 @@ pub mod report;
 pub mod run;
 mod schedule;
 mod table;
+mod upkeep;
+mod usage;
 mod watchers;
 pub mod workload;
 
@@ -31,4 +34,4 @@ pub use compare::compare;
 pub use comparison::Comparison;
 pub use report::Report;
 pub use run::{BenchError, Connection, Target, run};
-pub use workload::{Options, Workload};
+pub use workload::{Options, Sender, Upkeep, Workload};

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tonic::{Response, Status};
 
-use crate::cpu::{self, GeneratorTime};
 use crate::keys::Keys;
 use crate::pacer::Pacer;
 use crate::recorder::Recorder;
 use crate::table::time;
+use crate::usage::{GeneratorTime, MembersUsage};
 use crate::workload::Options;
 
 /// Pause of a client after an error, if no rate sets the pace. A closed port refuses at once, and
@@ -31,14 +31,14 @@ pub struct Measurement {
     pub recorder: Mutex<Recorder>,
     /// Processes of the members, if they run on this machine.
     members: Vec<u32>,
-    cpu_before: OnceLock<CpuTimes>,
+    used_before: OnceLock<Usage>,
 }
 
-/// CPU times since the start of the processes, or since the start of the run.
+/// What was used since the start of the processes, or since the start of the run.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct CpuTimes {
+pub struct Usage {
     pub generator: GeneratorTime,
-    pub members: Option<Duration>,
+    pub members: Option<MembersUsage>,
 }
 
 impl Measurement {
@@ -49,31 +49,29 @@ impl Measurement {
             pacer: Pacer::new(options.duration, options.rate),
             recorder: Mutex::new(Recorder::new(options.workload.operations().len())),
             members: members.to_vec(),
-            cpu_before: OnceLock::new(),
+            used_before: OnceLock::new(),
             options,
         })
     }
 
     /// Starts the clock, when all clients are ready.
     pub fn begin(&self) -> io::Result<()> {
-        self.cpu_before.get_or_init(|| self.cpu_now());
+        self.used_before.get_or_init(|| self.usage_now());
         self.pacer.begin()
     }
 
-    fn cpu_now(&self) -> CpuTimes {
-        let members = Some(&self.members).filter(|members| !members.is_empty());
-        let members = members.and_then(|members| cpu::of_processes(members));
-        CpuTimes { generator: GeneratorTime::now(), members }
+    fn usage_now(&self) -> Usage {
+        Usage { generator: GeneratorTime::now(), members: MembersUsage::now(&self.members) }
     }
 
-    /// CPU times since the clock was started.
-    pub fn cpu_used(&self) -> CpuTimes {
-        let Some(before) = self.cpu_before.get() else { return CpuTimes::default() };
-        let now = self.cpu_now();
+    /// What was used since the clock was started.
+    pub fn used(&self) -> Usage {
+        let Some(before) = self.used_before.get() else { return Usage::default() };
+        let now = self.usage_now();
         let members = now.members.zip(before.members);
-        CpuTimes {
+        Usage {
             generator: now.generator.since(before.generator),
-            members: members.map(|(now, before)| now.saturating_sub(before)),
+            members: members.map(|(now, before)| now.since(before)),
         }
     }
 

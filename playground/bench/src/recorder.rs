@@ -3,10 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde::Serialize;
+
 use crate::latency::Latencies;
 
 /// Kinds of errors that are counted separately; an error may contain text that always differs.
 const KINDS_MAX: usize = 20;
+
+/// The calls that were answered in one second.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct Second {
+    pub calls: u64,
+    /// Unknown without calls.
+    pub p99_us: Option<f64>,
+}
 
 /// The results so far. Times are since the start of the run.
 #[derive(Debug, Default)]
@@ -21,6 +31,9 @@ pub struct Recorder {
     longest_gap: Duration,
     /// The longest time without an answer after each kill of the leader.
     pub failovers: Vec<Duration>,
+    /// The seconds before that of the last answer, and the latencies in that one.
+    seconds: Vec<Second>,
+    second: Latencies,
 }
 
 impl Recorder {
@@ -34,9 +47,26 @@ impl Recorder {
         self.last = now;
         self.longest_gap = self.gap(now);
         self.last_answer = now;
+        while (self.seconds.len() as u64) < now.as_secs() {
+            self.seconds.push(self.last_second());
+            self.second.clear();
+        }
+        self.second.record(now.saturating_sub(start));
         if let Some(latencies) = self.operations.get_mut(operation) {
             latencies.record(now.saturating_sub(start));
         }
+    }
+
+    fn last_second(&self) -> Second {
+        let calls = self.second.count();
+        Second { calls, p99_us: (calls > 0).then(|| self.second.quantile_us(0.99)) }
+    }
+
+    /// The whole seconds of a run in which calls were sent for this time.
+    pub fn seconds(&self, length: Duration) -> Vec<Second> {
+        let mut seconds = [&self.seconds[..], &[self.last_second()]].concat();
+        seconds.resize(length.as_secs() as usize, Second { calls: 0, p99_us: None });
+        seconds
     }
 
     /// Calls that failed for the same reason.
@@ -77,6 +107,18 @@ mod tests {
         assert_eq!((recorder.calls(), recorder.last), (1, at(30)));
         let latency = recorder.operations[1].quantile_us(1.0);
         assert!((latency / 20_000.0 - 1.0).abs() < 0.001, "{latency}");
+    }
+
+    #[test]
+    fn seconds_without_an_answer_are_listed_and_a_part_of_one_is_not() {
+        let at = Duration::from_millis;
+        let mut recorder = Recorder::new(1);
+        for now in [10, 999, 2500] {
+            recorder.answered(0, at(0), at(now));
+        }
+        let calls = |ms| recorder.seconds(at(ms)).iter().map(|it| it.calls).collect::<Vec<_>>();
+        assert_eq!((calls(2600), calls(4000)), (vec![2, 0], vec![2, 0, 1, 0]));
+        assert_eq!(recorder.seconds(at(2000))[1].p99_us, None);
     }
 
     #[test]

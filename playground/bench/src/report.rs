@@ -7,8 +7,8 @@ use serde::Serialize;
 use text::order::Order as _;
 
 use crate::latency::{Bar, Latencies};
-use crate::measurement::CpuTimes;
-use crate::recorder::Recorder;
+use crate::measurement::Usage;
+use crate::recorder::{Recorder, Second};
 use crate::table::{columns, short, time};
 use crate::workload::{Options, Workload};
 
@@ -46,6 +46,11 @@ pub struct Report {
     pub generator: Generator,
     /// CPU time of all members per call, if they run on this machine.
     pub members_cpu_us_per_call: Option<f64>,
+    /// Bytes that all members have written to disk per call, and resident bytes of the largest at the end.
+    pub members_disk_bytes_per_call: Option<f64>,
+    pub member_memory_bytes: Option<u64>,
+    /// Each whole second of the run.
+    pub each_second: Vec<Second>,
     /// The prefix of keys that could not be deleted, and the reason.
     pub keys_left: Option<(String, String)>,
     #[serde(skip)]
@@ -127,15 +132,15 @@ pub(crate) fn blocks(calls: u64, most: u64) -> String {
 }
 
 impl Generator {
-    fn new(cpu: CpuTimes, seconds: f64, calls: u64) -> Self {
+    fn new(used: Usage, seconds: f64, calls: u64) -> Self {
         let share = |time: Duration| time.as_secs_f64() / seconds.max(0.001);
-        let (busy, waiting) = (share(cpu.generator.thread), share(cpu.generator.waiting));
+        let (busy, waiting) = (share(used.generator.thread), share(used.generator.waiting));
         let limit = match busy {
             busy if busy >= ALWAYS => Some(Limit::Generator),
             busy if busy + waiting >= ALWAYS => Some(Limit::Machine),
             _ => None,
         };
-        let cpu_us_per_call = per_call_us(cpu.generator.process, calls);
+        let cpu_us_per_call = per_call_us(used.generator.process, calls);
         Self { cpu_us_per_call, busy, waiting, limit }
     }
 
@@ -167,10 +172,11 @@ impl Report {
         connections: usize,
         recorder: &Recorder,
         length: Duration,
-        cpu: CpuTimes,
+        used: Usage,
     ) -> Self {
         let (seconds, calls) = (length.as_secs_f64(), recorder.calls());
         let names = options.workload.operations().iter().zip(&recorder.operations);
+        let written = used.members.and_then(|it| it.written);
         let us = |gap: &Duration| gap.as_secs_f64() * 1e6;
         let longest = recorder.failovers.iter().copied().fold(recorder.gap(length), Duration::max);
         Self {
@@ -190,8 +196,11 @@ impl Report {
             unsent: 0,
             longest_gap_us: (options.workload == Workload::Failover).then(|| us(&longest)),
             failover_gaps_us: recorder.failovers.iter().map(us).collect(),
-            generator: Generator::new(cpu, seconds, calls),
-            members_cpu_us_per_call: cpu.members.map(|time| per_call_us(time, calls)),
+            generator: Generator::new(used, seconds, calls),
+            members_cpu_us_per_call: used.members.map(|it| per_call_us(it.cpu, calls)),
+            members_disk_bytes_per_call: written.map(|bytes| bytes as f64 / calls.max(1) as f64),
+            member_memory_bytes: used.members.and_then(|it| it.memory),
+            each_second: recorder.seconds(length.min(options.duration)),
             keys_left: None,
             title: options.title(),
         }
@@ -287,20 +296,10 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cpu::GeneratorTime;
+    use crate::usage::{GeneratorTime, MembersUsage};
 
     fn options() -> Options {
-        Options {
-            workload: Workload::Mixed,
-            duration: Duration::from_secs(2),
-            rate: None,
-            clients: 1,
-            keys: 10,
-            value_size: 8,
-            range_keys: 1,
-            serializable: false,
-            timeout: Duration::from_secs(5),
-        }
+        Options::of_one_client(Workload::Mixed)
     }
 
     fn report(busy_ms: u64, waiting_ms: u64) -> Report {
@@ -311,7 +310,10 @@ mod tests {
         recorder.failed("no leader", 2, at(9));
         let generator =
             GeneratorTime { process: at(4), thread: at(busy_ms), waiting: at(waiting_ms) };
-        let cpu = CpuTimes { generator, members: Some(at(10)) };
+        let cpu = Usage {
+            generator,
+            members: Some(MembersUsage { cpu: at(10), written: None, memory: None }),
+        };
         Report::new(&options(), 1, &recorder, Duration::from_secs(2), cpu)
     }
 
@@ -356,7 +358,7 @@ CPU time per call: all members 2.50 ms, generator 1.00 ms.
     #[test]
     fn a_run_without_calls_has_a_report() {
         let nothing = Recorder::new(2);
-        let report = Report::new(&options(), 1, &nothing, Duration::ZERO, CpuTimes::default());
+        let report = Report::new(&options(), 1, &nothing, Duration::ZERO, Usage::default());
         assert!(report.text().contains("No errors"));
         let json = serde_json::to_string(&report).unwrap();
         assert!(json.contains(r#""calls_per_second":0.0"#), "{json}");

@@ -17,10 +17,12 @@ use protocol::NodeState;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::frames::FrameLink;
+use crate::line::Line;
 use crate::measurement::{Measurement, kind};
 use crate::report::Report;
-use crate::workload::{Options, Workload};
-use crate::{clients, failover, watchers};
+use crate::workload::{Options, Sender, Workload};
+use crate::{clients, failover, upkeep, watchers};
 
 /// Interval between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -182,32 +184,68 @@ async fn measure(
 ) -> Result<Report, BenchError> {
     create_keys(run, connections).await?;
     reach(run, connections).await?;
-    let wires: Vec<Wire> = connections.iter().map(|connection| connection.wire.clone()).collect();
-    let cpu = if run.options.workload == Workload::Watch {
-        let watches = watchers::open(run, &wires).await.map_err(BenchError::Clients)?;
+    let lines = join_all(connections.iter().map(|it| open_line(it, run.options.sender))).await;
+    let lines: Vec<Line> = lines.into_iter().collect::<Result<_, _>>()?;
+    let used = if run.options.workload == Workload::Watch {
+        let watches = watchers::open(run, &lines).await.map_err(BenchError::Clients)?;
         run.begin()?;
-        watchers::send(run, watches, &wires[0]).await;
-        run.cpu_used()
+        with_upkeep(run, connections, watchers::send(run, watches, &lines[0])).await;
+        run.used()
     } else {
-        let ready = clients::open(run, &wires).await.map_err(BenchError::Clients)?;
+        let ready = clients::open(run, &lines).await.map_err(BenchError::Clients)?;
         run.begin()?;
         let killing = async {
             let Some(supervisor) = killer else { return Ok(()) };
             failover::kill_leaders(run, supervisor).await.inspect_err(|_| run.pacer.stop())
         };
-        let (finished, killed) = tokio::join!(clients::send(ready), killing);
+        let sending = with_upkeep(run, connections, clients::send(ready));
+        let (finished, killed) = tokio::join!(sending, killing);
         killed?;
-        let cpu = run.cpu_used();
+        let used = run.used();
         clients::close(finished).await;
-        cpu
+        used
     };
     let recorder = run.recorder.lock();
     // The last answers come after the last calls were sent.
     let length = run.pacer.sending_time().max(recorder.last);
-    let mut report = Report::new(&run.options, connections.len(), &recorder, length, cpu);
+    let mut report = Report::new(&run.options, connections.len(), &recorder, length, used);
     report.unsent = run.pacer.unsent();
     report.interrupted = run.pacer.is_stopped();
     Ok(report)
+}
+
+async fn open_line(connection: &Connection, sender: Sender) -> Result<Line, BenchError> {
+    let address = connection.endpoint.strip_prefix("http://").and_then(|it| it.parse().ok());
+    let failed = |why: String| refused(connection, Failure::new(FailureKind::Broken, why));
+    match (sender, address) {
+        (Sender::Library, _) => Ok(Line::Library(connection.wire.clone())),
+        (Sender::Light, Some(address)) => {
+            FrameLink::open(address).await.map(Line::Light).map_err(|it| failed(it.to_string()))
+        }
+        (Sender::Light, None) => {
+            Err(failed("the light generator needs http and an IP address".into()))
+        }
+    }
+}
+
+/// Waits for `sending`, and compacts meanwhile if the options ask for it.
+async fn with_upkeep<T>(
+    run: &Measurement,
+    connections: &[Connection],
+    sending: impl Future<Output = T>,
+) -> T {
+    let Some(upkeep) = run.options.upkeep else { return sending.await };
+    // The connections go to the members in turn.
+    let is_new =
+        |(at, it): &(usize, &Connection)| *at == 0 || it.endpoint != connections[0].endpoint;
+    let members: Vec<&Wire> =
+        connections.iter().enumerate().take_while(is_new).map(|(_, it)| &it.wire).collect();
+    let mut keeping: BoxFuture<'_, ()> = Box::pin(upkeep::keep_up(run, upkeep, &members));
+    let mut sending = std::pin::pin!(sending);
+    tokio::select! {
+        sent = &mut sending => sent,
+        () = &mut keeping => sending.await,
+    }
 }
 
 /// Creates the keys that the workload needs, and at least one, which shows whether this user may

@@ -4,20 +4,21 @@
 //! the event alone. Without a rate, the next put follows when all clients have the event.
 
 use client::Failure;
-use client::watch::Watch;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use client::Wire;
 use futures::future::join_all;
-use proto::etcdserverpb::kv_client::KvClient;
-use proto::etcdserverpb::{PutRequest, WatchCreateRequest};
+use prost::Message as _;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, WatchResponse};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
+use crate::clients;
+use crate::line::{Line, Stream};
 use crate::measurement::Measurement;
 
 /// Events that have arrived at all clients together.
@@ -49,30 +50,30 @@ impl Arrivals {
 }
 
 /// Opens a watch for each client.
-pub async fn open(run: &Arc<Measurement>, wires: &[Wire]) -> Result<Vec<Watch>, Failure> {
-    let wires = wires.iter().cycle().take(run.options.clients as usize);
-    join_all(wires.map(|wire| run.within(watch(run, wire)))).await.into_iter().collect()
+pub async fn open(run: &Arc<Measurement>, lines: &[Line]) -> Result<Vec<Stream>, Failure> {
+    let lines = lines.iter().cycle().take(run.options.clients as usize);
+    join_all(lines.map(|line| run.within(watch(run, line)))).await.into_iter().collect()
 }
 
-async fn watch(run: &Measurement, wire: &Wire) -> Result<Watch, Failure> {
+async fn watch(run: &Measurement, line: &Line) -> Result<Stream, Failure> {
     let create = WatchCreateRequest { key: run.keys.key(0), ..WatchCreateRequest::default() };
-    let mut watch = Watch::open(wire.clone(), vec![create], run.options.timeout).await?;
-    client::watch::cancelled(&watch.next().await?).map_or(Ok(watch), Err)
+    let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let mut watch = line.stream("/etcdserverpb.Watch/Watch", create.encode_to_vec()).await?;
+    client::watch::cancelled(&watch.answer().await?).map_or(Ok(watch), Err)
 }
 
 /// Puts the key until the end of the run, and waits for the last events.
-pub async fn send(run: &Arc<Measurement>, watches: Vec<Watch>, wire: &Wire) {
+pub async fn send(run: &Arc<Measurement>, watches: Vec<Stream>, line: &Line) {
     let arrivals = Arc::<Arrivals>::default();
     let clients = watches.len() as u64;
     let following = watches.into_iter().map(|it| follow(run.clone(), arrivals.clone(), it));
     let following: JoinSet<()> = following.collect();
-    let mut kv = KvClient::new(wire.clone());
     while let Some(start) = run.pacer.next().await {
         let value = stamped(start, &run.value);
         let put = PutRequest { key: run.keys.key(0), value, ..PutRequest::default() };
         // Before the put, because events can arrive before its answer.
         arrivals.expected.fetch_add(clients, Relaxed);
-        if let Err(failure) = run.answer(kv.put(put)).await {
+        if let Err(failure) = run.within(clients::put(line, put)).await {
             arrivals.expected.fetch_sub(clients, Relaxed);
             run.failed(&failure).await;
         } else if !run.pacer.has_rate() {
@@ -90,9 +91,9 @@ pub async fn send(run: &Arc<Measurement>, watches: Vec<Watch>, wire: &Wire) {
     drop(following);
 }
 
-async fn follow(run: Arc<Measurement>, arrivals: Arc<Arrivals>, mut events: Watch) {
+async fn follow(run: Arc<Measurement>, arrivals: Arc<Arrivals>, mut events: Stream) {
     // The events after the end of a stream are missing in the count, which reports them.
-    while let Ok(response) = events.next().await {
+    while let Ok(response) = events.answer::<WatchResponse>().await {
         let values = response.events.iter().filter_map(|event| event.kv.as_ref());
         for start in values.filter_map(|kv| start_of(&kv.value)) {
             run.answered(0, start);

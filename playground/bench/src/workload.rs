@@ -80,6 +80,37 @@ impl FromStr for Workload {
     }
 }
 
+/// What sends the calls.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Sender {
+    /// tonic, as in an application.
+    Library,
+    /// Our own frames of HTTP/2; only without TLS and users.
+    Light,
+}
+
+impl FromStr for Sender {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "library" => Ok(Self::Library),
+            "light" => Ok(Self::Light),
+            _ => Err("the generators are light and library".to_owned()),
+        }
+    }
+}
+
+/// Work of an operator during a run.
+#[derive(Clone, Copy, Debug)]
+pub struct Upkeep {
+    /// The time between two compactions.
+    pub interval: Duration,
+    /// Whether the members are defragmented after each, one after the other.
+    pub defragments: bool,
+}
+
 /// Options of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -98,6 +129,9 @@ pub struct Options {
     pub serializable: bool,
     /// Time limit of a call.
     pub timeout: Duration,
+    pub connections: u32,
+    pub sender: Sender,
+    pub upkeep: Option<Upkeep>,
 }
 
 impl Options {
@@ -111,6 +145,26 @@ impl Options {
         let serializable = if reads && self.serializable { " --serializable" } else { "" };
         let plural = if self.clients == 1 { "" } else { "s" };
         format!("{name}{serializable}, {} client{plural}", self.clients)
+    }
+}
+
+#[cfg(test)]
+impl Options {
+    pub(crate) fn of_one_client(workload: Workload) -> Self {
+        Self {
+            workload,
+            duration: Duration::from_secs(2),
+            rate: None,
+            clients: 1,
+            keys: 10,
+            value_size: 8,
+            range_keys: 1,
+            serializable: false,
+            timeout: Duration::from_secs(5),
+            connections: 1,
+            sender: Sender::Library,
+            upkeep: None,
+        }
     }
 }
 

@@ -47,6 +47,9 @@ pub struct Settings {
     pub pre_vote: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
+    /// Whether members call each other without proxies. Their links then have no faults.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub direct_links: bool,
 }
 
 impl Settings {

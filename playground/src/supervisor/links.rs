@@ -24,7 +24,7 @@ impl Supervisor {
     /// Opens the proxy of a node and returns its port. Without a proxy the node connects to its peers
     /// directly.
     pub(super) fn open_proxy(&mut self, node: &str) -> Option<u16> {
-        let spec = self.spec.node(node)?;
+        let spec = self.spec.node(node).filter(|_| !self.spec.settings.direct_links)?;
         let (peer_port, proxy_port) = (spec.peer_port, spec.peer_proxy_port());
         match self.proxies.as_ref()?.open(node, peer_port, proxy_port) {
             Ok(()) => Some(proxy_port),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bench::{Options, Workload};
+use bench::{Options, Sender, Upkeep, Workload};
 use clap::{Args, Subcommand, value_parser};
 
 use crate::client_arguments::ClientArguments;
@@ -31,7 +31,7 @@ pub enum Command {
     /// Put, and measure how long writes stop: with --cluster the leader is killed and started again
     /// and again, with --endpoints you cause the failure
     Failover(Run),
-    /// Measure a local cluster of this program and one of etcd, one after the other
+    /// Measure a local cluster of this program and one of etcd, in alternating pairs of runs
     Compare(Compare),
 }
 
@@ -87,6 +87,7 @@ pub struct Load {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("duration", |it| it.default_value("3s").help("How long each run sends calls")))]
 pub struct Compare {
     /// Workloads to compare [default: all]
     #[arg(value_name = "WORKLOAD")]
@@ -98,6 +99,21 @@ pub struct Compare {
     /// clients=1,10,100
     #[arg(long, value_name = "FLAG=N,N", value_parser = series)]
     pub vary: Option<Series>,
+    /// Make the table of docs/performance.md, with 18 workloads
+    #[arg(long, conflicts_with_all = ["workloads", "vary", "clients", "connections", "value_size", "range_keys"])]
+    pub table: bool,
+    /// Runs on each engine for each workload
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u32).range(1..=100))]
+    pub pairs: u32,
+    /// What sends the calls: light (writes HTTP/2 itself) or library (tonic, as an application does)
+    #[arg(long, value_name = "NAME", default_value = "light")]
+    pub generator: Sender,
+    /// Compact the history so often during a run
+    #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
+    pub compact_every: Option<Duration>,
+    /// Defragment the members after each compaction, one after the other
+    #[arg(long, requires = "compact_every")]
+    pub defragment: bool,
     #[command(flatten)]
     pub load: Load,
     /// Print JSON
@@ -156,6 +172,9 @@ impl Load {
             range_keys: self.range_keys,
             serializable,
             timeout,
+            connections: self.connections,
+            sender: Sender::Library,
+            upkeep: None,
         }
     }
 }
@@ -164,12 +183,18 @@ impl Compare {
     /// The runs on each cluster. Puts and reads also show what is different with one client, and
     /// without a quorum.
     pub fn runs(&self, timeout: Duration) -> Vec<Options> {
+        let upkeep =
+            self.compact_every.map(|interval| Upkeep { interval, defragments: self.defragment });
+        let of = |workload| Options { upkeep, ..self.load.options(workload, false, timeout) };
+        if self.table {
+            return table(of);
+        }
         let mut all = Workload::ALL.to_vec();
         all.retain(|workload| *workload != Workload::Failover || self.nodes >= 3);
         let workloads = if self.workloads.is_empty() { all } else { self.workloads.clone() };
         let mut runs = Vec::new();
         for workload in workloads {
-            let run = self.load.options(workload, false, timeout);
+            let run = of(workload);
             if let Some(Series { with, values }) = &self.vary {
                 runs.extend(values.iter().map(|value| with(run.clone(), *value)));
                 continue;
@@ -184,4 +209,18 @@ impl Compare {
         }
         runs
     }
+}
+
+/// The runs of `--table`.
+fn table(of: impl Fn(Workload) -> Options) -> Vec<Options> {
+    let with = |workload, clients| Options { clients, ..of(workload) };
+    let mut runs = [1, 10, 100, 1000].map(|clients| with(Workload::Put, clients)).to_vec();
+    runs.push(Options { connections: 500, ..with(Workload::Put, 500) });
+    runs.extend([8000, 64 << 10].map(|value_size| Options { value_size, ..of(Workload::Put) }));
+    runs.extend([1, 100, 1000].map(|clients| with(Workload::Get, clients)));
+    runs.push(Options { serializable: true, ..of(Workload::Get) });
+    runs.extend([Workload::Txn, Workload::Mixed, Workload::Lease].map(&of));
+    runs.extend([1, 100, 1000].map(|clients| with(Workload::Watch, clients)));
+    runs.push(Options { range_keys: 1000, ..with(Workload::Range, 10) });
+    runs
 }

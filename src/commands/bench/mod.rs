@@ -109,7 +109,8 @@ async fn compare(arguments: Compare) -> anyhow::Result<ExitCode> {
         program: std::env::current_exe()?,
         other,
         nodes: arguments.nodes,
-        connections: arguments.load.connections,
+        pairs: arguments.pairs,
+        sender: arguments.generator,
         runs: arguments.runs(TIMEOUT),
     };
     let mut meter = output::Meter::default();

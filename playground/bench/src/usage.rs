@@ -1,4 +1,4 @@
-//! CPU time of the generator and of other processes, from `/proc`.
+//! What the generator and the members use: CPU time, memory and disk, from `/proc`.
 
 use std::fs;
 use std::time::Duration;
@@ -48,10 +48,41 @@ fn duration(time: TimeVal) -> Duration {
     Duration::from_micros(u64::try_from(micros).unwrap_or(0))
 }
 
-/// The CPU time of these processes together; `None` if one of them does not run on this machine.
-pub fn of_processes(pids: &[u32]) -> Option<Duration> {
-    let of = |pid: &u32| of_stat(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?);
-    pids.iter().map(of).sum()
+/// What the members of a cluster have used.
+#[derive(Clone, Copy, Debug)]
+pub struct MembersUsage {
+    /// Of all together.
+    pub cpu: Duration,
+    /// Bytes that all together have written, if the kernel counts them.
+    pub written: Option<u64>,
+    /// Resident bytes of the largest.
+    pub memory: Option<u64>,
+}
+
+impl MembersUsage {
+    /// `None` if there is no such process, or one of them does not run on this machine.
+    pub fn now(pids: &[u32]) -> Option<Self> {
+        let files = |name: &'static str| {
+            pids.iter().map(move |pid| fs::read_to_string(format!("/proc/{pid}/{name}")).ok())
+        };
+        let memory = files("status").map(|status| field(&status?, "VmRSS:")).max()?;
+        Some(Self {
+            cpu: files("stat").map(|stat| of_stat(&stat?)).sum::<Option<_>>()?,
+            written: files("io").map(|io| field(&io?, "write_bytes:")).sum(),
+            memory: memory.map(|kib| kib << 10),
+        })
+    }
+
+    /// The usage since an earlier moment, and the memory now.
+    pub fn since(self, earlier: Self) -> Self {
+        let written = self.written.zip(earlier.written).map(|(now, then)| now.saturating_sub(then));
+        Self { cpu: self.cpu.saturating_sub(earlier.cpu), written, memory: self.memory }
+    }
+}
+
+/// The number in the line that begins with `name`.
+fn field(text: &str, name: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }
 
 /// User and system time: fields 14 and 15. Field 2, the name, may contain anything and ends at the
@@ -71,7 +102,13 @@ mod tests {
         let stat = "7 (a) 1 (b) S 1 7 7 0 -1 4194560 1 2 3 4 150 50 8 9 20 0 1 0 99 1 2";
         assert_eq!(of_stat(stat), Some(Duration::from_secs(2)));
         assert_eq!(of_stat("7 (a) S 1"), None);
-        assert_eq!(of_processes(&[std::process::id(), u32::MAX]), None);
-        assert!(of_processes(&[std::process::id()]).is_some());
+    }
+
+    #[test]
+    fn the_usage_of_a_missing_process_is_unknown() {
+        assert!(MembersUsage::now(&[std::process::id(), u32::MAX]).is_none());
+        assert!(MembersUsage::now(&[]).is_none());
+        assert!(MembersUsage::now(&[std::process::id()]).unwrap().memory.unwrap() > 1 << 20);
+        assert_eq!(field("cancelled_write_bytes: 1\nwrite_bytes: 2\n", "write_bytes:"), Some(2));
     }
 }
