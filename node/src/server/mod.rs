@@ -23,7 +23,6 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -93,11 +92,10 @@ pub type Ended = String;
 impl Server {
     /// Starts a server on threads of its own. The calling runtime runs none of its tasks, so it
     /// always responds to signals.
-    pub fn start(config: Config) -> BoxFuture<'static, Result<Self, Error>> {
-        Box::pin(Self::open(config))
-    }
-
-    async fn open(config: Config) -> Result<Self, Error> {
+    ///
+    /// This future is compiled in the caller's crate, which is not optimised. So it leaves the
+    /// start of all tasks to functions that are not async.
+    pub async fn start(config: Config) -> Result<Self, Error> {
         let directory = DataDir::open(&config.data_dir, config.wal_dir.as_deref())?;
         for path in [directory.root(), &directory.wal()] {
             if let Some(why) = filesystem::durability_risk(path) {
