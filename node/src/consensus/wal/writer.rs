@@ -232,6 +232,10 @@ impl Wal {
             }
             let Segment { name, offset, chain, .. } = wal.segments.active;
             wal.segments.active.write(&mut wal.pending.buffer, wal.options)?;
+            if record_bytes >= LARGE_RECORD_BYTES {
+                // The log is seldom read, and the kernel reuses these pages faster than it finds new ones.
+                wal.segments.active.file.uncache(wal.segments.active.offset);
+            }
             let range = offset..wal.segments.active.offset;
             wal.spans.add(wal.pending.written, RecordAt { segment: name, range, chain });
             let written = wal.segments.active.offset as u64;

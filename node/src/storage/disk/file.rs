@@ -88,9 +88,14 @@ impl File {
     /// Asks the kernel to write the file now and to drop it from the page cache. It makes nothing
     /// durable.
     pub(crate) fn start_writeback(&self) {
+        self.uncache(0);
+    }
+
+    /// The same for the first `bytes`; 0 stands for all.
+    pub(crate) fn uncache(&self, bytes: usize) {
         match &self.0 {
             Backend::Real(file) => {
-                let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+                let _ = posix_fadvise(file, 0, bytes as _, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
             }
             #[cfg(test)]
             Backend::Simulated(_) => {}
