@@ -27,7 +27,7 @@ const NAME: &str = "bench-compare-";
 
 /// The longest run that is not counted, with which each cluster begins.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// A run begins when the other cluster has used at most a tenth of a processor for this long.
+/// A run begins when both clusters have used at most a tenth of a processor for this long.
 const CALM: Duration = Duration::from_millis(200);
 const CALM_CHECKS_MAX: u32 = 50;
 
@@ -157,7 +157,7 @@ async fn measure_pairs(
             };
             // Each run has connections of its own, as separate programs would.
             let target = tokio::select! {
-                target = when_calm(&clusters[side], &clusters[1 - side], options) => target?,
+                target = when_calm(&clusters[side], clusters, options) => target?,
                 () = stopped(stop) => return Err(BenchError::Interrupted),
             };
             let mut tell = |line: &str| tell(&format!("{place}  {line}"));
@@ -174,14 +174,16 @@ async fn measure_pairs(
     Ok(measured)
 }
 
-/// Connects to a cluster when the other one has finished the work that its last run has left.
+/// Connects to a cluster when all have finished the work that their start or last run has left.
 async fn when_calm<'a>(
     cluster: &'a Client,
-    other: &Client,
+    all: &[Client],
     options: &Options,
 ) -> Result<Target<'a>, PlaygroundError> {
-    launch::wait_ready(cluster).await?;
-    let pids: Vec<u32> = other.view().await?.nodes.iter().filter_map(|node| node.pid).collect();
+    let mut pids = Vec::new();
+    for cluster in all {
+        pids.extend(launch::wait_ready(cluster).await?.nodes.iter().filter_map(|node| node.pid));
+    }
     for _ in 0..CALM_CHECKS_MAX {
         let before = MembersUsage::now(&pids);
         tokio::time::sleep(CALM).await;
