@@ -15,6 +15,8 @@ use super::connection::Socket;
 
 /// Connections that may wait in the kernel to be accepted.
 const BACKLOG: i32 = 1024;
+/// The kernel would queue megabytes for a slow network, and a watch event would wait behind them.
+const UNSENT_BYTES_MAX: u32 = 256 << 10;
 
 /// The flags `--socket-reuse-port` and `--socket-reuse-address`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -146,6 +148,7 @@ impl Accepting {
             Accepting::Tcp(listener) => {
                 let (stream, _) = listener.accept().await?;
                 let _ = stream.set_nodelay(true);
+                let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
                 Ok(Socket::Tcp(stream))
             }
             Accepting::Unix(listener, _) => {

@@ -4,12 +4,12 @@
 //! member leads. So after the reply, the client finds its write at the member it asked. The reads
 //! of many clients share one ReadIndex request to the leader.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
