@@ -20,10 +20,16 @@ impl Key {
 
     /// The key with `*` for each part that has a digit. Keys of one family differ only in an id, such
     /// as that of a lease, a process or a job.
+    // The proxy calls it for every request, and this crate is optimised for size.
+    #[inline]
     pub fn family(&self) -> Self {
-        let parts = self.0.split(|byte| *byte == b'/');
-        let parts = parts.map(|part| if part.iter().any(u8::is_ascii_digit) { b"*" } else { part });
-        Self(parts.collect::<Vec<_>>().join(&b'/'))
+        let mut family = Vec::with_capacity(self.0.len() + 1);
+        for part in self.0.split(|byte| *byte == b'/') {
+            family.extend_from_slice(if part.iter().any(u8::is_ascii_digit) { b"*" } else { part });
+            family.push(b'/');
+        }
+        family.pop();
+        Self(family)
     }
 }
 

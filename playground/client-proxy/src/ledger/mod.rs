@@ -7,6 +7,7 @@ mod mistakes;
 mod retries;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use protocol::call::{Call, CallPage, Key, KeyUse, LeaseId};
 use protocol::call_fault::CallRule;
@@ -28,9 +29,17 @@ const NAME_CHARACTERS_MAX: usize = 32;
 /// Watches and leases of a client that are listed.
 const LISTED_MAX: usize = 100;
 
+const SHARED_NAMES_MAX: usize = 16;
+
+/// The client, member and method of a call.
+type Names = [String; 3];
+
 #[derive(Default)]
 pub struct Ledger {
-    calls: VecDeque<Call>,
+    /// Without their names: small blocks that are freed long after their use slow every allocation.
+    calls: VecDeque<(Call, Arc<Names>)>,
+    /// Names of recent calls, which later ones share.
+    names: VecDeque<Arc<Names>>,
     bytes: usize,
     latest: u64,
     accounts: BTreeMap<String, Account>,
@@ -105,18 +114,32 @@ impl Ledger {
             account.record(&call);
         }
         self.bytes += weight(&call);
-        self.calls.push_back(call);
+        let names = [&mut call.client, &mut call.member, &mut call.method].map(std::mem::take);
+        let names = self.share(names);
+        self.calls.push_back((call, names));
         while self.bytes > CALL_BYTES_MAX
-            && let Some(oldest) = self.calls.pop_front()
+            && let Some((oldest, _)) = self.calls.pop_front()
         {
             self.bytes -= weight(&oldest);
         }
     }
 
+    fn share(&mut self, names: Names) -> Arc<Names> {
+        self.names.iter().find(|known| ***known == names).cloned().unwrap_or_else(|| {
+            self.names.truncate(SHARED_NAMES_MAX - 1);
+            self.names.push_front(Arc::new(names));
+            self.names[0].clone()
+        })
+    }
+
     pub fn page(&self, since: Option<u64>) -> CallPage {
         let since = since.unwrap_or(self.latest.saturating_sub(LATEST_CALLS));
-        let seen = self.calls.partition_point(|call| call.seq <= since);
-        let calls = self.calls.range(seen..).take(PAGE_CALLS_MAX).cloned().collect();
+        let seen = self.calls.partition_point(|(call, _)| call.seq <= since);
+        let whole = |(call, names): &(Call, Arc<Names>)| {
+            let [client, member, method] = Names::clone(names);
+            Call { client, member, method, ..call.clone() }
+        };
+        let calls = self.calls.range(seen..).take(PAGE_CALLS_MAX).map(whole).collect();
         CallPage { calls, latest: self.latest }
     }
 
@@ -176,7 +199,7 @@ impl Ledger {
     /// The revisions of the puts among the latest calls. A delete may have changed nothing.
     fn writes(&self) -> BTreeMap<&Key, Vec<i64>> {
         let mut writes: BTreeMap<&Key, Vec<i64>> = BTreeMap::new();
-        for call in self.calls.iter().rev().take(5 * PAGE_CALLS_MAX) {
+        for (call, _) in self.calls.iter().rev().take(5 * PAGE_CALLS_MAX) {
             for used in call.keys.iter().filter(|it| it.is_write() && it.fingerprint.is_some()) {
                 writes.entry(&used.span.key).or_default().push(call.revision);
             }
