@@ -92,30 +92,49 @@ fn an_interrupted_run_is_reported_and_leaves_no_keys() {
     assert_eq!(store(&client).1, 0);
 }
 
-#[test]
-fn a_comparison_deletes_its_clusters_also_when_it_is_interrupted() {
+fn any_etcd() -> Option<String> {
     let etcd = [Engine::Etcd37, Engine::Etcd35, Engine::Etcd34].map(Engine::program);
     let etcd = etcd.into_iter().find_map(Result::ok).ok_or("there is no etcd".to_owned());
-    if !tools::are_there([etcd.clone()]) {
-        return;
+    tools::are_there([etcd.clone()]).then(|| etcd.unwrap().display().to_string())
+}
+
+/// Each row has so many pairs, and each run has answers and no error.
+fn assert_all_answered(comparison: &Value, pairs: usize) {
+    for row in comparison["rows"].as_array().unwrap() {
+        let all = row["pairs"].as_array().unwrap();
+        assert!(all.len() == pairs && all.contains(&row["reports"]), "{row}");
+        for report in all.iter().flat_map(|pair| pair.as_array().unwrap()) {
+            assert!(report["calls"].as_u64().unwrap() > 0 && errors(report) == 0, "{report}");
+            assert!(report["member_memory_bytes"].as_u64().unwrap() > 0, "{report}");
+        }
     }
-    let (machine, etcd) = (Machine::new(), etcd.unwrap());
-    let etcd = etcd.to_str().unwrap();
+}
+
+/// The values exceed a frame and etcd's first window.
+#[test]
+fn the_light_generator_runs_streams_and_large_values_on_both_engines_during_compactions() {
+    let Some(etcd) = any_etcd() else { return };
+    let line = "bench compare txn range watch lease --nodes 1 --pairs 1 --clients 3 --keys 3 \
+                --value-size 70000 --duration 300ms --compact-every 100ms --defragment --json";
+    let line: Vec<&str> = line.split(' ').chain(["--etcd-bin", &etcd]).collect();
+    let comparison: Value = serde_json::from_str(&Machine::new().ok(&line)).unwrap();
+    assert_eq!(comparison["generator"], "light");
+    assert_eq!(comparison["rows"].as_array().unwrap().len(), 4);
+    assert_all_answered(&comparison, 1);
+}
+
+#[test]
+fn a_comparison_deletes_its_clusters_also_when_it_is_interrupted() {
+    let Some(etcd) = any_etcd() else { return };
+    let (machine, etcd) = (Machine::new(), etcd.as_str());
     let line = ["bench", "compare", "put", "--nodes", "1", "--etcd-bin", etcd, "--clients", "2"];
-    let short = [&line[..], &["--duration", "200ms", "--json"]].concat();
+    let short = [&line[..], &["--duration", "200ms", "--pairs", "2", "--json"]].concat();
     let comparison: Value = serde_json::from_str(&machine.ok(&short)).unwrap();
     // With one client, and with two.
     assert_eq!(comparison["rows"].as_array().unwrap().len(), 2);
-    for report in comparison["rows"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .flat_map(|row| row["reports"].as_array().unwrap())
-    {
-        assert!(report["calls"].as_u64().unwrap() > 0 && errors(report) == 0, "{report}");
-    }
-    let varied =
-        machine.ok(&[&line[..], &["--duration", "200ms", "--vary", "keys=5,1000"]].concat());
+    assert_all_answered(&comparison, 2);
+    let varied = ["--duration", "200ms", "--pairs", "1", "--vary", "keys=5,1000"];
+    let varied = machine.ok(&[&line[..], &varied, &["--generator", "library"]].concat());
     assert!(varied.contains("put, 2 clients, 1,000 keys\n  etcd-tui"), "{varied}");
     machine.fails(2, &[&line[..], &["--vary", "keys=0"]].concat());
     let clusters = || serde_json::from_str::<Vec<Value>>(&machine.ok(&["ls", "--json"])).unwrap();

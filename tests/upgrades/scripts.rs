@@ -92,7 +92,8 @@ fn no_json_field_of_a_comparison_is_lost() {
         return;
     }
     let etcd = Engine::Etcd35.program().unwrap();
-    let line = format!("bench compare put -n 1 --etcd-bin {} {SHORT_LOAD}", etcd.display());
+    let line =
+        format!("bench compare put -n 1 --pairs 1 --etcd-bin {} {SHORT_LOAD}", etcd.display());
     let comparison = serde_json::from_str(&run(&Machine::new(), &line)).unwrap();
     let mut found = BTreeSet::new();
     add_fields("bench compare: ", &comparison, &mut found);
