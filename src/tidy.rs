@@ -50,7 +50,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/net", &["text"]),
     ("node/bbolt", &[]),
     ("node/etcd-log", &[]),
-    ("node", &["bbolt", "etcd_log", "net", "proto", "state"]),
+    ("node", &["bbolt", "etcd_log", "net", "proto", "state", "text"]),
     ("node/state", &["proto"]),
     ("node/proxy", &["node", "proto"]),
     ("node/client", &["net", "proto", "text"]),
