@@ -1,12 +1,12 @@
 //! Fails a test in which one task of a node delayed all clients.
 //!
-//! All clients of a node share one thread. The node logs each task that occupied it for long, with
+//! Clients of a node share a thread. The node logs each task that occupied one for long, with
 //! its processor time, which does not depend on the load of the machine.
 
 /// Maximum processor time of one task, in milliseconds. Test builds are not optimised and ten times
 /// slower.
 const CPU_MS_MAX: u64 = 1000;
-const MESSAGE: &str = "one task occupied the thread of all clients";
+const MESSAGE: &str = "one task occupied a thread of the clients";
 const FIELD: &str = "\"cpu-ms\":";
 
 /// Fails if the log contains a task that took too long.

@@ -1,4 +1,4 @@
-//! Moves long computations off the thread that serves all clients.
+//! Moves long computations off the threads that serve clients.
 //!
 //! # Invariant
 //! A request or response of any size occupies the client thread for about a millisecond at most.

@@ -106,7 +106,7 @@ pub struct HandleParts {
     pub progress: Arc<Progress>,
     /// Answers to [`Input::Read`].
     pub answers: mpsc::UnboundedReceiver<(u64, Option<u64>)>,
-    /// The runtime that combines requests: that of the clients, so that they stay on their thread.
+    /// The runtime that combines requests: that of the first thread of clients, where most are.
     pub clients: tokio::runtime::Handle,
 }
 

@@ -6,7 +6,7 @@
 //! waits for any of them, so heartbeats leave in time however slow the disk or the state machine
 //! is. Only a few short commands are applied on the spot ([`ApplyInline`]).
 //!
-//! The raft thread handles ticks and everything under load. The clients' thread and the other
+//! The raft thread handles ticks and everything under load. The first thread of clients and the other
 //! threads of consensus handle their input themselves if they have nothing else to do
 //! ([`SharedRaft::handle_queued`]): waking the raft thread takes longer than the work.
 //!

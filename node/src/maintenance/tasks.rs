@@ -138,7 +138,7 @@ pub async fn catch_up_watchers(member: Arc<ServerContext>) {
     }
 }
 
-/// Logs an error while a single task blocks the clients' thread. `util::turns` logs the name of the
+/// Logs an error while a single task blocks a thread of clients. `util::turns` logs the name of the
 /// task when it yields.
 pub async fn watch_clients_thread(member: Arc<ServerContext>) {
     const LONG: Duration = Duration::from_secs(2);

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::tls::Tls;
 use super::{Connection, Listener, Socket, sniff};
 use crate::util::client_threads::Spawner;
-use crate::util::turns;
+use crate::util::{per_thread, turns};
 
 /// Timeout for the first byte and the TLS handshake.
 const HANDSHAKE: Duration = Duration::from_secs(10);
@@ -23,13 +23,16 @@ const HANDSHAKE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 /// Open files that are reserved for other purposes (etcd's number).
 const RESERVED_FILES: u64 = 150;
+/// Open files of the runtime of a thread.
+const FILES_PER_THREAD: u64 = 4;
 /// Connections that are allowed in any case.
 const CONNECTIONS_MIN: u64 = 64;
 
 /// Permits for open connections: the limit of open files, less the reserved ones.
 pub fn connection_limit() -> Arc<Semaphore> {
     let files = getrlimit(Resource::RLIMIT_NOFILE).map_or(1 << 16, |(soft, _)| soft);
-    let connections = files.saturating_sub(RESERVED_FILES).max(CONNECTIONS_MIN);
+    let reserved = RESERVED_FILES + FILES_PER_THREAD * (per_thread::count() as u64 - 1);
+    let connections = files.saturating_sub(reserved).max(CONNECTIONS_MIN);
     let most = Semaphore::MAX_PERMITS as u64;
     Arc::new(Semaphore::new(connections.min(most) as usize))
 }

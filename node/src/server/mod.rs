@@ -256,7 +256,7 @@ struct Runtimes {
 
 impl Runtimes {
     fn start(metrics: &Metrics) -> std::io::Result<Self> {
-        let start = |name| Runtime::start(name, Box::new(|| ()));
+        let start = |name| Runtime::start(name, Box::new(|run| run()));
         let clients = ClientThreads::start(metrics.polls.clone())?;
         Ok(Self { clients, duties: start("duties")?, peers: start("peers")? })
     }

@@ -2,7 +2,8 @@
 //! connections move to others ([`spread`]). A thread is started when it is first needed.
 //!
 //! Invariant: a connection is one task, and moves between two polls. It takes the lock of this module
-//! once in [`WINDOW`], and never for a call.
+//! once in [`WINDOW`], and never for a call. Its timers stay with the runtime that it has left, and
+//! would panic after the end of that. So no runtime ends before all have stopped running tasks.
 
 use std::future::poll_fn;
 use std::io;
@@ -10,6 +11,7 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use crossbeam_channel::{Receiver, Sender};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -43,6 +45,8 @@ struct Threads {
     rule: Rule,
     polls: Arc<PollTimes>,
     runtimes: Vec<Option<Runtime>>,
+    /// Each thread holds a sender while it runs tasks. Nothing is sent.
+    running: (Sender<()>, Receiver<()>),
     loads: Vec<f32>,
     /// When each load was measured, and the CPU time of its thread then.
     measured: Vec<(Instant, Duration)>,
@@ -59,6 +63,7 @@ impl ClientThreads {
             rule,
             polls,
             runtimes: (0..count).map(|_| None).collect(),
+            running: crossbeam_channel::bounded(0),
             loads: vec![0.0; count],
             measured: vec![(Instant::now(), Duration::ZERO); count],
         };
@@ -75,12 +80,15 @@ impl Threads {
         if let Some(runtime) = &self.runtimes[number] {
             return Ok(runtime.handle.clone());
         }
-        let polls = self.polls.clone();
-        let prepare = move || {
+        let (polls, (running, all_running)) = (self.polls.clone(), self.running.clone());
+        let around = move |run: Box<dyn FnOnce() + '_>| {
             per_thread::set_number(number);
             turns::measure(polls);
+            run();
+            drop(running);
+            let _ = all_running.recv();
         };
-        let runtime = Runtime::start("clients", Box::new(prepare))?;
+        let runtime = Runtime::start("clients", Box::new(around))?;
         self.measured[number].0 = Instant::now();
         Ok(self.runtimes[number].insert(runtime).handle.clone())
     }
@@ -179,7 +187,7 @@ mod tests {
 
     use super::*;
 
-    /// The first thread ends while the connection is on the second. So the echo goes on only if the
+    /// The first thread is blocked while the connection is on the second. So the echo goes on only if the
     /// socket has moved with its task.
     #[tokio::test]
     async fn a_connection_moves_with_its_socket_and_loses_no_byte() {
@@ -211,11 +219,30 @@ mod tests {
         while seen.lock().len() < 2 {
             echo().await;
         }
-        let waiting = threads.first.spawn(std::future::pending::<()>());
-        threads.threads.lock().runtimes[0] = None;
-        assert!(waiting.await.unwrap_err().is_cancelled());
+        let (blocks, blocked) = crossbeam_channel::bounded(0);
+        threads.first.spawn(async move { (blocks.send(()), blocks.send(())) });
+        blocked.recv().unwrap();
         for _ in 0..100 {
             echo().await;
         }
+    }
+
+    #[test]
+    fn a_timer_of_the_first_thread_works_while_another_thread_ends_its_last_poll() {
+        let threads = ClientThreads::with_rule(2, |_, _, _| Some(1), Arc::default()).unwrap();
+        let (first_runs, first_has_ended) = crossbeam_channel::bounded::<()>(0);
+        threads.first.spawn(async move { (first_runs, std::future::pending::<()>().await) });
+        let (entered, (steps, step)) = (threads.first.enter(), crossbeam_channel::bounded(0));
+        let timer = tokio::time::sleep(Duration::from_secs(1000));
+        threads.spawner().spawn(Box::pin(async move {
+            steps.send(()).unwrap();
+            let _ = first_has_ended.recv_timeout(WINDOW);
+            assert!(futures::FutureExt::now_or_never(timer).is_none());
+            steps.send(()).unwrap();
+        }));
+        step.recv().unwrap();
+        drop(entered);
+        drop(threads);
+        step.recv().unwrap();
     }
 }

@@ -7,6 +7,8 @@ use std::io;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
+type Around = Box<dyn FnOnce(Box<dyn FnOnce() + '_>) + Send>;
+
 /// The runtime; see the module's documentation.
 pub struct Runtime {
     pub handle: Handle,
@@ -14,8 +16,9 @@ pub struct Runtime {
 }
 
 impl Runtime {
-    /// Starts the thread, which calls `prepare` before it runs any task.
-    pub fn start(name: &str, prepare: Box<dyn FnOnce() + Send>) -> io::Result<Self> {
+    /// Starts the thread. It calls `around` with a function that runs the tasks until the shutdown is
+    /// requested. They are dropped when `around` has returned.
+    pub fn start(name: &str, around: Around) -> io::Result<Self> {
         let (stop, stopped) = oneshot::channel::<()>();
         let (started, handle) = crossbeam_channel::bounded(1);
         // Built there: a runtime must not be dropped in a task, as it would be if the thread failed.
@@ -23,8 +26,7 @@ impl Runtime {
             match Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => {
                     let _ = started.send(Ok(runtime.handle().clone()));
-                    prepare();
-                    let _ = runtime.block_on(stopped);
+                    around(Box::new(|| drop(runtime.block_on(stopped))));
                     runtime.shutdown_background();
                 }
                 Err(error) => drop(started.send(Err(error))),

@@ -90,7 +90,7 @@ fn report(task: &str, took: Duration, before: Option<Duration>) {
         took_ms = took.as_millis() as u64,
         // Less than `took_ms` if the thread waited for a lock or for a CPU.
         cpu_ms = cpu_time.unwrap_or(took).as_millis() as u64,
-        "one task occupied the thread of all clients"
+        "one task occupied a thread of the clients"
     );
 }
 
