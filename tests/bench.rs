@@ -136,7 +136,9 @@ fn a_comparison_deletes_its_clusters_also_when_it_is_interrupted() {
     let varied = ["--duration", "200ms", "--pairs", "1", "--vary", "keys=5,1000"];
     let varied = machine.ok(&[&line[..], &varied, &["--generator", "library"]].concat());
     assert!(varied.contains("put, 2 clients, 1,000 keys\n  etcd-tui"), "{varied}");
-    machine.fails(2, &[&line[..], &["--vary", "keys=0"]].concat());
+    for flawed in [["--vary", "keys=0"], ["--compact-every", "3s"], ["--pairs", "0"]] {
+        machine.fails(2, &[&line[..], &flawed].concat());
+    }
     let clusters = || serde_json::from_str::<Vec<Value>>(&machine.ok(&["ls", "--json"])).unwrap();
     assert!(clusters().is_empty());
 

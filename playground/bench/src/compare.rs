@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use crate::comparison::{Comparison, Row};
 use crate::report::Report;
 use crate::run::{BenchError, Target, run, stopped};
+use crate::upkeep;
 use crate::usage::MembersUsage;
 use crate::workload::{Options, Sender, Workload};
 
@@ -30,6 +31,8 @@ const WARM_UP: Duration = Duration::from_millis(500);
 /// A run begins when both clusters have used at most a tenth of a processor for this long.
 const CALM: Duration = Duration::from_millis(200);
 const CALM_CHECKS_MAX: u32 = 50;
+/// The calls that our node allows on one connection.
+const STREAMS_MAX: u32 = 30_000;
 
 type Tell<'a> = &'a mut (dyn FnMut(&str) + Send);
 
@@ -65,9 +68,13 @@ pub async fn compare(
     for (done, run) in options.runs.iter().enumerate() {
         let place = format!("{}/{}", done + 1, options.runs.len());
         let mut tell = |line: &str| tell(&format!("{place} {line}"));
-        // The light generator does not connect again.
-        let sender =
-            if run.workload == Workload::Failover { Sender::Library } else { options.sender };
+        // The light generator does not connect again, and does not wait for a free stream.
+        let is_crowded = run.clients.div_ceil(run.connections) > STREAMS_MAX;
+        let sender = if run.workload == Workload::Failover || is_crowded {
+            Sender::Library
+        } else {
+            options.sender
+        };
         let pairs = measure(options, &Options { sender, ..run.clone() }, stop, &mut tell).await?;
         rows.extend(Row::new(title(run, &options.runs), pairs));
     }
@@ -164,6 +171,11 @@ async fn measure_pairs(
             let report = run(options.clone(), &target, stop, &mut tell).await?;
             if report.interrupted {
                 return Err(BenchError::Interrupted);
+            }
+            // Otherwise the faster engine would come to its quota first.
+            tokio::select! {
+                done = upkeep::compact(&target.connections[0].wire) => done.map_err(BenchError::Compaction)?,
+                () = stopped(stop) => return Err(BenchError::Interrupted),
             }
             reports[side] = Some(report).filter(|_| pair > 0);
         }

@@ -83,11 +83,11 @@ impl Comparison {
     }
 }
 
-/// The upper one of two in the middle; `None` if any value is unknown.
+/// The lower one of two in the middle; `None` if any value is unknown.
 fn median(values: &mut dyn Iterator<Item = Option<f64>>) -> Option<f64> {
     let mut values: Vec<f64> = values.collect::<Option<_>>()?;
     values.order_by(f64::total_cmp);
-    values.get(values.len() / 2).copied()
+    values.get(values.len().saturating_sub(1) / 2).copied()
 }
 
 /// `None` if nothing was measured.
@@ -108,7 +108,7 @@ impl Row {
     pub(crate) fn new(title: String, mut pairs: Vec<[Report; 2]>) -> Option<Self> {
         let key = |pair: &[Report; 2]| rate_ratio(pair).unwrap_or(0.0);
         pairs.order_by(|a, b| key(a).total_cmp(&key(b)));
-        Some(Self { title, reports: pairs.get(pairs.len() / 2)?.clone(), pairs })
+        Some(Self { title, reports: pairs.get(pairs.len().saturating_sub(1) / 2)?.clone(), pairs })
     }
 
     /// The medians of both engines.
@@ -174,7 +174,10 @@ impl Row {
         for (at, engine) in engines.iter().enumerate() {
             let mut add = |what: String| remarks.push(format!("{}, {engine}: {what}.", self.title));
             let reports = || self.pairs.iter().map(|pair| &pair[at]);
-            self.reports[at].gaps().into_iter().for_each(&mut add);
+            let mut all = self.reports[at].clone();
+            all.failover_gaps_us = reports().flat_map(|it| it.failover_gaps_us.clone()).collect();
+            all.longest_gap_us = reports().filter_map(|it| it.longest_gap_us).reduce(f64::max);
+            all.gaps().into_iter().for_each(&mut add);
             let errors: u64 = reports().flat_map(|it| it.errors.values()).sum();
             if let Some(kind) = reports().flat_map(|it| it.errors.keys()).next() {
                 add(format!("{} errors, among them: {kind}", text::number(errors)));
@@ -227,6 +230,18 @@ mod tests {
         );
         let engines = ["a".to_owned(), "b".to_owned()];
         assert_eq!(row.remarks(&engines), ["put, b: 3 errors, among them: no leader."]);
+    }
+
+    #[test]
+    fn of_two_pairs_the_worse_counts_and_the_gaps_of_both() {
+        let mut pairs = [200, 100].map(|calls| [report(&[calls], 2), report(&[50], 4)]);
+        for (pair, gap) in pairs.iter_mut().zip([9000.0, 1000.0]) {
+            (pair[0].longest_gap_us, pair[0].failover_gaps_us) = (Some(gap), vec![gap]);
+        }
+        let row = Row::new("failover".to_owned(), pairs.to_vec()).unwrap();
+        assert_eq!(row.cells()[2], "2.0");
+        let remarks = row.remarks(&["a".to_owned(), "b".to_owned()]);
+        assert!(remarks[0].contains("longest gap 9.00 ms; after 2 kills"), "{remarks:?}");
     }
 
     #[test]

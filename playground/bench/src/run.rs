@@ -97,6 +97,9 @@ pub enum BenchError {
     /// The clients cannot do what the workload needs.
     #[error("the clients cannot start: {0}")]
     Clients(Failure),
+    /// The history of a run could not be removed before the next one.
+    #[error("cannot compact after a run: {0}")]
+    Compaction(Failure),
     #[error("cannot start a thread: {0}")]
     Thread(#[from] io::Error),
     /// A local cluster did not start or stop.

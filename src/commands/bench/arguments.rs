@@ -105,7 +105,7 @@ pub struct Compare {
     /// Runs on each engine for each workload
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u32).range(1..=100))]
     pub pairs: u32,
-    /// What sends the calls: light (writes HTTP/2 itself) or library (tonic, as an application does)
+    /// What sends the calls: light (writes HTTP/2 itself) or library (tonic, as an application does, and as failover always does)
     #[arg(long, value_name = "NAME", default_value = "light")]
     pub generator: Sender,
     /// Compact the history so often during a run
@@ -180,6 +180,23 @@ impl Load {
 }
 
 impl Compare {
+    /// Why these arguments would give misleading figures, if they do.
+    pub fn flaw(&self) -> Option<String> {
+        let Load { duration, connections, .. } = self.load;
+        if self.compact_every.is_some_and(|interval| interval >= duration) {
+            Some(
+                "no run would be compacted: make --duration longer than --compact-every".to_owned(),
+            )
+        } else if self.defragment && (connections as usize) < self.nodes {
+            Some(format!(
+                "--defragment needs every member: use --connections {} or more",
+                self.nodes
+            ))
+        } else {
+            None
+        }
+    }
+
     /// The runs on each cluster. Puts and reads also show what is different with one client, and
     /// without a quorum.
     pub fn runs(&self, timeout: Duration) -> Vec<Options> {

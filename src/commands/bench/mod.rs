@@ -98,6 +98,9 @@ async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
 }
 
 async fn compare(arguments: Compare) -> anyhow::Result<ExitCode> {
+    if let Some(why) = arguments.flaw() {
+        return Err(PlaygroundError::Usage(why).into());
+    }
     let mut other = arguments.engine.choice()?;
     if other.engine == Some(Engine::Builtin) {
         let why = "--engine names the engine to compare with this program: omit it, or use etcd";
