@@ -1,7 +1,7 @@
 //! How many keys a row of the tree stands for, and how large their values are.
 
 /// A row of the tree.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     Key(Vec<u8>),
     Directory(Vec<u8>),

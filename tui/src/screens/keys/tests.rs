@@ -238,7 +238,7 @@ fn counting(scene: &Scene) -> Vec<String> {
 
 /// Answers the questions for totals until there is none.
 pub fn counted(scene: &mut Scene, total: impl Fn(&Subject) -> Result<Total, Failure>) {
-    while let Some((id, subject)) = scene.model.screens.keys.totals.reading.iter().min() {
+    while let Some((id, subject)) = scene.model.screens.keys.totals.reading.first_key_value() {
         scene.send(Msg::Reply(*id, total(subject).map(Reply::Total)));
     }
 }

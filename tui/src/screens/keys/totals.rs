@@ -12,7 +12,7 @@ use crate::messages::totals::{Size, Subject, Total};
 use client::Failure;
 use client::key_range::separator;
 use operations::time::Now;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 const KEYS_AT_ONCE_MAX: usize = 4;
 /// With more rows, those that are not visible are forgotten.
@@ -35,8 +35,8 @@ struct Entry {
 pub struct Totals {
     /// That of the tree. It changes when all is read again.
     generation: u64,
-    rows: HashMap<Subject, Entry>,
-    pub reading: HashMap<RequestId, Subject>,
+    rows: BTreeMap<Subject, Entry>,
+    pub reading: BTreeMap<RequestId, Subject>,
 }
 
 fn subject(row: &TreeRow) -> Option<Subject> {
