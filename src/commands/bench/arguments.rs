@@ -99,7 +99,7 @@ pub struct Compare {
     /// clients=1,10,100
     #[arg(long, value_name = "FLAG=N,N", value_parser = series)]
     pub vary: Option<Series>,
-    /// Make the table of docs/performance.md, with 18 workloads
+    /// Run 18 workloads, from one client to a thousand and from small values to large ones
     #[arg(long, conflicts_with_all = ["workloads", "vary", "clients", "connections", "value_size", "range_keys"])]
     pub table: bool,
     /// Runs on each engine for each workload
