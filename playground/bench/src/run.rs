@@ -231,7 +231,7 @@ async fn open_line(connection: &Connection, sender: Sender) -> Result<Line, Benc
     }
 }
 
-/// Waits for `sending`, and compacts meanwhile if the options ask for it.
+/// Runs `sending` to its end. With `upkeep` in the options, the cluster is compacted during it.
 async fn with_upkeep<T>(
     run: &Measurement,
     connections: &[Connection],
