@@ -25,12 +25,14 @@
 //! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`: physical
 //! compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
 //! `run`, `record_files`: format and files of records · `sealed`: the runs for a snapshot ·
-//! `open`, `load`, `panics`: the startup · `simulated_db`, `stepped`: on a simulated disk.
+//! `defragmentation` · `open`, `load`, `panics`: the startup ·
+//! `simulated_db`, `stepped`: on a simulated disk.
 
 mod applied_index;
 mod cell;
 mod compaction;
 mod corruption;
+mod defragmentation;
 mod directory;
 mod engine;
 #[cfg(any(test, feature = "fuzz"))]
@@ -225,7 +227,7 @@ impl Store {
         let shared = self.shared();
         let loaded = panics::blame(&shared.directory, || load::load(&shared.engine(), f));
         if let Err(StoreError::Damaged(why)) = &loaded {
-            shared.run(|reply| Command::Replace(Some(why.clone()), reply))?;
+            self.replace(Some(why.clone()))?;
         }
         loaded
     }
@@ -383,13 +385,17 @@ impl Store {
 
     /// Empties the store. Unwritten batches are dropped.
     pub fn reset(&self) -> Result<(), StoreError> {
-        self.shared().run(|reply| Command::Replace(None, reply))
+        self.replace(None)
     }
 
-    /// Moves the live data into a new database and removes the old one. Reads continue, and new
-    /// batches wait in memory.
+    fn replace(&self, aside: Option<String>) -> Result<(), StoreError> {
+        let _alone = self.shared().new_generation.lock();
+        self.shared().run(|reply| Command::Replace(aside, reply))
+    }
+
+    /// Moves the live data into a new database and removes the old one. Reads and writes continue.
     pub fn defragment(&self) -> Result<(), StoreError> {
-        self.shared().run(Command::Defragment)
+        defragmentation::defragment(self)
     }
 
     /// Size of the files.

@@ -20,6 +20,7 @@ use crate::state::mvcc::{Record, RecordKind, Revision};
 
 use super::cell::Checksums;
 use super::corruption::CorruptionNotice;
+use super::defragmentation::FreshDatabase;
 use super::directory::StoreDirectory;
 use super::engine::Engine;
 use super::record_files::RecordFiles;
@@ -49,11 +50,12 @@ pub(super) struct PendingBatch {
 /// Other work for the writer. The reply is sent when it is done.
 pub(super) enum Command {
     Flush(Sender<Result<(), StoreError>>),
-    Defragment(Sender<Result<(), StoreError>>),
+    /// Complete the database of a defragmentation, and use it.
+    MoveTo(Box<FreshDatabase>, Sender<Result<(), StoreError>>),
     /// Start an empty database. The old one is set aside if there is a reason, otherwise removed.
     Replace(Option<String>, Sender<Result<(), StoreError>>),
     Resume(Arc<Compaction>),
-    /// Close the newest run, for a snapshot.
+    /// Close the newest run, for a snapshot or a defragmentation.
     Seal(Sender<Sealed>),
     Adopt(Adoption, Sender<Result<(), StoreError>>),
 }
@@ -112,6 +114,8 @@ pub(super) struct Shared {
     pub(super) corruption: CorruptionNotice,
     /// Counts the beginnings and the ends of replacements, so it is odd during one.
     pub(super) epoch: AtomicU64,
+    /// Held by the caller of a defragmentation or a replacement, so that only one runs.
+    pub(super) new_generation: Mutex<()>,
     state: Mutex<QueueState>,
     /// Notified when there is work for the writer.
     work: Condvar,
@@ -148,12 +152,13 @@ impl Shared {
             stopping: false,
         };
         let (work, progress) = (Condvar::new(), Condvar::new());
-        let (corruption, epoch) = Default::default();
+        let (corruption, epoch, new_generation) = Default::default();
         Self {
             directory,
             options,
             corruption,
             epoch,
+            new_generation,
             state: Mutex::new(state),
             work,
             progress,

@@ -1,4 +1,4 @@
-//! The runs of the store at one moment, for a snapshot.
+//! The runs of the store at one moment, for a snapshot or a defragmentation.
 //!
 //! # Invariant
 //! Sealed runs do not change while they are read: the writer has closed the newest one, compaction
@@ -29,6 +29,14 @@ pub(in crate::storage) struct SealedRuns {
 }
 
 impl SealedRuns {
+    /// Waits until the runs are written.
+    pub(super) fn wait(&self) -> Result<Sealed, StoreError> {
+        let store = &self.pause.store;
+        #[cfg(test)]
+        store.shared().step_until_answered(&self.sealed);
+        self.sealed.recv().map_err(|_| StoreError::Failed(store.is_failed().unwrap_or_default()))
+    }
+
     /// Waits until the runs are written, gives `files` those of their files that it lacks, and calls
     /// `f` with each run, in order. Returns the checksums of their records.
     ///
@@ -40,10 +48,7 @@ impl SealedRuns {
     ) -> Result<Checksums, E> {
         let shared = files.ids()?;
         let store = &self.pause.store;
-        let ended = |_| StoreError::Failed(store.is_failed().unwrap_or_default());
-        #[cfg(test)]
-        store.shared().step_until_answered(&self.sealed);
-        let Sealed { engine, last, sums } = self.sealed.recv().map_err(ended)?;
+        let Sealed { engine, last, sums } = self.wait()?;
         let mut next = Revision::default();
         loop {
             let cells = store.report_damage(engine.read_cells(next..=last))?;

@@ -23,8 +23,9 @@ use crate::state::mvcc::Revision;
 use crate::storage::disk;
 
 use super::applied_index::StoredMark;
-use super::cell::{self, Checksums, Write};
+use super::cell::{self, Write};
 use super::compaction::CompactionScan;
+use super::defragmentation::FreshDatabase;
 use super::engine::Engine;
 use super::queue::{Adoption, Command, PendingBatch, Shared, Work};
 use super::run::{Changes, Packer};
@@ -39,7 +40,7 @@ const FLUSH_BYTES: u64 = 4 << 20;
 const PIECE_BYTES: u64 = 4 << 20;
 /// Meta rows that take more cells than this are written in pieces. For each cell, sled keeps a copy
 /// of its page of about 4 KiB until the write has ended.
-const PIECE_CELLS: usize = 4096;
+pub(super) const PIECE_CELLS: usize = 4096;
 /// Approximate size that sled writes for a small cell in addition to its contents.
 const CELL_COST: u64 = 512;
 /// Cells of a snapshot in one write.
@@ -169,9 +170,9 @@ impl Writer {
                 self.engine.sync()?;
                 let _ = reply.send(Ok(()));
             }
-            Command::Defragment(reply) => {
+            Command::MoveTo(fresh, reply) => {
                 // If the copy fails, the old database stays in use.
-                let _ = reply.send(self.defragment());
+                let _ = reply.send(self.move_to(*fresh));
             }
             Command::Replace(aside, reply) => {
                 self.replace(aside)?;
@@ -263,78 +264,13 @@ impl Writer {
         Ok(())
     }
 
-    /// Moves everything into a new database and replaces the old one.
-    fn defragment(&mut self) -> Result<(), StoreError> {
-        let directory = self.shared.directory.clone();
-        let generation = directory.begin()?;
-        let dir = directory.generation(generation);
-        let copied = Engine::open(&dir, self.shared.options.cache_bytes)
-            .and_then(|fresh| Ok((self.copy_to(&fresh)?, fresh)))
-            .and_then(|copied| directory.publish(generation).map(|()| copied));
-        match copied {
-            Ok((dropped, fresh)) => {
-                let old = self.swap(generation, fresh);
-                remove(&old);
-                self.shared.with(|state| state.dropped_bytes += dropped);
-                Ok(())
-            }
-            Err(error) => {
-                if directory.current().is_ok_and(|current| current != Some(generation)) {
-                    let _ = disk::remove_dir_all(&dir);
-                }
-                Err(error)
-            }
-        }
-    }
-
-    /// Shares the dense files with `fresh`, and packs the other runs anew. Returns the size of the
-    /// files that are not shared.
-    fn copy_to(&self, fresh: &Engine) -> Result<u64, StoreError> {
-        let (mut packer, mut sums, mut dropped) = (Packer::default(), Checksums::default(), 0);
-        let mut next = Revision::default();
-        loop {
-            let cells = self.engine.read_cells(next..=self.mark.last)?;
-            let Some(end) = cells.last() else { break };
-            next = end.last.successor();
-            for cell in &cells {
-                let run = cell.read(&self.engine.files, None)?;
-                let records = run.records()?;
-                records.iter().for_each(|stored| sums.add(stored.sums()));
-                if let Some(id) = run.file.filter(|_| run.is_dense()) {
-                    packer.end_run();
-                    fresh.files.share(&self.engine.files, id)?;
-                    packer.changes.put_cell(cell);
-                } else {
-                    dropped += run.file_bytes();
-                    records.iter().for_each(|stored| packer.copy(&run, stored));
-                }
-                if !packer.changes.file_writes.is_empty() {
-                    fresh.write(std::mem::take(&mut packer.changes), None)?;
-                }
-            }
-            fresh.write(std::mem::take(&mut packer.changes), None)?;
-            fresh.flush()?;
-        }
-        fresh.write(packer.finish().0, None)?;
-        if sums != self.mark.sums {
-            return Err(StoreError::Damaged("records are missing or duplicated".into()));
-        }
-        let mut next = Some(Vec::new());
-        while let Some(from) = next {
-            let rows = self.engine.read_rows(&from, PIECE_CELLS)?;
-            let mut cells = Vec::new();
-            for (MetaRow { table, key, value }, _) in rows.entries {
-                let stem = cell::row_key(table, &key);
-                let value = value.unwrap_or_default();
-                cell::split_value(&stem, &value, &mut cells);
-            }
-            fresh.write(cells.into(), None)?;
-            fresh.flush()?;
-            next = rows.next;
-        }
-        // The new database becomes valid only with the applied position.
-        fresh.write(Changes::default(), Some(&self.mark))?;
-        fresh.sync().map(|()| dropped)
+    /// Ends a defragmentation. Its caller removes the old database.
+    fn move_to(&mut self, mut fresh: FreshDatabase) -> Result<(), StoreError> {
+        fresh.complete(&self.engine, &self.mark)?;
+        self.shared.directory.publish(fresh.generation)?;
+        self.swap(fresh.generation, fresh.engine);
+        self.shared.with(|state| state.dropped_bytes += fresh.dropped);
+        Ok(())
     }
 
     /// Replaces the database with an empty one.
@@ -386,7 +322,7 @@ fn cost(cells: &[Write]) -> u64 {
 
 /// Removes the files of a replaced database after its last read. If that fails, the next open
 /// removes them.
-fn remove(engine: &Arc<Engine>) {
+pub(super) fn remove(engine: &Arc<Engine>) {
     // A read takes milliseconds, and would report a missing file of a record as damage.
     while Arc::strong_count(engine) > 1 {
         #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Helpers for the store's tests, and tests of normal operation.
 
 mod damage;
+mod defragmentation;
 mod model;
 
 use std::collections::BTreeMap;

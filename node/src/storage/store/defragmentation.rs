@@ -1,0 +1,125 @@
+//! Defragmentation: moves everything into a new database, while the old one takes writes.
+//!
+//! The caller's thread copies the sealed runs, then those that were written meanwhile, until few
+//! are left. The writer copies these and the meta rows, and makes the new database the current one.
+//!
+//! # Invariant
+//! Copied runs do not change in the old database: compaction is paused, and no replacement runs.
+//! The new database becomes the current one only if its checksums equal those of the old one.
+
+use super::applied_index::StoredMark;
+use super::cell::{self, Checksums};
+use super::engine::Engine;
+use super::queue::Command;
+use super::run::{Changes, Packer};
+use super::writer::{PIECE_CELLS, remove};
+use super::{Store, StoreError};
+use crate::state::MetaRow;
+use crate::state::mvcc::Revision;
+use crate::storage::disk;
+use crate::util::simulated;
+
+/// After a pass over at most this many bytes, the writer takes over.
+const LAST_PASS_BYTES: usize = 4 << 20;
+/// The writer also takes over after so many passes, which slows writes that outrun the copy.
+const PASSES_MAX: usize = 16;
+
+/// A new database that is being filled.
+pub(super) struct FreshDatabase {
+    pub(super) generation: u64,
+    pub(super) engine: Engine,
+    /// Size of the old files that it does not share.
+    pub(super) dropped: u64,
+    packer: Packer,
+    sums: Checksums,
+    /// The first revision that is not copied.
+    next: Revision,
+}
+
+pub(super) fn defragment(store: &Store) -> Result<(), StoreError> {
+    let shared = store.shared();
+    let _alone = shared.new_generation.lock();
+    let generation = shared.directory.begin()?;
+    let moved = move_to(store, generation);
+    if moved.is_err() && shared.directory.current().is_ok_and(|it| it != Some(generation)) {
+        let _ = disk::remove_dir_all(&shared.directory.generation(generation));
+    }
+    moved
+}
+
+fn move_to(store: &Store, generation: u64) -> Result<(), StoreError> {
+    let (shared, pause) = (store.shared(), store.pause_compaction());
+    let engine =
+        Engine::open(&shared.directory.generation(generation), shared.options.cache_bytes)?;
+    let (packer, sums, next) = Default::default();
+    let mut fresh = Box::new(FreshDatabase { generation, engine, dropped: 0, packer, sums, next });
+    for _ in 0..PASSES_MAX {
+        let (sealed, before) = (store.seal()?.wait()?, fresh.sums.bytes);
+        fresh.copy_runs(&sealed.engine, sealed.last)?;
+        if fresh.sums.bytes - before <= simulated::size(LAST_PASS_BYTES, 200) as u64 {
+            break;
+        }
+        // Leaves little for the writer's sync.
+        fresh.engine.sync()?;
+    }
+    let old = shared.engine();
+    shared.run(|reply| Command::MoveTo(fresh, reply))?;
+    drop(pause);
+    remove(&old);
+    Ok(())
+}
+
+impl FreshDatabase {
+    /// Shares the dense files up to `last`, and packs the other runs anew.
+    fn copy_runs(&mut self, old: &Engine, last: Revision) -> Result<(), StoreError> {
+        let Self { engine, dropped, packer, sums, next, .. } = self;
+        loop {
+            let cells = old.read_cells(*next..=last)?;
+            let Some(end) = cells.last() else { return Ok(()) };
+            *next = end.last.successor();
+            for cell in &cells {
+                let run = cell.read(&old.files, None)?;
+                let records = run.records()?;
+                records.iter().for_each(|stored| sums.add(stored.sums()));
+                if let Some(id) = run.file.filter(|_| run.is_dense()) {
+                    packer.end_run();
+                    engine.files.share(&old.files, id)?;
+                    packer.changes.put_cell(cell);
+                } else {
+                    *dropped += run.file_bytes();
+                    records.iter().for_each(|stored| packer.copy(&run, stored));
+                }
+                if !packer.changes.file_writes.is_empty() {
+                    engine.write(std::mem::take(&mut packer.changes), None)?;
+                }
+            }
+            engine.write(std::mem::take(&mut packer.changes), None)?;
+            engine.flush()?;
+        }
+    }
+
+    /// Copies the rest of a database that takes no writes meanwhile.
+    pub(super) fn complete(&mut self, old: &Engine, mark: &StoredMark) -> Result<(), StoreError> {
+        self.copy_runs(old, mark.last)?;
+        self.engine.write(std::mem::take(&mut self.packer).finish().0, None)?;
+        if self.sums != mark.sums {
+            return Err(StoreError::Damaged("records are missing or duplicated".into()));
+        }
+        let mut next = Some(Vec::new());
+        while let Some(from) = next {
+            let rows = old.read_rows(&from, PIECE_CELLS)?;
+            let mut cells = Vec::new();
+            for (MetaRow { table, key, value }, _) in rows.entries {
+                let stem = cell::row_key(table, &key);
+                let value = value.unwrap_or_default();
+                cell::split_value(&stem, &value, &mut cells);
+            }
+            self.engine.write(cells.into(), None)?;
+            self.engine.flush()?;
+            next = rows.next;
+        }
+        // The new database becomes valid only with the applied position.
+        self.engine.write(Changes::default(), Some(mark))?;
+        self.engine.sync()
+    }
+}
