@@ -30,6 +30,10 @@ const SMALL_BYTES: usize = 64 << 10;
 /// 1.25 times the size of their records.
 const USED_PERCENT_MIN: usize = 80;
 
+pub(super) fn step_bytes() -> u64 {
+    simulated::size(STEP_BYTES, 800) as u64
+}
+
 /// A compaction in progress.
 pub(super) struct CompactionScan {
     compaction: Arc<Compaction>,
@@ -74,7 +78,7 @@ impl CompactionScan {
 
     /// Processes the next runs.
     pub(super) fn step(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
-        let mut read = engine.read_runs(self.next, simulated::size(STEP_BYTES, 800) as u64)?;
+        let mut read = engine.read_runs(self.next, step_bytes())?;
         let older = read.runs.partition_point(|run| run.last.main <= self.revision());
         let done = read.next.is_none() || older < read.runs.len();
         // The run after the older ones may begin before the revision.

@@ -245,7 +245,8 @@ impl Store {
 
     /// Fixes the runs with everything that is enqueued, without waiting for the writer.
     pub(super) fn seal(&self) -> Result<SealedRuns, StoreError> {
-        let pause = self.pause_compaction();
+        // The command runs after the current step.
+        let pause = self.pause_after_step();
         let (reply, sealed) = crossbeam_channel::bounded(1);
         self.shared().post(Command::Seal(reply))?;
         Ok(SealedRuns { sealed, pause })
@@ -357,8 +358,14 @@ impl Store {
 
     /// Pauses physical compaction until the guard is dropped.
     pub fn pause_compaction(&self) -> CompactionPause {
+        let pause = self.pause_after_step();
+        self.shared().await_step();
+        pause
+    }
+
+    fn pause_after_step(&self) -> CompactionPause {
         self.shared().pause();
-        CompactionPause { store: self.clone(), epoch: self.epoch() }
+        CompactionPause { store: self.clone(), epoch: self.epoch(), done: 0 }
     }
 
     /// Continues a compaction that was interrupted by the last shutdown.
@@ -474,9 +481,16 @@ impl Drop for Replacement {
 pub struct CompactionPause {
     store: Store,
     epoch: Epoch,
+    done: i64,
 }
 
 impl CompactionPause {
+    /// Lets compactions run that change only the runs up to the one that ends at `last`.
+    fn release_up_to(&mut self, last: Revision) {
+        let before = std::mem::replace(&mut self.done, last.main);
+        self.store.shared().move_pause(before, Some(last.main));
+    }
+
     /// Calls `f` with all records up to and including the main revision `to`, in order.
     pub fn scan(
         &self,
@@ -489,6 +503,6 @@ impl CompactionPause {
 
 impl Drop for CompactionPause {
     fn drop(&mut self) {
-        self.store.shared().resume();
+        self.store.shared().move_pause(self.done, None);
     }
 }

@@ -75,6 +75,16 @@ pub(super) enum Work {
     Stop,
 }
 
+/// The next step of a compaction.
+#[derive(Clone, Copy)]
+pub(super) struct NextStep {
+    /// The revision of the compaction.
+    pub(super) revision: i64,
+    pub(super) at: Instant,
+    /// Whether it comes before the batches.
+    pub(super) is_owed: bool,
+}
+
 /// Where a scan has to read next.
 pub(super) enum Source {
     Window(Vec<Arc<PendingBatch>>),
@@ -103,7 +113,8 @@ pub(super) struct QueueState {
     written: u64,
     awaited: u64,
     commands: VecDeque<(u64, Command)>,
-    pauses: usize,
+    /// For each pause of compaction, the revision up to which its reader is done.
+    pauses: Vec<i64>,
     stepping: bool,
     stopping: bool,
 }
@@ -147,7 +158,7 @@ impl Shared {
             written: 0,
             awaited: 0,
             commands: VecDeque::new(),
-            pauses: 0,
+            pauses: Vec::new(),
             stepping: false,
             stopping: false,
         };
@@ -177,10 +188,10 @@ impl Shared {
 
     /// Whether [`Shared::next_work`] returns at once, if batches do not linger.
     #[cfg(test)]
-    pub(super) fn has_work(&self, is_compacting: bool) -> bool {
+    pub(super) fn has_work(&self, step: Option<NextStep>) -> bool {
         let state = self.state.lock();
         let is_idle = state.commands.is_empty() && state.pending.is_empty() && !state.stopping;
-        !is_idle || (is_compacting && state.pauses == 0)
+        !is_idle || step.is_some_and(|step| state.allows(step))
     }
 
     /// Reads or changes the state, and wakes everyone who waits for progress.
@@ -270,17 +281,26 @@ impl Shared {
         state.check()
     }
 
-    /// Prevents new steps of compaction, and waits for the current one.
+    /// Prevents new steps of compaction.
     pub(super) fn pause(&self) {
+        self.state.lock().pauses.push(0);
+    }
+
+    /// Waits for the current step of compaction.
+    pub(super) fn await_step(&self) {
         let mut state = self.state.lock();
-        state.pauses += 1;
         while state.stepping && state.failed.is_none() {
             self.await_progress(&mut state);
         }
     }
 
-    pub(super) fn resume(&self) {
-        self.state.lock().pauses -= 1;
+    /// The reader that was done up to `before` is now done up to `now`; `None` ends its pause.
+    pub(super) fn move_pause(&self, before: i64, now: Option<i64>) {
+        let pauses = &mut self.state.lock().pauses;
+        if let Some(at) = pauses.iter().position(|done| *done == before) {
+            pauses.swap_remove(at);
+        }
+        pauses.extend(now);
         self.work.notify_one();
     }
 
@@ -350,8 +370,8 @@ impl Shared {
         Source::Database(state.engine.clone(), first)
     }
 
-    /// Waits for work. `compact_at` is the time of the next compaction step.
-    pub(super) fn next_work(&self, compact_at: Option<Instant>) -> Work {
+    /// Waits for work.
+    pub(super) fn next_work(&self, step: Option<NextStep>) -> Work {
         let mut state = self.state.lock();
         let mut linger_until = None;
         loop {
@@ -360,7 +380,11 @@ impl Shared {
             {
                 return Work::Run(command);
             }
-            let now = Instant::now();
+            let (now, step) = (Instant::now(), step.filter(|step| state.allows(*step)));
+            if step.is_some_and(|step| step.is_owed) && !state.stopping {
+                state.stepping = true;
+                return Work::CompactionStep;
+            }
             if state.pending.is_empty() {
                 if state.stopping {
                     return Work::Stop;
@@ -371,7 +395,7 @@ impl Shared {
                     return Work::Write(state.take(self.options.batch_bytes));
                 }
             }
-            let compact_at = compact_at.filter(|_| state.pauses == 0);
+            let compact_at = step.map(|step| step.at);
             if compact_at.is_some_and(|due| now >= due) {
                 state.stepping = true;
                 return Work::CompactionStep;
@@ -419,6 +443,11 @@ impl Shared {
 impl QueueState {
     fn check(&self) -> Result<(), StoreError> {
         self.failed.clone().map_or(Ok(()), |reason| Err(StoreError::Failed(reason)))
+    }
+
+    /// A compaction also changes the first run that ends after its revision.
+    fn allows(&self, step: NextStep) -> bool {
+        self.pauses.iter().all(|done| *done > step.revision)
     }
 
     fn is_urgent(&self, portion: usize) -> bool {

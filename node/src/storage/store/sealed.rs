@@ -2,7 +2,8 @@
 //!
 //! # Invariant
 //! Sealed runs do not change while they are read: the writer has closed the newest one, compaction
-//! is paused, and a database that a defragmentation replaces stays until its last reader is done.
+//! changes only those that were read, and a database that a defragmentation replaces stays until its
+//! last reader is done.
 
 use std::sync::Arc;
 
@@ -42,12 +43,12 @@ impl SealedRuns {
     ///
     /// A file is verified and synced before it is shared: afterwards the log with its records may go.
     pub fn share_with<E: From<StoreError>>(
-        self,
+        mut self,
         files: &RecordFiles,
         mut f: impl FnMut(&RunCell) -> Result<(), E>,
     ) -> Result<Checksums, E> {
         let shared = files.ids()?;
-        let store = &self.pause.store;
+        let store = self.pause.store.clone();
         let Sealed { engine, last, sums } = self.wait()?;
         let mut next = Revision::default();
         loop {
@@ -62,6 +63,8 @@ impl SealedRuns {
                     files.share(&engine.files, id)?;
                 }
                 f(cell)?;
+                // Under heavy writes one snapshot follows the other.
+                self.pause.release_up_to(cell.last);
             }
         }
         store.check_epoch(self.pause.epoch)?;

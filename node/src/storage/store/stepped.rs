@@ -8,7 +8,7 @@ use std::time::Instant;
 use crossbeam_channel::Receiver;
 
 use super::Store;
-use super::queue::Shared;
+use super::queue::{NextStep, Shared};
 
 impl Store {
     /// Does one write, command or step of compaction. Returns false if there is none to do.
@@ -28,11 +28,11 @@ impl Shared {
         let mut slot = self.stepped.lock();
         let Some(writer) = slot.as_mut() else { return false };
         assert!(self.options.linger.is_zero(), "a writer without a thread cannot linger");
-        let compact_at = writer.compaction_scan.as_ref().map(|_| Instant::now());
-        if !self.has_work(compact_at.is_some()) {
+        let step = writer.next_step().map(|step| NextStep { at: Instant::now(), ..step });
+        if !self.has_work(step) {
             return false;
         }
-        if !writer.work_once(compact_at) {
+        if !writer.work_once(step) {
             *slot = None;
         }
         true

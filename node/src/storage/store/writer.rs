@@ -2,7 +2,7 @@
 //!
 //! It takes batches from the queue, packs their records into runs, and writes runs, meta rows and
 //! applied position in one sled batch. Between batches it runs commands and steps of compaction,
-//! the latter at half speed.
+//! the latter at half speed, or as fast as it takes to stay ahead of the writes.
 //!
 //! # Invariant
 //! Each write includes the applied position with checksums that match the data after the write. A
@@ -24,10 +24,10 @@ use crate::storage::disk;
 
 use super::applied_index::StoredMark;
 use super::cell::{self, Write};
-use super::compaction::CompactionScan;
+use super::compaction::{CompactionScan, step_bytes};
 use super::defragmentation::FreshDatabase;
 use super::engine::Engine;
-use super::queue::{Adoption, Command, PendingBatch, Shared, Work};
+use super::queue::{Adoption, Command, NextStep, PendingBatch, Shared, Work};
 use super::run::{Changes, Packer};
 use super::sealed::Sealed;
 use super::{Compaction, StoreError};
@@ -43,6 +43,11 @@ const PIECE_BYTES: u64 = 4 << 20;
 pub(super) const PIECE_CELLS: usize = 4096;
 /// Approximate size that sled writes for a small cell in addition to its contents.
 const CELL_COST: u64 = 512;
+/// A compaction reads this many bytes for each byte that is written. Otherwise history could grow to
+/// the quota although it is compacted.
+const READ_PER_WRITTEN: u64 = 4;
+/// Steps that a compaction catches up on after a pause.
+const OWED_STEPS_MAX: u64 = 8;
 /// Cells of a snapshot in one write.
 const ADOPTED_AT_ONCE: usize = 256;
 
@@ -58,6 +63,8 @@ pub(super) struct Writer {
     pub(super) compaction_scan: Option<CompactionScan>,
     pub(super) next_compaction: Option<Arc<Compaction>>,
     pub(super) compact_at: Instant,
+    /// Bytes that the compaction has to read before the next write.
+    pub(super) owed: u64,
     pub(super) unflushed: u64,
 }
 
@@ -71,12 +78,17 @@ impl Drop for Writer {
 impl Writer {
     /// Runs until the store is dropped or a write fails.
     pub(super) fn work(mut self) {
-        while self.work_once(self.compaction_scan.as_ref().map(|_| self.compact_at)) {}
+        while self.work_once(self.next_step()) {}
+    }
+
+    pub(super) fn next_step(&self) -> Option<NextStep> {
+        let (at, is_owed) = (self.compact_at, self.owed >= step_bytes());
+        self.compaction_scan.as_ref().map(|it| NextStep { revision: it.revision(), at, is_owed })
     }
 
     /// Waits for the next task and does it. Returns whether to go on.
-    pub(super) fn work_once(&mut self, compact_at: Option<Instant>) -> bool {
-        let work = self.shared.next_work(compact_at);
+    pub(super) fn work_once(&mut self, step: Option<NextStep>) -> bool {
+        let work = self.shared.next_work(step);
         let is_last = matches!(work, Work::Stop);
         let done = match work {
             Work::Write(batches) => self.write(&batches),
@@ -134,6 +146,7 @@ impl Writer {
         let written = sums.bytes + cost(&row_cells);
         changes.cells.extend(row_cells);
         self.mark.sums.add(sums);
+        self.owed = (self.owed + READ_PER_WRITTEN * sums.bytes).min(OWED_STEPS_MAX * step_bytes());
         let begin = Instant::now();
         self.engine.write(changes, Some(&self.mark))?;
         self.shared.options.writes.observe(begin.elapsed());
@@ -224,7 +237,7 @@ impl Writer {
             self.shared.with(|state| state.compacted = state.compacted.max(done));
         } else if self.compaction_scan.is_none() {
             self.compaction_scan = Some(CompactionScan::new(compaction));
-            self.compact_at = Instant::now();
+            (self.compact_at, self.owed) = (Instant::now(), 0);
         } else if self.next_compaction.as_ref().is_none_or(|c| c.revision < compaction.revision) {
             // A newer compaction removes everything that an older one would.
             self.next_compaction = Some(compaction);
@@ -236,6 +249,7 @@ impl Writer {
         let began = Instant::now();
         let step = compaction_scan.step(&self.engine)?;
         self.mark.sums.subtract(step.removed);
+        self.owed = self.owed.saturating_sub(step_bytes());
         let counts = self.shared.options.compactions.clone();
         counts.keys.fetch_add(step.removed.count, Ordering::Relaxed);
         if step.done {

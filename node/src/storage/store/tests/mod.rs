@@ -1,5 +1,6 @@
 //! Helpers for the store's tests, and tests of normal operation.
 
+mod compaction;
 mod damage;
 mod defragmentation;
 mod model;

@@ -1,0 +1,62 @@
+//! Compaction keeps up with writes and snapshots.
+
+use std::thread;
+
+use super::*;
+
+/// Each of these records fills a file.
+const LARGE: usize = 600_000;
+
+fn compact(store: &Store, index: u64, revision: i64) {
+    let compaction = Some(Compaction { revision, keep: HashSet::new() });
+    store.enqueue(Batch { compaction, ..batch(index, vec![]) }).unwrap();
+}
+
+#[test]
+fn a_compaction_runs_behind_a_snapshot_and_never_ahead_of_it() {
+    let home = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(&home.path().join("state"), quick()).unwrap();
+    store.enqueue(batch(1, (2..10).map(|main| put(main, 0, LARGE)).collect())).unwrap();
+    let (snapshot, files) = (store.seal().unwrap(), RecordFiles::of(home.path()));
+    files.create_directory().unwrap();
+    compact(&store, 2, 4);
+    let mut shared = Vec::new();
+    thread::scope(|scope| {
+        let (compacted, is_compacted) = crossbeam_channel::bounded(1);
+        let store = &store;
+        scope.spawn(move || compacted.send(store.wait_compacted(4)));
+        let share = |cell: &RunCell| {
+            shared.push(cell.last.main);
+            store.drain()?;
+            if cell.last.main <= 5 {
+                assert_eq!(all(store).len(), 8);
+            } else if cell.last.main == 6 {
+                is_compacted.recv_timeout(Duration::from_secs(30)).unwrap()?;
+            }
+            Ok::<(), StoreError>(())
+        };
+        assert_eq!(snapshot.share_with(&files, share).unwrap().count, 8);
+    });
+    assert_eq!((shared, files.ids().unwrap().len()), ((2..10).collect(), 8));
+    assert_eq!(all(&store).len(), 5);
+}
+
+#[test]
+fn a_compaction_ends_before_half_as_much_is_written_again() {
+    let home = tempfile::tempdir().unwrap();
+    let options = StoreOptions { pending_limit: usize::MAX, ..quick() };
+    let (store, _) = Store::open(home.path(), options).unwrap();
+    // The writer waits in this command until the queue is full, so it is never idle.
+    let (reply, go) = crossbeam_channel::bounded(0);
+    store.shared().post(Command::Flush(reply)).unwrap();
+    for main in 2..32 {
+        store.enqueue(batch(main as u64, vec![put(main, 0, LARGE)])).unwrap();
+        if main == 21 {
+            compact(&store, 21, 21);
+        }
+    }
+    let (reply, sealed) = crossbeam_channel::bounded(1);
+    store.shared().post(Command::Seal(reply)).unwrap();
+    go.recv().unwrap().unwrap();
+    assert_eq!(sealed.recv().unwrap().sums.count, 10);
+}
