@@ -30,7 +30,7 @@ pub(super) const RECORDS: u8 = b'r';
 pub(super) const ROWS: u8 = b's';
 
 const HEADER: usize = 5;
-/// Largest contents of a cell.
+/// Largest contents of a cell. Part of the format: a larger block of a file is a single record.
 pub(super) const BODY_LIMIT: usize = CELL_LIMIT - HEADER;
 const LENGTH: usize = 8;
 

@@ -24,6 +24,8 @@ use super::{Compaction, StoreError};
 
 /// Encoded size of the records that a step reads.
 const STEP_BYTES: usize = 1 << 20;
+/// Files that a step drops without reading them.
+const FILES_DROPPED_MAX: usize = 8;
 /// A run of less than this size is joined with small neighbours.
 const SMALL_BYTES: usize = 64 << 10;
 /// A file is written again when less than this percentage of it is in use. So the files take at most
@@ -42,6 +44,7 @@ pub(super) struct CompactionScan {
 }
 
 /// The changes of one step.
+#[derive(Default)]
 pub(super) struct CompactionStep {
     pub(super) changes: Changes,
     pub(super) removed: Checksums,
@@ -78,6 +81,33 @@ impl CompactionScan {
 
     /// Processes the next runs.
     pub(super) fn step(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
+        match self.drop_unread(engine)? {
+            Some(step) => Ok(step),
+            None => self.read_and_filter(engine),
+        }
+    }
+
+    /// Drops the next files if their index shows that none of their records is needed. Old files are
+    /// seldom in the page cache, and writes wait for a step.
+    fn drop_unread(&mut self, engine: &Engine) -> Result<Option<CompactionStep>, StoreError> {
+        let mut step = CompactionStep::default();
+        for cell in engine.read_some_cells(self.next, FILES_DROPPED_MAX)? {
+            let Some(index) = cell.index()? else { break };
+            let Some(records) = index.large_records() else { break };
+            if records.iter().any(|(at, _)| self.compaction.keeps(*at)) {
+                break;
+            }
+            records.iter().for_each(|(at, size)| step.removed.add(Checksums::of(*at, *size)));
+            step.changes.remove_cell(cell.last);
+            step.changes.old_files.push(index.id);
+            step.dropped += index.range.len() as u64;
+            step.reached = Some(cell.last);
+            self.next = cell.last.successor();
+        }
+        Ok(step.reached.map(|_| step))
+    }
+
+    fn read_and_filter(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
         let mut read = engine.read_runs(self.next, step_bytes())?;
         let older = read.runs.partition_point(|run| run.last.main <= self.revision());
         let done = read.next.is_none() || older < read.runs.len();
@@ -105,11 +135,10 @@ impl CompactionScan {
         run: &'a Run,
         removed: &mut Checksums,
     ) -> Result<Remainder<'a>, StoreError> {
-        let Compaction { revision, keep } = &*self.compaction;
         let (mut kept, mut blocks, mut has_changed) = (Vec::new(), Blocks::default(), false);
         for stored in run.records()? {
             let at = stored.record.revision;
-            if at.main > *revision || keep.contains(&at) {
+            if self.compaction.keeps(at) {
                 blocks.push(at, stored.range.clone());
                 kept.push(stored);
             } else {

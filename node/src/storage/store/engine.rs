@@ -252,12 +252,19 @@ impl Engine {
         &self,
         range: RangeInclusive<Revision>,
     ) -> Result<Vec<RunCell>, StoreError> {
+        let mut cells = self.read_some_cells(*range.start(), CELLS_AT_ONCE)?;
+        cells.retain(|cell| cell.last <= *range.end());
+        Ok(cells)
+    }
+
+    /// The cells of the first `count` runs that end at or after `from`.
+    pub(super) fn read_some_cells(
+        &self,
+        from: Revision,
+        count: usize,
+    ) -> Result<Vec<RunCell>, StoreError> {
         let _still = self.whole.read();
-        guarded(|| {
-            let cells = self.cells_from(*range.start()).take(CELLS_AT_ONCE);
-            let cells = cells.map(|cell| self.run_cell(cell));
-            cells.take_while(|cell| !cell.as_ref().is_ok_and(|it| it.last > *range.end())).collect()
-        })
+        guarded(|| self.cells_from(from).take(count).map(|cell| self.run_cell(cell)).collect())
     }
 
     /// The record at `revision`.

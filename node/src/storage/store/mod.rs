@@ -134,6 +134,10 @@ impl Compaction {
         let revision = kv.droppable();
         Self { revision, keep: kv.keep_at(revision) }
     }
+
+    fn keeps(&self, at: Revision) -> bool {
+        at.main > self.revision || self.keep.contains(&at)
+    }
 }
 
 /// The contents of an existing store, except for the records.

@@ -131,13 +131,17 @@ impl RunCell {
         (self.kind == Kind::InFile).then(|| Decoder::new(&self.body).number()).transpose()
     }
 
+    /// The index of the run's file, if it has one.
+    pub(super) fn index(&self) -> Result<Option<FileIndex>, CodecError> {
+        (self.kind == Kind::InFile).then(|| FileIndex::decode(&self.body)).transpose()
+    }
+
     /// Reads and verifies the run. If `only` is set, just the block for that revision is read.
     pub fn read(&self, files: &RecordFiles, only: Option<Revision>) -> Result<Run, StoreError> {
-        if self.kind == Kind::Block {
+        let Some(mut index) = self.index()? else {
             let blocks = std::iter::once(0..self.body.len()).collect();
             return Ok(Run { last: self.last, file: None, bytes: self.body.clone(), blocks });
-        }
-        let mut index = FileIndex::decode(&self.body)?;
+        };
         if let Some(revision) = only {
             index.narrow_to(revision);
         }
@@ -202,6 +206,12 @@ impl FileIndex {
             blocks.push((Block { last, range }, decoder.number()?));
         }
         Ok(Self { id, range: 0..size, blocks })
+    }
+
+    /// The revisions and sizes of the records, if each is so large that it is a block of its own.
+    pub(super) fn large_records(&self) -> Option<Vec<(Revision, usize)>> {
+        let records = self.blocks.iter().map(|(block, _)| (block.last, block.range.len()));
+        records.map(|record| (record.1 > block_bytes_max()).then_some(record)).collect()
     }
 
     /// Keeps only the block that may contain `revision`.

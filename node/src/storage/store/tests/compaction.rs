@@ -60,3 +60,20 @@ fn a_compaction_ends_before_half_as_much_is_written_again() {
     go.recv().unwrap().unwrap();
     assert_eq!(sealed.recv().unwrap().sums.count, 10);
 }
+
+#[test]
+fn files_of_large_records_are_dropped_without_being_read() {
+    let home = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(home.path(), quick()).unwrap();
+    store.enqueue(batch(1, (2..30).map(|main| put(main, 0, LARGE / 2)).collect())).unwrap();
+    store.drain().unwrap();
+    for file in fs::read_dir(store.shared().engine().dir().join("records")).unwrap() {
+        fs::write(file.unwrap().path(), "").unwrap();
+    }
+    store.enqueue(batch(2, vec![put(30, 0, 20)])).unwrap();
+    compact(&store, 3, 29);
+    store.wait_compacted(29).unwrap();
+    drop(store);
+    let (store, _) = Store::open(home.path(), quick()).unwrap();
+    assert_eq!(load(&store).unwrap(), [put(30, 0, 20)]);
+}
