@@ -54,6 +54,9 @@ const APPLY_LAG_MAX_PRIORITY: u64 = 10_000;
 /// Proposals of this member that may be in progress at one time; further ones are refused.
 const PROPOSALS_MAX: usize = 20_000;
 
+/// Gets the index that a read has to wait for; `None` if it is applied.
+type WaitingRead = oneshot::Sender<Option<u64>>;
+
 type Slots = Mutex<HashMap<u64, oneshot::Sender<Outcome>>>;
 
 /// Proposes and reads through consensus; see the module's documentation. Cheap to clone.
@@ -72,7 +75,7 @@ struct Shared {
     leadership: watch::Receiver<Leadership>,
     applied: watch::Receiver<u64>,
     progress: Arc<Progress>,
-    reads: mpsc::UnboundedSender<oneshot::Sender<u64>>,
+    reads: mpsc::UnboundedSender<WaitingRead>,
 }
 
 /// Delivers the results of applied proposals; used by the apply thread.
@@ -131,6 +134,7 @@ impl Handle {
             waiting,
             answers: parts.answers,
             leadership: parts.leadership.clone(),
+            applied: parts.applied.clone(),
             progress: parts.progress.clone(),
         };
         let proposed = Arc::new(Notify::new());
@@ -223,8 +227,10 @@ impl Handle {
         let (reply, index) = oneshot::channel();
         shared.reads.send(reply).map_err(|_| ConsensusError::Stopped)?;
         let wait = async {
-            let index = index.await.map_err(|_| ConsensusError::Stopped)?;
-            self.wait_applied(index).await
+            match index.await.map_err(|_| ConsensusError::Stopped)? {
+                Some(index) => self.wait_applied(index).await,
+                None => Ok(()),
+            }
         };
         match tokio::time::timeout(shared.timeout, wait).await {
             Ok(done) => done,
@@ -305,12 +311,13 @@ async fn pass_proposals(proposed: Arc<Notify>, run_raft: RunRaft) {
 
 /// The task around [`ReadGate`]: sends ReadIndex requests and delivers the answers.
 struct ReadTask {
-    gate: ReadGate<oneshot::Sender<u64>>,
+    gate: ReadGate<WaitingRead>,
     inbox: Sender<Input>,
     run_raft: RunRaft,
-    waiting: mpsc::UnboundedReceiver<oneshot::Sender<u64>>,
+    waiting: mpsc::UnboundedReceiver<WaitingRead>,
     answers: mpsc::UnboundedReceiver<(u64, Option<u64>)>,
     leadership: watch::Receiver<Leadership>,
+    applied: watch::Receiver<u64>,
     progress: Arc<Progress>,
 }
 
@@ -337,7 +344,7 @@ impl ReadTask {
 
     /// Returns when the round has its index, or when the request has to be repeated.
     async fn wait_for_answer(&mut self) {
-        let Self { gate, answers, leadership, progress, .. } = self;
+        let Self { gate, answers, leadership, applied, progress, .. } = self;
         leadership.borrow_and_update();
         let answer = async {
             while let Some((id, index)) = answers.recv().await {
@@ -357,6 +364,8 @@ impl ReadTask {
         };
         match answer {
             Ok(ReadAnswer::Index(index, reads)) => {
+                // Once for all, because the threads of clients would share the lock of `applied`.
+                let index = Some(index).filter(|index| *index > *applied.borrow());
                 for read in reads {
                     let _ = read.send(index);
                 }
@@ -394,6 +403,7 @@ mod tests {
             waiting,
             answers,
             leadership: watching,
+            applied: watch::channel(9).1,
             progress: Arc::default(),
         };
         tokio::spawn(reader.run());
@@ -406,7 +416,7 @@ mod tests {
         // The retry interval cannot have passed yet.
         assert!(matches!(asked()[..], [Input::Read(2)]));
         answer.send((2, Some(9))).unwrap();
-        assert_eq!(index.await, Ok(9));
+        assert_eq!(index.await, Ok(None), "it is applied");
         // A read that begins now may need a later index than earlier reads.
         let (reply, index) = oneshot::channel();
         reads.send(reply).unwrap();
@@ -419,6 +429,6 @@ mod tests {
         }
         // The third request is answered after it was repeated.
         answer.send((3, Some(11))).unwrap();
-        assert_eq!(index.await, Ok(11));
+        assert_eq!(index.await, Ok(Some(11)));
     }
 }
