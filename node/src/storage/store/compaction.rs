@@ -4,7 +4,8 @@
 //!
 //! A step reads some consecutive runs and drops the records that are no longer needed. A file that has
 //! lost only a few keeps its bytes and gets a new index. Other runs are written again, joined with
-//! their neighbours so that no small runs remain. A step only plans the changes.
+//! their neighbours so that no small runs remain. Files of large records that are all
+//! unneeded are dropped by their index. A step only plans the changes.
 //! The writer applies them in one write together with the applied position.
 //!
 //! # Invariant

@@ -4,7 +4,7 @@
 //! are left. The writer copies these and the meta rows, and makes the new database the current one.
 //!
 //! # Invariant
-//! Copied runs do not change in the old database: compaction is paused, and no replacement runs.
+//! Copied runs do not change in the old database: compaction is paused, and no reset runs.
 //! The new database becomes the current one only if its checksums equal those of the old one.
 
 use super::applied_index::StoredMark;
@@ -21,8 +21,6 @@ use crate::util::simulated;
 
 /// After a pass over at most this many bytes, the writer takes over.
 const LAST_PASS_BYTES: usize = 4 << 20;
-/// The writer also takes over after so many passes, which slows writes that outrun the copy.
-const PASSES_MAX: usize = 16;
 
 /// A new database that is being filled.
 pub(super) struct FreshDatabase {
@@ -53,12 +51,16 @@ fn move_to(store: &Store, generation: u64) -> Result<(), StoreError> {
         Engine::open(&shared.directory.generation(generation), shared.options.cache_bytes)?;
     let (packer, sums, next) = Default::default();
     let mut fresh = Box::new(FreshDatabase { generation, engine, dropped: 0, packer, sums, next });
-    for _ in 0..PASSES_MAX {
+    let mut previous = u64::MAX;
+    loop {
         let (sealed, before) = (store.seal()?.wait()?, fresh.sums.bytes);
         fresh.copy_runs(&sealed.engine, sealed.last)?;
-        if fresh.sums.bytes - before <= simulated::size(LAST_PASS_BYTES, 200) as u64 {
+        let copied = fresh.sums.bytes - before;
+        // Writes that keep up with the copy have to wait, because nothing is compacted meanwhile.
+        if copied <= simulated::size(LAST_PASS_BYTES, 200) as u64 || copied > previous / 4 * 3 {
             break;
         }
+        previous = copied;
         // Leaves little for the writer's sync.
         fresh.engine.sync()?;
     }

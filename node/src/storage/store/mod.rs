@@ -249,7 +249,7 @@ impl Store {
 
     /// Fixes the runs with everything that is enqueued, without waiting for the writer.
     pub(super) fn seal(&self) -> Result<SealedRuns, StoreError> {
-        // The command runs after the current step.
+        // The current step needs no wait, because `Seal` runs after it.
         let pause = self.pause_after_step();
         let (reply, sealed) = crossbeam_channel::bounded(1);
         self.shared().post(Command::Seal(reply))?;
@@ -485,6 +485,7 @@ impl Drop for Replacement {
 pub struct CompactionPause {
     store: Store,
     epoch: Epoch,
+    /// The main revision up to which the reader is done; 0 holds back every compaction.
     done: i64,
 }
 

@@ -125,7 +125,7 @@ pub(super) struct Shared {
     pub(super) corruption: CorruptionNotice,
     /// Counts the beginnings and the ends of replacements, so it is odd during one.
     pub(super) epoch: AtomicU64,
-    /// Held by the caller of a defragmentation or a replacement, so that only one runs.
+    /// Held by the caller of a defragmentation or a reset, so that only one runs.
     pub(super) new_generation: Mutex<()>,
     state: Mutex<QueueState>,
     /// Notified when there is work for the writer.
@@ -381,7 +381,7 @@ impl Shared {
                 return Work::Run(command);
             }
             let (now, step) = (Instant::now(), step.filter(|step| state.allows(*step)));
-            if step.is_some_and(|step| step.is_owed) && !state.stopping {
+            if step.is_some_and(|step| step.is_owed) && !state.is_ending() {
                 state.stepping = true;
                 return Work::CompactionStep;
             }
@@ -445,9 +445,15 @@ impl QueueState {
         self.failed.clone().map_or(Ok(()), |reason| Err(StoreError::Failed(reason)))
     }
 
-    /// A compaction also changes the first run that ends after its revision.
+    /// Whether every reader is past the runs that the compaction may change: those up to its
+    /// revision, and the first that ends after it.
     fn allows(&self, step: NextStep) -> bool {
         self.pauses.iter().all(|done| *done > step.revision)
+    }
+
+    /// A member flushes before it stops.
+    fn is_ending(&self) -> bool {
+        self.stopping || self.commands.iter().any(|(_, it)| matches!(it, Command::Flush(_)))
     }
 
     fn is_urgent(&self, portion: usize) -> bool {

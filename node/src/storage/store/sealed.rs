@@ -63,7 +63,7 @@ impl SealedRuns {
                     files.share(&engine.files, id)?;
                 }
                 f(cell)?;
-                // Under heavy writes one snapshot follows the other.
+                // Under heavy writes snapshots follow each other, so whole pauses would starve compaction.
                 self.pause.release_up_to(cell.last);
             }
         }

@@ -46,7 +46,7 @@ const CELL_COST: u64 = 512;
 /// A compaction reads this many bytes for each byte that is written. Otherwise history could grow to
 /// the quota although it is compacted.
 const READ_PER_WRITTEN: u64 = 4;
-/// Steps that a compaction catches up on after a pause.
+/// Steps that a write waits for at most, after a pause or a large write.
 const OWED_STEPS_MAX: u64 = 8;
 /// Cells of a snapshot in one write.
 const ADOPTED_AT_ONCE: usize = 256;

@@ -16,7 +16,8 @@ fn compact(store: &Store, index: u64, revision: i64) {
 fn a_compaction_runs_behind_a_snapshot_and_never_ahead_of_it() {
     let home = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(&home.path().join("state"), quick()).unwrap();
-    store.enqueue(batch(1, (2..10).map(|main| put(main, 0, LARGE)).collect())).unwrap();
+    // The revision of the compaction is in the middle of the second run.
+    store.enqueue(batch(1, (2..10).map(|main| put(main, 0, LARGE / 2)).collect())).unwrap();
     let (snapshot, files) = (store.seal().unwrap(), RecordFiles::of(home.path()));
     files.create_directory().unwrap();
     compact(&store, 2, 4);
@@ -30,14 +31,14 @@ fn a_compaction_runs_behind_a_snapshot_and_never_ahead_of_it() {
             store.drain()?;
             if cell.last.main <= 5 {
                 assert_eq!(all(store).len(), 8);
-            } else if cell.last.main == 6 {
+            } else if cell.last.main == 7 {
                 is_compacted.recv_timeout(Duration::from_secs(30)).unwrap()?;
             }
             Ok::<(), StoreError>(())
         };
         assert_eq!(snapshot.share_with(&files, share).unwrap().count, 8);
     });
-    assert_eq!((shared, files.ids().unwrap().len()), ((2..10).collect(), 8));
+    assert_eq!((shared, files.ids().unwrap().len()), (vec![3, 5, 7, 9], 4));
     assert_eq!(all(&store).len(), 5);
 }
 
