@@ -13,6 +13,9 @@ use crate::workload::Sender;
 /// From runs of so many seconds on, their single seconds are compared too.
 const LONG_RUN: usize = 10;
 
+/// From this share of stolen time on, it is reported.
+const STOLEN_MIN: f64 = 0.1;
+
 /// The result of [`crate::compare()`].
 #[derive(Clone, Debug, Serialize)]
 pub struct Comparison {
@@ -190,6 +193,13 @@ impl Row {
                 add("the generator was the limit".to_owned());
             }
         }
+        let stolen = median(&mut self.pairs.iter().flatten().map(|it| Some(it.generator.stolen)));
+        remarks.extend(stolen.filter(|share| *share >= STOLEN_MIN).map(|share| {
+            let (title, percent) = (&self.title, share * 100.0);
+            format!(
+                "{title}: the host of this machine took {percent:.0} % of the processors' time."
+            )
+        }));
         remarks
     }
 }
@@ -214,7 +224,8 @@ mod tests {
             (0..*calls).for_each(|_| recorder.answered(0, start, end));
         }
         let cpu = Duration::from_millis(10);
-        let members = Some(MembersUsage { cpu, written: None, memory: Some(3 << 20) });
+        let members =
+            Some(MembersUsage { cpu, written: None, machine_written: None, memory: Some(3 << 20) });
         let used = Usage { generator: GeneratorTime::default(), members };
         Report::new(&options, 1, &recorder, duration, used)
     }
@@ -252,6 +263,17 @@ mod tests {
             row.seconds().unwrap(),
             "put: fewest calls in a second 0 / 3, highest p99 of a second 2.00 / 4.00 ms. \
              Of 10 seconds, 1 had the higher p99 and 1 fewer calls on the first engine."
+        );
+    }
+
+    #[test]
+    fn a_busy_host_is_reported() {
+        let mut pair = [report(&[9], 2), report(&[3], 4)];
+        pair.iter_mut().for_each(|it| it.generator.stolen = 0.25);
+        let row = Row::new("put".to_owned(), vec![pair]).unwrap();
+        assert_eq!(
+            row.remarks(&["a".to_owned(), "b".to_owned()]),
+            ["put: the host of this machine took 25 % of the processors' time."]
         );
     }
 

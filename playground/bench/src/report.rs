@@ -78,6 +78,8 @@ pub struct Generator {
     pub busy: f64,
     /// Share of the time in which its thread waited for a processor.
     pub waiting: f64,
+    /// Share of the processors' time that the host of a virtual machine took.
+    pub stolen: f64,
     /// What more calls per second would have needed, if it was not a faster cluster.
     pub limit: Option<Limit>,
 }
@@ -141,7 +143,7 @@ impl Generator {
             _ => None,
         };
         let cpu_us_per_call = per_call_us(used.generator.process, calls);
-        Self { cpu_us_per_call, busy, waiting, limit }
+        Self { cpu_us_per_call, busy, waiting, stolen: share(used.generator.stolen), limit }
     }
 
     fn limit_sentence(&self) -> Option<String> {
@@ -308,11 +310,20 @@ mod tests {
         (0..3).for_each(|_| recorder.answered(0, at(0), at(1)));
         recorder.answered(1, at(0), at(8));
         recorder.failed("no leader", 2, at(9));
-        let generator =
-            GeneratorTime { process: at(4), thread: at(busy_ms), waiting: at(waiting_ms) };
+        let generator = GeneratorTime {
+            process: at(4),
+            thread: at(busy_ms),
+            waiting: at(waiting_ms),
+            stolen: at(0),
+        };
         let cpu = Usage {
             generator,
-            members: Some(MembersUsage { cpu: at(10), written: None, memory: None }),
+            members: Some(MembersUsage {
+                cpu: at(10),
+                written: None,
+                machine_written: None,
+                memory: None,
+            }),
         };
         Report::new(&options(), 1, &recorder, Duration::from_secs(2), cpu)
     }

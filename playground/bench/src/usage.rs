@@ -19,6 +19,8 @@ pub struct GeneratorTime {
     pub thread: Duration,
     /// How long this thread could have run, but other threads had the processors.
     pub waiting: Duration,
+    /// The time that the host of a virtual machine took from the average processor.
+    pub stolen: Duration,
 }
 
 impl GeneratorTime {
@@ -30,7 +32,8 @@ impl GeneratorTime {
         let text = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
         let mut nanos = text.split_whitespace().filter_map(|field| field.parse().ok());
         let mut next = || Duration::from_nanos(nanos.next().unwrap_or(0));
-        Self { process, thread: next(), waiting: next() }
+        let stolen = fs::read_to_string("/proc/stat").ok().and_then(|text| stolen(&text));
+        Self { process, thread: next(), waiting: next(), stolen: stolen.unwrap_or_default() }
     }
 
     /// The time since an earlier moment.
@@ -39,8 +42,16 @@ impl GeneratorTime {
             process: self.process.saturating_sub(earlier.process),
             thread: self.thread.saturating_sub(earlier.thread),
             waiting: self.waiting.saturating_sub(earlier.waiting),
+            stolen: self.stolen.saturating_sub(earlier.stolen),
         }
     }
+}
+
+/// The first line has the sums of all processors, and each processor has a line after it.
+fn stolen(stat: &str) -> Option<Duration> {
+    let mut lines = stat.lines().filter(|line| line.starts_with("cpu"));
+    let ticks = lines.next()?.split_whitespace().nth(8)?.parse().ok()?;
+    TICK.checked_mul(ticks)?.checked_div(u32::try_from(lines.count()).ok()?)
 }
 
 fn duration(time: TimeVal) -> Duration {
@@ -55,6 +66,8 @@ pub struct MembersUsage {
     pub cpu: Duration,
     /// Bytes that all together have written, if the kernel counts them.
     pub written: Option<u64>,
+    /// Bytes that the whole machine has sent to its disks.
+    pub machine_written: Option<u64>,
     /// Resident bytes of the largest.
     pub memory: Option<u64>,
 }
@@ -66,17 +79,23 @@ impl MembersUsage {
             pids.iter().map(move |pid| fs::read_to_string(format!("/proc/{pid}/{name}")).ok())
         };
         let memory = files("status").map(|status| field(&status?, "VmRSS:")).max()?;
+        let machine = fs::read_to_string("/proc/vmstat").unwrap_or_default();
         Some(Self {
             cpu: files("stat").map(|stat| of_stat(&stat?)).sum::<Option<_>>()?,
             written: files("io").map(|io| field(&io?, "write_bytes:")).sum(),
+            machine_written: field(&machine, "pgpgout").map(|kib| kib << 10),
             memory: memory.map(|kib| kib << 10),
         })
     }
 
     /// The usage since an earlier moment, and the memory now.
     pub fn since(self, earlier: Self) -> Self {
-        let written = self.written.zip(earlier.written).map(|(now, then)| now.saturating_sub(then));
-        Self { cpu: self.cpu.saturating_sub(earlier.cpu), written, memory: self.memory }
+        let since = |now: Option<u64>, then: Option<u64>| Some(now?.saturating_sub(then?));
+        let machine_written = since(self.machine_written, earlier.machine_written);
+        // For a process Linux counts each changed folio, also if it writes only one block of it.
+        let most = machine_written.filter(|bytes| *bytes > 0).unwrap_or(u64::MAX);
+        let written = since(self.written, earlier.written).map(|bytes| bytes.min(most));
+        Self { cpu: self.cpu.saturating_sub(earlier.cpu), written, machine_written, ..self }
     }
 }
 
@@ -102,6 +121,25 @@ mod tests {
         let stat = "7 (a) 1 (b) S 1 7 7 0 -1 4194560 1 2 3 4 150 50 8 9 20 0 1 0 99 1 2";
         assert_eq!(of_stat(stat), Some(Duration::from_secs(2)));
         assert_eq!(of_stat("7 (a) S 1"), None);
+    }
+
+    #[test]
+    fn stolen_time_is_that_of_the_average_processor() {
+        let stat = "cpu  1 2 3 4 5 6 7 300 9 0\ncpu0 1\ncpu1 1\nintr 5\n";
+        assert_eq!(stolen(stat), Some(Duration::from_millis(1500)));
+        assert_eq!([stolen("cpu  1 2 3 4 5 6 7 300"), stolen("cpu 1\ncpu0 1")], [None; 2]);
+    }
+
+    #[test]
+    fn members_have_written_no_more_than_the_machine() {
+        let usage = |written, machine_written| MembersUsage {
+            cpu: Duration::ZERO,
+            written: Some(written),
+            machine_written,
+            memory: None,
+        };
+        let written = |machine| usage(33, machine).since(usage(1, Some(10))).written;
+        assert_eq!([Some(14), Some(99), Some(10), None].map(written), [4, 32, 32, 32].map(Some));
     }
 
     #[test]
