@@ -25,8 +25,9 @@ const HEADER_CHAIN: Chain = Chain { epoch: 0, previous: 0 };
 /// Size of one write of zeros. Linux sizes the folios of the page cache by it, and each later sync
 /// looks at all blocks of a folio.
 const ZERO_CHUNK_BYTES: usize = 32 << 10;
-/// Zeros are synced in steps, so that a sync of the log never waits for all of them.
-const ZERO_SYNC_BYTES: u64 = 2 << 20;
+/// Zeros are synced and space is freed in steps, so that a sync of the log never waits for a whole
+/// file. A disk that discards freed space takes tens of milliseconds for a segment.
+const STEP_BYTES: u64 = 2 << 20;
 
 /// The numbers in the name of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,7 +178,9 @@ impl ZeroedFile {
 
 fn allocate(file: &File, bytes: u64, options: WalOptions, stop: &AtomicBool) -> io::Result<()> {
     // A recycled file loses its old records.
-    file.set_len(0)?;
+    for step in (0..file.size()?.div_ceil(STEP_BYTES)).rev() {
+        file.set_len(step * STEP_BYTES)?;
+    }
     if file.allocate(bytes).is_err() {
         // Not every file system can do it, and a full disk fails again.
         return fill(file, bytes, options, stop);
@@ -195,7 +198,7 @@ fn fill(file: &File, bytes: u64, options: WalOptions, stop: &AtomicBool) -> io::
         let length = (zeros.len() as u64).min(bytes - at);
         file.write_all_at(&zeros[..length as usize], at)?;
         at += length;
-        if at - synced >= ZERO_SYNC_BYTES && !options.unsafe_no_fsync {
+        if at - synced >= STEP_BYTES && !options.unsafe_no_fsync {
             file.sync_data()?;
             synced = at;
         }

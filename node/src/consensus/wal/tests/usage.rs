@@ -316,8 +316,10 @@ fn a_recycled_file_holds_only_zeros_however_they_are_made() {
     use crate::consensus::wal::segment::{ZeroedFile, Zeros};
     let temp = tempfile::tempdir().unwrap();
     let path = temp.path().join("spare.tmp");
-    for zeros in [Zeros::Written, Zeros::Allocated] {
-        std::fs::write(&path, [7; 8192]).unwrap();
+    for (zeros, size) in
+        [(Zeros::Written, 8192), (Zeros::Allocated, 8192), (Zeros::Allocated, 5 << 20)]
+    {
+        std::fs::write(&path, vec![7; size]).unwrap();
         ZeroedFile::prepare(path.clone(), options(8192), zeros, &Default::default()).unwrap();
         assert!(std::fs::read(&path).unwrap() == [0; 8192], "{zeros:?}");
     }
