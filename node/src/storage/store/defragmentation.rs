@@ -1,7 +1,7 @@
 //! Defragmentation: moves everything into a new database, while the old one takes writes.
 //!
-//! The caller's thread copies the sealed runs, then those that were written meanwhile, until few
-//! are left. The writer copies these and the meta rows, and makes the new database the current one.
+//! The caller's thread copies the runs in passes. Each pass copies what was written during the one
+//! before. The writer copies the last runs and the meta rows, and switches to the new database.
 //!
 //! # Invariant
 //! Copied runs do not change in the old database: compaction is paused, and no reset runs.
@@ -56,7 +56,7 @@ fn move_to(store: &Store, generation: u64) -> Result<(), StoreError> {
         let (sealed, before) = (store.seal()?.wait()?, fresh.sums.bytes);
         fresh.copy_runs(&sealed.engine, sealed.last)?;
         let copied = fresh.sums.bytes - before;
-        // Writes that keep up with the copy have to wait, because nothing is compacted meanwhile.
+        // The passes must shrink. Compaction is paused, so endless passes would fill the quota.
         if copied <= simulated::size(LAST_PASS_BYTES, 200) as u64 || copied > previous / 4 * 3 {
             break;
         }
@@ -100,7 +100,7 @@ impl FreshDatabase {
         }
     }
 
-    /// Copies the rest of a database that takes no writes meanwhile.
+    /// Copies the last runs and the meta rows. Only the writer calls it, so `old` does not change.
     pub(super) fn complete(&mut self, old: &Engine, mark: &StoredMark) -> Result<(), StoreError> {
         self.copy_runs(old, mark.last)?;
         self.engine.write(std::mem::take(&mut self.packer).finish().0, None)?;
