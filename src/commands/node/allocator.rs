@@ -3,7 +3,8 @@
 //! By default mimalloc keeps free pages for a second, and asks the kernel for huge pages, which
 //! count in full when one byte is used. After a large delete a node would then take several times
 //! the memory that it needs. Returning pages at once would cost a tenth of the processor time of a
-//! read, because most of them are needed again right away.
+//! read, because most of them are needed again right away. Large values lose as much with a delay
+//! of 0.1 s.
 //!
 //! A resource limit (`ulimit -d`, `-v`) counts mapped memory, and mimalloc maps arenas of up to 1 GiB
 //! that it fills by half and never unmaps. Under such a limit it maps each page by itself, so that
@@ -20,7 +21,7 @@ use std::process::Command;
 use node::util::memory_limit::{NO_ARENAS_VARIABLE, resource_limits};
 
 /// The delay is in milliseconds.
-const SETTINGS: [(&str, &str); 2] = [("MIMALLOC_PURGE_DELAY", "100"), ("MIMALLOC_ALLOW_THP", "0")];
+const SETTINGS: [(&str, &str); 2] = [("MIMALLOC_PURGE_DELAY", "500"), ("MIMALLOC_ALLOW_THP", "0")];
 const UNDER_LIMIT: [(&str, &str); 2] = [(NO_ARENAS_VARIABLE, "1"), ("MALLOC_ARENA_MAX", "1")];
 /// With more memory, pages of 64 KiB could exceed the kernel's limit of 65,530 mappings.
 const LIMIT_MAX: u64 = 4 << 30;
