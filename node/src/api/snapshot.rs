@@ -55,6 +55,23 @@ async fn send(
     let (begin, making) = (Instant::now(), member.clone());
     let (file, total) = task::spawn_blocking(move || write(&making)).await??;
     let mut file = tokio::fs::File::from_std(file);
+    let sent = send_file(&mut file, total, version, chunks).await;
+    if matches!(sent, Ok(true)) {
+        member.metrics.backup.observe(begin.elapsed());
+    }
+    // Closing it here would free all its space on the thread of clients.
+    let file = disk::File::from(file.into_std().await);
+    drop(task::spawn_blocking(move || file.empty()));
+    Ok(sent.map(drop)?)
+}
+
+/// Returns false if the client has gone.
+async fn send_file(
+    file: &mut tokio::fs::File,
+    total: u64,
+    version: &str,
+    chunks: &mpsc::Sender<Result<SnapshotResponse, Status>>,
+) -> std::io::Result<bool> {
     file.rewind().await?;
     let mut hash = Sha256::new();
     let mut left = total;
@@ -64,13 +81,12 @@ async fn send(
         hash.update(&data);
         left -= data.len() as u64;
         if chunks.send(Ok(chunk(left, Bytes::from(data), version))).await.is_err() {
-            return Ok(()); // the client has gone
+            return Ok(false);
         }
     }
     let sum = Bytes::copy_from_slice(&hash.finalize());
     let _ = chunks.send(Ok(chunk(0, sum, version))).await;
-    member.metrics.backup.observe(begin.elapsed());
-    Ok(())
+    Ok(true)
 }
 
 fn status(error: &(dyn std::error::Error + 'static)) -> Status {

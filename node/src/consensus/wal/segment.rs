@@ -25,8 +25,7 @@ const HEADER_CHAIN: Chain = Chain { epoch: 0, previous: 0 };
 /// Size of one write of zeros. Linux sizes the folios of the page cache by it, and each later sync
 /// looks at all blocks of a folio.
 const ZERO_CHUNK_BYTES: usize = 32 << 10;
-/// Zeros are synced and space is freed in steps, so that a sync of the log never waits for a whole
-/// file. A disk that discards freed space takes tens of milliseconds for a segment.
+/// Zeros are synced in steps, so that a sync of the log never waits for a whole file.
 const STEP_BYTES: u64 = 2 << 20;
 
 /// The numbers in the name of a segment file.
@@ -178,9 +177,7 @@ impl ZeroedFile {
 
 fn allocate(file: &File, bytes: u64, options: WalOptions, stop: &AtomicBool) -> io::Result<()> {
     // A recycled file loses its old records.
-    for step in (0..file.size()?.div_ceil(STEP_BYTES)).rev() {
-        file.set_len(step * STEP_BYTES)?;
-    }
+    file.empty()?;
     if file.allocate(bytes).is_err() {
         // Not every file system can do it, and a full disk fails again.
         return fill(file, bytes, options, stop);

@@ -26,7 +26,7 @@ use parking_lot::{Condvar, Mutex};
 
 use super::segment::{ZeroedFile, Zeros, sync_directory};
 use super::{WalError, WalOptions};
-use crate::storage::disk;
+use crate::storage::disk::{self, File};
 
 /// Number of retired segments to keep for reuse.
 const REUSABLE_MAX: usize = 1;
@@ -105,14 +105,17 @@ impl Spares {
     }
 
     /// Starts the preparation of the first file.
-    pub(super) fn start_preparing(&self) {
-        self.shared.state.lock().wanted = true;
+    pub(super) fn start_preparing(&self, zeros: Zeros) {
+        let mut state = self.shared.state.lock();
+        if !state.wanted {
+            (state.wanted, state.zeros) = (true, zeros);
+        }
         self.shared.changed.notify_all();
     }
 
     /// Returns the prepared file; waits for it if necessary. `next` applies to the file after it.
     pub(super) fn take(&self, next: Zeros) -> Result<ZeroedFile, WalError> {
-        self.start_preparing();
+        self.start_preparing(next);
         #[cfg(test)]
         while self.shared.state.lock().ready.is_none() && self.step() {}
         let mut state = self.shared.state.lock();
@@ -248,16 +251,16 @@ impl Worker {
 
     fn retire(&mut self, path: &Path) -> Result<(), WalError> {
         let size = disk::size(path).map_err(WalError::io("look at", path))?;
+        let retired = self.temporary_name();
+        disk::rename(path, &retired).map_err(WalError::io("rename", path))?;
+        sync_directory(&self.dir, self.options)?;
         if self.reusable.len() < REUSABLE_MAX && size == self.options.segment_bytes {
-            let reusable = self.temporary_name();
-            disk::rename(path, &reusable).map_err(WalError::io("rename", path))?;
-            sync_directory(&self.dir, self.options)?;
-            self.reusable.push(reusable);
-            Ok(())
-        } else {
-            disk::remove_file(path).map_err(WalError::io("remove", path))?;
-            sync_directory(&self.dir, self.options)
+            self.reusable.push(retired);
+            return Ok(());
         }
+        // If this fails, the removal frees the space at once.
+        let _ = File::open_rw(&retired).and_then(|file| file.empty());
+        disk::remove_file(&retired).map_err(WalError::io("remove", &retired))
     }
 
     fn temporary_name(&mut self) -> PathBuf {

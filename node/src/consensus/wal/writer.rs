@@ -240,7 +240,7 @@ impl Wal {
             wal.spans.add(wal.pending.written, RecordAt { segment: name, range, chain });
             let written = wal.segments.active.offset as u64;
             if wal.segments.spare_from.take_if(|from| written >= *from).is_some() {
-                wal.segments.spares.start_preparing();
+                wal.segments.spares.start_preparing(zeros_after(record_bytes));
             }
             let since = &mut wal.segments.bytes_since_snapshot;
             *since = if wal.pending.has_marker { 0 } else { *since + record_bytes as u64 };
@@ -355,10 +355,7 @@ impl Wal {
             hard_state: self.durable.hard_state.clone(),
             marker: self.durable.marker.as_deref().cloned(),
         };
-        // The record that reaches the end of a segment is a fair sample of its bytes.
-        let next =
-            if record_bytes < LARGE_RECORD_BYTES { Zeros::Written } else { Zeros::Allocated };
-        let zeroed = self.segments.spares.take(next)?;
+        let zeroed = self.segments.spares.take(zeros_after(record_bytes))?;
         let new = Segment::begin(zeroed, &self.dir, &header, record_bytes, self.options)?;
         let old = std::mem::replace(&mut self.segments.active, new);
         let used = old.offset as u64;
@@ -383,6 +380,11 @@ impl Wal {
         self.poisoned = result.is_err();
         result
     }
+}
+
+/// How to prepare a file. The record that reaches a certain offset is a fair sample of the bytes.
+fn zeros_after(record_bytes: usize) -> Zeros {
+    if record_bytes < LARGE_RECORD_BYTES { Zeros::Written } else { Zeros::Allocated }
 }
 
 /// Random, so that a recycled file never gets the same epoch again. Never 0, the epoch of headers.

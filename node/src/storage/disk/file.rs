@@ -13,6 +13,9 @@ use nix::fcntl::{PosixFadviseAdvice, posix_fadvise, posix_fallocate};
 #[cfg(test)]
 use super::simulated::{Access, SimulatedFile};
 
+/// Space that is freed at once.
+const FREED_BYTES_MAX: u64 = 2 << 20;
+
 #[derive(Debug)]
 pub struct File(Backend);
 
@@ -78,6 +81,13 @@ impl File {
         on_backend!(self, |file| file.set_len(bytes))
     }
 
+    /// Frees the space of the file in steps. A disk that discards freed space takes tens of
+    /// milliseconds for 64 MiB, and a sync of the log would wait for that.
+    pub(crate) fn empty(&self) -> io::Result<()> {
+        let mut steps = (0..self.size()?.div_ceil(FREED_BYTES_MAX)).rev();
+        steps.try_for_each(|step| self.set_len(step * FREED_BYTES_MAX))
+    }
+
     /// Reserves space for the first `bytes`, and extends a shorter file with zeros. Not every file
     /// system can do it.
     pub(crate) fn allocate(&self, bytes: u64) -> io::Result<()> {
@@ -121,6 +131,12 @@ impl File {
     /// error, a first part of them may be written.
     pub(crate) fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         on_backend!(self, |file| file.write_all_at(bytes, offset))
+    }
+}
+
+impl From<fs::File> for File {
+    fn from(file: fs::File) -> Self {
+        Self(Backend::Real(file))
     }
 }
 
