@@ -12,7 +12,7 @@ use crate::state::mvcc::{Fields, Record, RecordKind, Revision};
 use crate::storage::snapshot_file::SnapshotWriter;
 use crate::storage::store::{Batch, Compaction, Store};
 
-const VALUE_BYTES: usize = 60_000;
+const VALUE_BYTES: usize = 480_000;
 
 /// The files of a member, and its state. Each put is one entry, with its revision as index.
 struct Member {

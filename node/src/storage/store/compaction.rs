@@ -4,9 +4,9 @@
 //!
 //! A step reads some consecutive runs and drops the records that are no longer needed. A file that has
 //! lost only a few keeps its bytes and gets a new index. Other runs are written again, joined with
-//! their neighbours so that no small runs remain. Files of large records that are all
-//! unneeded are dropped by their index. A step only plans the changes.
-//! The writer applies them in one write together with the applied position.
+//! their neighbours so that no small runs remain. A file of large records is not read if it loses
+//! all of them or none. A step only plans the changes. The writer applies them in one write together
+//! with the applied position.
 //!
 //! # Invariant
 //! Records after the revision and those in `keep` are never removed. Repeating a step has no
@@ -25,8 +25,8 @@ use super::{Compaction, StoreError};
 
 /// Encoded size of the records that a step reads.
 const STEP_BYTES: usize = 1 << 20;
-/// Files that a step drops without reading them.
-const FILES_DROPPED_MAX: usize = 8;
+/// Files that a step drops or keeps without reading them.
+const UNREAD_FILES_MAX: usize = 8;
 /// A run of less than this size is joined with small neighbours.
 const SMALL_BYTES: usize = 64 << 10;
 /// A file is written again when less than this percentage of it is in use. So the files take at most
@@ -49,6 +49,8 @@ pub(super) struct CompactionScan {
 pub(super) struct CompactionStep {
     pub(super) changes: Changes,
     pub(super) removed: Checksums,
+    /// Size of the runs that were read. A single run may exceed the size of a step.
+    pub(super) read: u64,
     /// Encoded size of the records in `changes`.
     pub(super) written: u64,
     /// Size of the files that `changes` remove.
@@ -82,26 +84,28 @@ impl CompactionScan {
 
     /// Processes the next runs.
     pub(super) fn step(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
-        match self.drop_unread(engine)? {
+        match self.pass_unread(engine)? {
             Some(step) => Ok(step),
             None => self.read_and_filter(engine),
         }
     }
 
-    /// Drops the next files if their index shows that none of their records is needed. Old files are
-    /// seldom in the page cache, and writes wait for a step.
-    fn drop_unread(&mut self, engine: &Engine) -> Result<Option<CompactionStep>, StoreError> {
+    /// Drops or keeps the next files as a whole, if their index is enough to decide. Writes wait
+    /// for a step, and the disk may be slow.
+    fn pass_unread(&mut self, engine: &Engine) -> Result<Option<CompactionStep>, StoreError> {
         let mut step = CompactionStep::default();
-        for cell in engine.read_some_cells(self.next, FILES_DROPPED_MAX)? {
-            let Some(index) = cell.index()? else { break };
-            let Some(records) = index.large_records() else { break };
-            if records.iter().any(|(at, _)| self.compaction.keeps(*at)) {
+        for cell in engine.read_some_cells(self.next, UNREAD_FILES_MAX)? {
+            let Some(records) = cell.large_records()? else { break };
+            let kept = records.revisions.iter().filter(|at| self.compaction.keeps(**at)).count();
+            let stays = kept == records.revisions.len() && records.is_dense();
+            if kept == 0 {
+                step.removed.add(records.sums);
+                step.changes.remove_cell(cell.last);
+                step.changes.old_files.push(records.file);
+                step.dropped += records.file_bytes as u64;
+            } else if !stays || cell.last.main > self.revision() {
                 break;
             }
-            records.iter().for_each(|(at, size)| step.removed.add(Checksums::of(*at, *size)));
-            step.changes.remove_cell(cell.last);
-            step.changes.old_files.push(index.id);
-            step.dropped += index.range.len() as u64;
             step.reached = Some(cell.last);
             self.next = cell.last.successor();
         }
@@ -128,7 +132,9 @@ impl CompactionScan {
         }
         let (changes, written) = packer.finish();
         let reached = read.runs.last().map(|run| run.last);
-        Ok(CompactionStep { changes, removed, written: written.bytes, dropped, reached, done })
+        let (read, written) =
+            (read.runs.iter().map(|it| it.bytes.len() as u64).sum(), written.bytes);
+        Ok(CompactionStep { changes, removed, read, written, dropped, reached, done })
     }
 
     fn remainder<'a>(
@@ -140,7 +146,7 @@ impl CompactionScan {
         for stored in run.records()? {
             let at = stored.record.revision;
             if self.compaction.keeps(at) {
-                blocks.push(at, stored.range.clone());
+                blocks.push(at, stored.range.start, run.encoded(&stored));
                 kept.push(stored);
             } else {
                 removed.add(stored.sums());
@@ -164,7 +170,7 @@ impl Remainder<'_> {
     fn replace_index(&self, changes: &mut Changes) {
         let id = self.run.file.expect("a run in a cell is small");
         changes.remove_cell(self.run.last);
-        changes.put_index(id, &self.run.bytes, &self.blocks);
+        changes.put_index(id, self.run.bytes.len(), &self.blocks);
     }
 }
 

@@ -11,7 +11,7 @@ use super::applied_index::StoredMark;
 use super::cell::{self, Checksums};
 use super::engine::Engine;
 use super::queue::Command;
-use super::run::{Changes, Packer};
+use super::run::{Changes, LargeRecords, Packer, RunCell};
 use super::writer::{PIECE_CELLS, remove};
 use super::{Store, StoreError};
 use crate::state::MetaRow;
@@ -74,30 +74,41 @@ fn move_to(store: &Store, generation: u64) -> Result<(), StoreError> {
 impl FreshDatabase {
     /// Shares the dense files up to `last`, and packs the other runs anew.
     fn copy_runs(&mut self, old: &Engine, last: Revision) -> Result<(), StoreError> {
-        let Self { engine, dropped, packer, sums, next, .. } = self;
         loop {
-            let cells = old.read_cells(*next..=last)?;
+            let cells = old.read_cells(self.next..=last)?;
             let Some(end) = cells.last() else { return Ok(()) };
-            *next = end.last.successor();
+            self.next = end.last.successor();
             for cell in &cells {
-                let run = cell.read(&old.files, None)?;
-                let records = run.records()?;
-                records.iter().for_each(|stored| sums.add(stored.sums()));
-                if let Some(id) = run.file.filter(|_| run.is_dense()) {
-                    packer.end_run();
-                    engine.files.share(&old.files, id)?;
-                    packer.changes.put_cell(cell);
-                } else {
-                    *dropped += run.file_bytes();
-                    records.iter().for_each(|stored| packer.copy(&run, stored));
-                }
-                if !packer.changes.file_writes.is_empty() {
-                    engine.write(std::mem::take(&mut packer.changes), None)?;
+                self.copy_run(old, cell)?;
+                if !self.packer.changes.file_writes.is_empty() {
+                    self.engine.write(std::mem::take(&mut self.packer.changes), None)?;
                 }
             }
-            engine.write(std::mem::take(&mut packer.changes), None)?;
-            engine.flush()?;
+            self.engine.write(std::mem::take(&mut self.packer.changes), None)?;
+            self.engine.flush()?;
         }
+    }
+
+    fn copy_run(&mut self, old: &Engine, cell: &RunCell) -> Result<(), StoreError> {
+        if let Some(records) = cell.large_records()?.filter(LargeRecords::is_dense) {
+            self.sums.add(records.sums);
+            return self.share(old, cell, records.file);
+        }
+        let run = cell.read(&old.files, None)?;
+        let records = run.records()?;
+        records.iter().for_each(|stored| self.sums.add(stored.sums()));
+        if let Some(id) = run.file.filter(|_| run.is_dense()) {
+            return self.share(old, cell, id);
+        }
+        self.dropped += run.file_bytes();
+        records.iter().for_each(|stored| self.packer.copy(&run, stored));
+        Ok(())
+    }
+
+    fn share(&mut self, old: &Engine, cell: &RunCell, file: u64) -> Result<(), StoreError> {
+        self.packer.end_run();
+        self.packer.changes.put_cell(cell);
+        self.engine.files.share(&old.files, file)
     }
 
     /// Copies the last runs and the meta rows. Only the writer calls it, so `old` does not change.

@@ -32,7 +32,7 @@ use super::StoreError;
 use super::applied_index::StoredMark;
 use super::cell::{self, Kind, Reassembly, Write};
 use super::record_files::RecordFiles;
-use super::run::{Changes, Run, RunCell};
+use super::run::{Changes, Part, Run, RunCell};
 #[cfg(test)]
 use super::simulated_db::{Batch, Db, Iter, open};
 
@@ -231,11 +231,25 @@ impl Engine {
     /// The runs with records at or after `from`, in order, until about `limit` bytes are collected.
     /// Returns at least one if there is any. The first may also have earlier records.
     pub(super) fn read_runs(&self, from: Revision, limit: u64) -> Result<Runs, StoreError> {
+        self.read_up_to(from, limit, None)
+    }
+
+    /// The same, without the blocks before `from` and after the limit.
+    pub(super) fn read_parts(&self, from: Revision, limit: u64) -> Result<Runs, StoreError> {
+        self.read_up_to(from, limit, Some(Part { from, bytes: limit as usize }))
+    }
+
+    fn read_up_to(
+        &self,
+        from: Revision,
+        limit: u64,
+        part: Option<Part>,
+    ) -> Result<Runs, StoreError> {
         let _still = self.whole.read();
         guarded(|| {
             let (mut runs, mut collected) = (Vec::new(), 0);
             for cell in self.cells_from(from) {
-                let run = self.run_cell(cell)?.read(&self.files, None)?;
+                let run = self.run_cell(cell)?.read(&self.files, part)?;
                 let next = Some(run.last.successor());
                 collected += run.bytes.len() as u64;
                 runs.push(run);
@@ -272,7 +286,8 @@ impl Engine {
         let _still = self.whole.read();
         guarded(|| {
             let Some(cell) = self.cells_from(revision).next() else { return Ok(None) };
-            let run = self.run_cell(cell)?.read(&self.files, Some(revision))?;
+            let run =
+                self.run_cell(cell)?.read(&self.files, Some(Part { from: revision, bytes: 0 }))?;
             let found = run.records()?.into_iter().find(|it| it.record.revision == revision);
             Ok(found.map(|stored| stored.record.to_record()))
         })

@@ -3,7 +3,7 @@
 use super::StoreError;
 use super::cell::{self, Kind};
 use super::record_files::{FileWrite, RecordFiles};
-use super::run::RunCell;
+use super::run::{Part, RunCell};
 use crate::state::mvcc::Revision;
 use crate::storage::codec::{Decoder, put_number};
 use crate::storage::record_codec;
@@ -50,7 +50,7 @@ fn with_checksums(index: &[u8], file: &[u8]) -> Vec<u8> {
     [&encoded, &index[used..]].concat()
 }
 
-/// Reads all records, and then the block of one revision.
+/// Reads all records, and then parts of the run.
 fn read(cell: &RunCell, file: &[u8]) -> Result<(), StoreError> {
     let directory = tempfile::tempdir().expect("a directory");
     let files = RecordFiles::of(directory.path());
@@ -58,7 +58,8 @@ fn read(cell: &RunCell, file: &[u8]) -> Result<(), StoreError> {
         let write = FileWrite { id, offset: 0, bytes: file.to_vec(), is_last: false };
         files.create_directory().and_then(|()| files.write(&write)).expect("a record file");
     }
-    for only in [None, Some(Revision::new(3, 0))] {
+    let part = |bytes| Some(Part { from: Revision::new(3, 0), bytes });
+    for only in [None, part(0), part(usize::MAX)] {
         for stored in cell.read(&files, only)?.records()? {
             let (record, mut encoded) = (stored.record.to_record(), Vec::new());
             record_codec::encode(&record, &mut encoded);

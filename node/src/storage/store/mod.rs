@@ -338,7 +338,7 @@ impl Store {
                     return Ok(());
                 }
                 Source::Database(engine, first_pending) => {
-                    let read = self.report_damage(engine.read_runs(next, SCAN_BYTES))?;
+                    let read = self.report_damage(engine.read_parts(next, SCAN_BYTES))?;
                     // A defragmentation waits for this, and `f` may take long.
                     drop(engine);
                     for run in &read.runs {
@@ -494,6 +494,11 @@ impl CompactionPause {
     fn release_up_to(&mut self, last: Revision) {
         let before = std::mem::replace(&mut self.done, last.main);
         self.store.shared().move_pause(before, Some(last.main));
+    }
+
+    /// Lets compactions up to `revision` run. A scan then lacks what they remove.
+    pub fn allow_compaction(&mut self, revision: i64) {
+        self.release_up_to(Revision::new(revision.saturating_add(1), 0));
     }
 
     /// Calls `f` with all records up to and including the main revision `to`, in order.

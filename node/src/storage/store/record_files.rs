@@ -23,6 +23,9 @@ use super::StoreError;
 use crate::storage::disk::{self, File};
 use crate::storage::files::blames_the_machine;
 
+/// The size at which a file of records that are larger than a block ends. Under heavy writes, it
+/// takes a fifth of the CPU time to create, sync and link smaller files.
+pub(super) const LARGE_FILE_BYTES: usize = 4 << 20;
 /// Attempts and pause while connections have taken all file descriptors. Together they outlast
 /// connections that send nothing.
 const OPEN_TRIES: u32 = 300;
@@ -69,6 +72,9 @@ impl RecordFiles {
     }
 
     /// A part of a file. A file that is missing or too short is damaged.
+    ///
+    /// A large file that is read whole leaves the page cache: current values are in memory, history
+    /// is seldom read, and the kernel reuses these pages faster than it finds new ones.
     pub fn read(&self, id: u64, range: Range<usize>) -> Result<Vec<u8>, StoreError> {
         let path = self.path(id);
         let read = with_descriptor(|| File::open(&path)).and_then(|file| {
@@ -76,7 +82,11 @@ impl RecordFiles {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             let mut bytes = vec![0; range.len()];
-            file.read_exact_at(&mut bytes, range.start as u64).map(|()| bytes)
+            file.read_exact_at(&mut bytes, range.start as u64)?;
+            if range.len() >= LARGE_FILE_BYTES {
+                file.uncache(0);
+            }
+            Ok(bytes)
         });
         read.map_err(|error| unreadable(&path, error))
     }

@@ -14,16 +14,16 @@ use std::ops::Range;
 
 use super::StoreError;
 use super::cell::{self, BODY_LIMIT, Checksums, Kind, Write};
-use super::record_files::{FileWrite, RecordFiles};
+use super::record_files::{FileWrite, LARGE_FILE_BYTES, RecordFiles};
 use crate::state::mvcc::{Record, Revision};
 use crate::storage::codec::{CodecError, Decoder, put_number, put_signed};
 use crate::storage::record_codec::{self, RecordView};
 use crate::util::simulated;
 
-/// A run of this size will probably fill a file.
+/// A write of this size will probably grow further.
 const RESERVE_FROM_BYTES: usize = 16 << 10;
-/// A file ends after this size, because scans read it as a whole.
-const FILE_BYTES_MAX: usize = 512 << 10;
+/// A file of small records ends after this size, because scans read it as a whole.
+const FILE_BYTES: usize = 512 << 10;
 /// Limit of blocks in one file, so that its index always fits into a cell.
 const BLOCKS_MAX: usize = 200;
 
@@ -31,8 +31,17 @@ fn block_bytes_max() -> usize {
     simulated::size(BODY_LIMIT, 100)
 }
 
-fn file_bytes_max() -> usize {
-    simulated::size(FILE_BYTES_MAX, 600)
+fn file_bytes() -> usize {
+    simulated::size(FILE_BYTES, 600)
+}
+
+fn large_file_bytes() -> usize {
+    simulated::size(LARGE_FILE_BYTES, 900)
+}
+
+/// Whether a file is worth keeping as it is: it is not small, and compaction has left no gap in it.
+fn is_dense(used: usize, size: usize) -> bool {
+    used == size && used >= file_bytes() / 2
 }
 
 /// The contents of one write.
@@ -70,18 +79,18 @@ impl Changes {
         self.cells.iter().filter_map(|(key, value)| Some(RunCell::unseal(key, value.as_ref()?)))
     }
 
-    /// Adds the cell of the file `id` with the contents `bytes`, of which `blocks` are in use.
-    pub(super) fn put_index(&mut self, id: u64, bytes: &[u8], blocks: &Blocks) {
+    /// Adds the cell of the file `id` with `size` bytes, of which `blocks` are in use.
+    pub(super) fn put_index(&mut self, id: u64, size: usize, blocks: &Blocks) {
         let Some(Block { last, .. }) = blocks.0.last() else { return };
         let mut index = Vec::new();
         put_number(&mut index, id);
-        put_number(&mut index, bytes.len() as u64);
-        for Block { last, range } in &blocks.0 {
+        put_number(&mut index, size as u64);
+        for Block { last, range, checksum } in &blocks.0 {
             put_signed(&mut index, last.main);
             put_signed(&mut index, last.sub);
             put_number(&mut index, range.start as u64);
             put_number(&mut index, range.len() as u64);
-            put_number(&mut index, crc32c::crc32c(&bytes[range.clone()]).into());
+            put_number(&mut index, (*checksum).into());
         }
         self.put(*last, Kind::InFile, &index);
     }
@@ -132,22 +141,46 @@ impl RunCell {
     }
 
     /// The index of the run's file, if it has one.
-    pub(super) fn index(&self) -> Result<Option<FileIndex>, CodecError> {
+    fn index(&self) -> Result<Option<FileIndex>, CodecError> {
         (self.kind == Kind::InFile).then(|| FileIndex::decode(&self.body)).transpose()
     }
 
-    /// Reads and verifies the run. If `only` is set, just the block for that revision is read.
-    pub fn read(&self, files: &RecordFiles, only: Option<Revision>) -> Result<Run, StoreError> {
+    /// The records of the run, if they are known without its file.
+    pub(super) fn large_records(&self) -> Result<Option<LargeRecords>, CodecError> {
+        Ok(self.index()?.and_then(FileIndex::large_records))
+    }
+
+    /// Reads and verifies the run, or a part of it.
+    pub fn read(&self, files: &RecordFiles, part: Option<Part>) -> Result<Run, StoreError> {
         let Some(mut index) = self.index()? else {
             let blocks = std::iter::once(0..self.body.len()).collect();
             return Ok(Run { last: self.last, file: None, bytes: self.body.clone(), blocks });
         };
-        if let Some(revision) = only {
-            index.narrow_to(revision);
-        }
+        let last = part.and_then(|part| index.narrow_to(part)).unwrap_or(self.last);
         let bytes = files.read(index.id, index.range.clone())?;
-        index.verify(self.last, bytes)
+        index.verify(last, bytes)
     }
+}
+
+/// The records of a file, as its index lists them. Such files are seldom in the page cache.
+pub(super) struct LargeRecords {
+    pub(super) file: u64,
+    pub(super) file_bytes: usize,
+    pub(super) revisions: Vec<Revision>,
+    pub(super) sums: Checksums,
+}
+
+impl LargeRecords {
+    pub(super) fn is_dense(&self) -> bool {
+        is_dense(self.sums.bytes as usize, self.file_bytes)
+    }
+}
+
+/// The block that may contain `from`, and further ones until they have `bytes`.
+#[derive(Clone, Copy)]
+pub(in crate::storage) struct Part {
+    pub from: Revision,
+    pub bytes: usize,
 }
 
 /// The position of a block in its run, and the revision of its last record.
@@ -155,6 +188,7 @@ impl RunCell {
 struct Block {
     last: Revision,
     range: Range<usize>,
+    checksum: u32,
 }
 
 /// Divides records into blocks.
@@ -162,15 +196,27 @@ struct Block {
 pub(super) struct Blocks(Vec<Block>);
 
 impl Blocks {
-    /// Adds the record at `range`. A gap before it starts a new block.
-    pub(super) fn push(&mut self, last: Revision, mut range: Range<usize>) {
+    /// Adds the record that begins at `start`. A gap before it starts a new block.
+    pub(super) fn push(&mut self, last: Revision, start: usize, encoded: &[u8]) {
+        let end = start + encoded.len();
         let has_room = |block: &mut Block| {
-            block.range.end == range.start && range.end - block.range.start <= block_bytes_max()
+            block.range.end == start && end - block.range.start <= block_bytes_max()
         };
-        if let Some(block) = self.0.pop_if(has_room) {
-            range.start = block.range.start;
-        }
-        self.0.push(Block { last, range });
+        let begun = self.0.pop_if(has_room).map(|block| (block.range.start, block.checksum));
+        let (start, checksum) = begun.unwrap_or((start, 0));
+        let checksum = crc32c::crc32c_append(checksum, encoded);
+        self.0.push(Block { last, range: start..end, checksum });
+    }
+
+    /// Where the last block ends.
+    fn end(&self) -> usize {
+        self.0.last().map_or(0, |block| block.range.end)
+    }
+
+    /// The size at which a new file with these blocks ends.
+    fn file_bytes(&self) -> usize {
+        let are_small = self.end() <= self.0.len() * block_bytes_max();
+        if are_small { file_bytes() } else { large_file_bytes() }
     }
 
     /// Whether the index of a file can take no further block.
@@ -184,12 +230,12 @@ impl Blocks {
     }
 }
 
-/// The blocks of a file that are in use, with their checksums. Compaction leaves gaps between them.
+/// The blocks of a file that are in use. Compaction leaves gaps between them.
 pub(super) struct FileIndex {
     pub(super) id: u64,
     /// The part of the file to read.
     pub(super) range: Range<usize>,
-    blocks: Vec<(Block, u64)>,
+    blocks: Vec<Block>,
 }
 
 impl FileIndex {
@@ -203,30 +249,42 @@ impl FileIndex {
             let (start, length) = (decoder.number()? as usize, decoder.number()? as usize);
             let end = start.checked_add(length).filter(|end| *end <= size);
             let range = start..end.ok_or(CodecError::Truncated)?;
-            blocks.push((Block { last, range }, decoder.number()?));
+            let checksum = u32::try_from(decoder.number()?).map_err(|_| CodecError::OutOfRange)?;
+            blocks.push(Block { last, range, checksum });
         }
         Ok(Self { id, range: 0..size, blocks })
     }
 
-    /// The revisions and sizes of the records, if each is so large that it is a block of its own.
-    pub(super) fn large_records(&self) -> Option<Vec<(Revision, usize)>> {
-        let records = self.blocks.iter().map(|(block, _)| (block.last, block.range.len()));
-        records.map(|record| (record.1 > block_bytes_max()).then_some(record)).collect()
+    /// What the index tells, if each record is so large that it is a block of its own.
+    fn large_records(self) -> Option<LargeRecords> {
+        let mut sums = Checksums::default();
+        for Block { last, range, .. } in &self.blocks {
+            let size = Some(range.len()).filter(|size| *size > block_bytes_max())?;
+            sums.add(Checksums::of(*last, size));
+        }
+        let revisions = self.blocks.iter().map(|block| block.last).collect();
+        Some(LargeRecords { file: self.id, file_bytes: self.range.len(), revisions, sums })
     }
 
-    /// Keeps only the block that may contain `revision`.
-    pub(super) fn narrow_to(&mut self, revision: Revision) {
-        let found = self.blocks.drain(..).find(|(block, _)| block.last >= revision);
-        self.range = found.as_ref().map_or(0..0, |(block, _)| block.range.clone());
-        self.blocks.extend(found);
+    /// Keeps only the blocks of `part`; returns the revision of their last record.
+    fn narrow_to(&mut self, Part { from, bytes }: Part) -> Option<Revision> {
+        let mut kept = 0;
+        self.blocks.retain(|block| {
+            let is_wanted = block.last >= from && kept < bytes.max(1);
+            kept += if is_wanted { block.range.len() } else { 0 };
+            is_wanted
+        });
+        let ranges = self.blocks.iter().map(|block| block.range.clone());
+        self.range = ranges.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)).unwrap_or(0..0);
+        self.blocks.last().map(|block| block.last)
     }
 
     /// Verifies `bytes`, which were read from [`FileIndex::range`].
     pub(super) fn verify(self, last: Revision, bytes: Vec<u8>) -> Result<Run, StoreError> {
         let mut blocks = Vec::with_capacity(self.blocks.len());
-        for (Block { range, .. }, checksum) in self.blocks {
+        for Block { range, checksum, .. } in self.blocks {
             let range = range.start - self.range.start..range.end - self.range.start;
-            if u64::from(crc32c::crc32c(&bytes[range.clone()])) != checksum {
+            if crc32c::crc32c(&bytes[range.clone()]) != checksum {
                 let why = format!("record file {:016x} does not match its checksum", self.id);
                 return Err(StoreError::Damaged(why));
             }
@@ -236,9 +294,9 @@ impl FileIndex {
     }
 }
 
-/// A run that was read.
+/// A run that was read, or a part of one.
 pub(in crate::storage) struct Run {
-    /// The revision in the key of its cell.
+    /// The revision of its last record. For a whole run, that is the key of its cell.
     pub(super) last: Revision,
     pub(super) file: Option<u64>,
     pub bytes: Vec<u8>,
@@ -264,10 +322,8 @@ impl Run {
         &self.bytes[stored.range.clone()]
     }
 
-    /// Whether the run is large, and compaction has left no gap in it.
     pub(super) fn is_dense(&self) -> bool {
-        let used: usize = self.blocks.iter().map(Range::len).sum();
-        used == self.bytes.len() && used >= file_bytes_max() / 2
+        is_dense(self.blocks.iter().map(Range::len).sum(), self.bytes.len())
     }
 
     /// Size of its file.
@@ -308,9 +364,9 @@ pub(in crate::storage) struct Packer {
     pub changes: Changes,
     /// The checksums of the records added since the last [`Packer::take`].
     pub sums: Checksums,
-    /// The open run.
-    bytes: Vec<u8>,
+    /// The open run, and its bytes that are in no file yet.
     blocks: Blocks,
+    bytes: Vec<u8>,
     stored: Option<StoredPart>,
 }
 
@@ -333,13 +389,13 @@ impl Packer {
         let start = self.bytes.len();
         if start >= RESERVE_FROM_BYTES {
             // Reserves room for a whole file, because each doubling would copy the bytes again.
-            self.bytes.reserve_exact(2 * FILE_BYTES_MAX - start);
+            self.bytes.reserve_exact((self.blocks.file_bytes() + FILE_BYTES).saturating_sub(start));
         }
         encode(&mut self.bytes);
-        let end = self.bytes.len();
-        self.sums.add(Checksums::of(revision, end - start));
-        self.blocks.push(revision, start..end);
-        if end >= file_bytes_max() || self.blocks.is_full() {
+        let encoded = &self.bytes[start..];
+        self.sums.add(Checksums::of(revision, encoded.len()));
+        self.blocks.push(revision, self.blocks.end(), encoded);
+        if self.blocks.end() >= self.blocks.file_bytes() || self.blocks.is_full() {
             self.end_run();
         }
     }
@@ -370,7 +426,7 @@ impl Packer {
 
     /// Adds what is new in the open run to the changes.
     fn store_run(&mut self, is_last: bool) {
-        let (Some(&Block { last, .. }), size) = (self.blocks.0.last(), self.bytes.len()) else {
+        let (Some(&Block { last, .. }), size) = (self.blocks.0.last(), self.blocks.end()) else {
             return;
         };
         match self.stored {
@@ -384,11 +440,8 @@ impl Packer {
         } else {
             let begun = self.stored.and_then(|stored| Some((stored.file?, stored.bytes)));
             let (id, offset) = begun.unwrap_or_else(|| (simulated::random_number(), 0));
-            self.changes.put_index(id, &self.bytes, &self.blocks);
-            let bytes = match is_last && offset == 0 {
-                true => std::mem::take(&mut self.bytes),
-                false => self.bytes[offset..].to_vec(),
-            };
+            self.changes.put_index(id, size, &self.blocks);
+            let bytes = std::mem::take(&mut self.bytes);
             self.changes.file_writes.push(FileWrite { id, offset, bytes, is_last });
             Some(id)
         };

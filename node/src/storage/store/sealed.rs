@@ -58,8 +58,9 @@ impl SealedRuns {
             for cell in &cells {
                 let file = cell.file().map_err(StoreError::from)?;
                 if let Some(id) = file.filter(|id| !shared.contains(id)) {
+                    // In this order, because only synced pages can leave the page cache.
+                    store.report_damage(engine.files.sync(id))?;
                     store.report_damage(cell.read(&engine.files, None))?;
-                    engine.files.sync(id)?;
                     files.share(&engine.files, id)?;
                 }
                 f(cell)?;

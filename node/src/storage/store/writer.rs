@@ -249,7 +249,7 @@ impl Writer {
         let began = Instant::now();
         let step = compaction_scan.step(&self.engine)?;
         self.mark.sums.subtract(step.removed);
-        self.owed = self.owed.saturating_sub(step_bytes());
+        self.owed = self.owed.saturating_sub(step.read.max(step_bytes()));
         let counts = self.shared.options.compactions.clone();
         counts.keys.fetch_add(step.removed.count, Ordering::Relaxed);
         if step.done {

@@ -30,7 +30,7 @@ fn a_missing_record_is_detected_while_loading() {
     let dir = home.path().join("state");
     let (store, _) = Store::open(&dir, quick()).unwrap();
     for main in 2..9 {
-        store.enqueue(batch(main as u64, vec![put(main, 0, 600_000)])).unwrap();
+        store.enqueue(batch(main as u64, vec![put(main, 0, LARGE)])).unwrap();
         store.drain().unwrap();
     }
     let engine = store.handle.shared.engine();
@@ -233,7 +233,7 @@ fn a_missing_empty_or_misplaced_record_file_is_damage() {
         let home = tempfile::tempdir().unwrap();
         let dir = home.path().join("state");
         let (store, _) = Store::open(&dir, quick()).unwrap();
-        store.enqueue(batch(1, vec![put(2, 0, 600_000), put(3, 0, 600_000)])).unwrap();
+        store.enqueue(batch(1, vec![put(2, 0, LARGE), put(3, 0, LARGE)])).unwrap();
         drop(store);
         damage(&record_files(&dir));
         let (store, _) = Store::open(&dir, quick()).unwrap();

@@ -20,6 +20,9 @@ use super::engine::Engine;
 use super::*;
 use crate::state::mvcc::Fields;
 
+/// A record of this size fills a file.
+const LARGE: usize = record_files::LARGE_FILE_BYTES;
+
 fn put(main: i64, sub: i64, size: usize) -> Record {
     let key: Arc<[u8]> = format!("key/{:03}", (main * 7 + sub) % 50).into_bytes().into();
     let value: Vec<u8> = (0..size).map(|i| (i as i64 * 31 + main * 17 + sub) as u8).collect();
@@ -140,7 +143,7 @@ fn slow_writes_share_a_file_and_survive_a_restart_at_any_size() {
     let home = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(home.path(), quick()).unwrap();
     let records: Vec<_> =
-        (2..202).map(|main| put(main, 0, if main < 9 { 900 } else { 6000 })).collect();
+        (2..202).map(|main| put(main, 0, if main < 9 { 900 } else { 50_000 })).collect();
     for (count, record) in records.iter().enumerate() {
         store.enqueue(batch(count as u64 + 1, vec![record.clone()])).unwrap();
         store.drain().unwrap();
@@ -150,6 +153,30 @@ fn slow_writes_share_a_file_and_survive_a_restart_at_any_size() {
     assert!(all(&store) == records);
     drop(store);
     assert!(load(&Store::open(home.path(), quick()).unwrap().0).unwrap() == records);
+}
+
+#[test]
+fn large_records_share_a_large_file_of_which_a_scan_reads_only_its_part() {
+    let home = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(home.path(), quick()).unwrap();
+    let records: Vec<Record> = (2..32).map(|main| put(main, 0, 100_000)).collect();
+    for (index, some) in (1..).zip(records.chunks(7)) {
+        store.enqueue(batch(index, some.to_vec())).unwrap();
+        store.drain().unwrap();
+    }
+    assert!(all(&store) == records);
+    let [file] = &record_files(home.path())[..] else { panic!("not one file") };
+    let mut bytes = fs::read(file).unwrap();
+    bytes[..1_000_000].fill(0);
+    bytes[2_000_000..].fill(0);
+    fs::write(file, bytes).unwrap();
+    let mut found = Vec::new();
+    let keep = &mut |record| {
+        found.push(record);
+        ControlFlow::Continue(())
+    };
+    store.scan(Revision::new(13, 0), 17, keep).unwrap();
+    assert!(found == records[11..16]);
 }
 
 #[test]
@@ -187,8 +214,8 @@ fn values_of_a_mebibyte_need_no_blob_files() {
     let compaction = Some(Compaction { revision: 8, keep: keep.clone() });
     store.enqueue(Batch { compaction, ..batch(12, vec![]) }).unwrap();
     store.wait_compacted(8).unwrap();
-    let large = record_files(&dir).into_iter().filter(|it| it.metadata().unwrap().len() > 1 << 20);
-    assert_eq!(large.count(), 9, "the file of revision 8 is removed");
+    let size: u64 = record_files(&dir).iter().map(|it| it.metadata().unwrap().len()).sum();
+    assert!(size < 11 << 20, "the value of revision 8 is removed: {size}");
     store.defragment().unwrap();
     drop(store);
     assert_eq!(blob_count(home.path()), 0);
@@ -336,11 +363,11 @@ fn compaction_rewrites_a_file_only_when_it_is_a_fifth_empty_or_has_many_gaps() {
 fn the_index_of_a_file_fits_into_a_cell_with_the_largest_numbers() {
     let (mut blocks, mut end) = (run::Blocks::default(), 0);
     while !blocks.is_full() {
-        blocks.push(Revision::new(i64::MAX, i32::MAX.into()), end..end + 20_000);
+        blocks.push(Revision::new(i64::MAX, i32::MAX.into()), end, &[7; 20_000]);
         end += 20_000;
     }
     let mut changes = run::Changes::default();
-    changes.put_index(u64::MAX, &vec![7; end], &blocks);
+    changes.put_index(u64::MAX, end, &blocks);
     assert!(changes.cells[0].1.as_ref().unwrap().len() <= cell::CELL_LIMIT);
 }
 
