@@ -58,7 +58,7 @@ pub fn hash_kv(
     revision: i64,
     coverage: Coverage,
 ) -> Result<Hashed, HashError> {
-    let pause = member.store.pause_compaction();
+    let mut pause = member.store.pause_compaction();
     let (revision, current_revision, compacted, keep, compact_revision) = {
         let state = member.state.read();
         let (current, compacted) = (state.kv.revision(), state.kv.compacted());
@@ -80,6 +80,7 @@ pub fn hash_kv(
             }
         }
     };
+    pause.allow_compaction(compacted);
     // Starts with a constant, as etcd's does: JSON would omit the hash 0 of an empty store.
     let mut hash = crc32c::crc32c(b"key");
     let mut buffer = Vec::new();

@@ -1,8 +1,8 @@
 //! Writes the applied state of a running member to an etcd database file.
 //!
 //! [`begin`] copies the small tables and the log position under one lock of the state.
-//! [`BackupJob::write`] then reads the mvcc records at that revision from the store, while physical
-//! compaction is paused. So the member keeps applying entries while the file is written.
+//! [`BackupJob::write`] then reads the mvcc records at that revision from the store, while later
+//! compactions wait. So the member keeps applying entries while the file is written.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::{BufWriter, Seek, Write};
@@ -28,8 +28,10 @@ pub struct BackupJob {
 
 /// Fixes the revision of a backup. Create `pause` before locking `state`: otherwise compaction
 /// could delete records that the backup needs.
-pub fn begin(state: &State, pause: CompactionPause) -> BackupJob {
+pub fn begin(state: &State, mut pause: CompactionPause) -> BackupJob {
     let compacted = state.kv.compacted();
+    // Otherwise backups that follow each other would starve a compaction.
+    pause.allow_compaction(compacted);
     BackupJob {
         tables: buckets::tables(state),
         revision: state.kv.revision(),

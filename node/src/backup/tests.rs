@@ -19,7 +19,7 @@ use crate::state::auth;
 use crate::state::mvcc::{Record, Revision};
 use crate::storage::files;
 use crate::storage::snapshots;
-use crate::storage::store::{Batch, Store, StoreOptions};
+use crate::storage::store::{Batch, Compaction, Store, StoreOptions};
 
 fn store(directory: &Path) -> Store {
     Store::open(directory, StoreOptions::default()).unwrap().0
@@ -354,4 +354,27 @@ proptest! {
         prop_assert_eq!(&restored.leases, &state.leases);
         prop_assert_eq!(records(&restored, &kept), records(&state, &store));
     }
+}
+
+#[test]
+fn a_backup_holds_back_only_later_compactions() {
+    let home = tempfile::tempdir().unwrap();
+    let (mut state, store) = (State::default(), store(&home.path().join("state")));
+    ["1", "2", "3"].into_iter().for_each(|value| apply(&mut state, &store, put("a", value, 0)));
+    let compact_to = |state: &mut State, revision| {
+        apply(state, &store, compact(revision));
+        let compaction = Some(Compaction { revision, keep: state.kv.keep_at(revision) });
+        store.enqueue(Batch { compaction, ..Batch::default() }).unwrap();
+    };
+    let earlier = export::begin(&state, store.pause_compaction());
+    compact_to(&mut state, 3);
+    let job = export::begin(&state, store.pause_compaction());
+    compact_to(&mut state, 4);
+    drop(earlier);
+    let (compacted, is_compacted) = std::sync::mpsc::channel();
+    let waiting = store.clone();
+    std::thread::spawn(move || compacted.send(waiting.wait_compacted(3)));
+    is_compacted.recv_timeout(std::time::Duration::from_secs(30)).unwrap().unwrap();
+    let (file, _) = job.write(std::io::Cursor::new(Vec::new())).unwrap();
+    assert_eq!(bbolt::Reader::open(file).unwrap().entries(b"key").count(), 2);
 }
