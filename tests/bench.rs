@@ -124,6 +124,30 @@ fn the_light_generator_runs_streams_and_large_values_on_both_engines_during_comp
 }
 
 #[test]
+fn both_engines_can_have_their_load_at_the_same_time() {
+    let Some(etcd) = any_etcd() else { return };
+    let machine = Machine::new();
+    let line = "bench compare txn --nodes 1 --pairs 1 --keys 3 --duration 1h --together";
+    let line: Vec<&str> = line.split(' ').chain(["--etcd-bin", &etcd]).collect();
+    machine.fails(2, &line);
+    let line = [&line[..], &["--rate", "100"]].concat();
+    let running = machine.command(&line).stdout(Stdio::null()).spawn().unwrap();
+    // The warm-up has only 50 calls.
+    for engine in ["builtin", "etcd"] {
+        let name = format!("bench-compare-{}-{engine}", running.id());
+        eventually("a cluster under load", || {
+            let listed = machine.command(&["ps", &name, "--json"]).output().unwrap().stdout;
+            let view: Value = serde_json::from_slice(&listed).unwrap_or_default();
+            let applied = view["nodes"][0]["applied_index"].as_u64();
+            applied.filter(|index| *index > 100).ok_or(format!("{view}"))
+        });
+    }
+    interrupt(running.id());
+    assert_eq!(running.wait_with_output().unwrap().status.code(), Some(130));
+    assert_eq!(machine.ok(&["ls", "--json"]).trim(), "[]");
+}
+
+#[test]
 fn a_comparison_deletes_its_clusters_also_when_it_is_interrupted() {
     let Some(etcd) = any_etcd() else { return };
     let (machine, etcd) = (Machine::new(), etcd.as_str());

@@ -1,4 +1,5 @@
-//! Runs the same workloads on temporary local clusters of two engines, in alternating pairs.
+//! Runs the same workloads on temporary local clusters of two engines, in alternating pairs or
+//! at the same time.
 //!
 //! Both clusters have the defaults of their programs, so both sync every write to the disks of a
 //! majority before they acknowledge it. Their members call each other directly, without the proxies
@@ -11,10 +12,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use playground::launch::{self, UpRequest};
 use playground::spec::{Binary, Engine, EngineChoice, Settings};
 use playground::{Client, Home, PlaygroundError};
-use tokio::sync::watch;
+use tokio::sync::{Barrier, watch};
 
 use crate::comparison::{Comparison, Row};
 use crate::report::Report;
@@ -48,6 +50,8 @@ pub struct CompareOptions {
     pub nodes: usize,
     /// How often each run is made on both engines.
     pub pairs: u32,
+    /// Whether the runs of a pair are made at the same time.
+    pub together: bool,
     pub sender: Sender,
     pub runs: Vec<Options>,
 }
@@ -83,6 +87,7 @@ pub async fn compare(
         members: options.nodes,
         processors: std::thread::available_parallelism().map_or(1, usize::from),
         generator: options.sender,
+        together: options.together,
         rows,
     })
 }
@@ -131,7 +136,7 @@ async fn measure(
         for request in &requests {
             clients.push(launch::up(&options.home, request, &options.program, None).await?.client);
         }
-        measure_pairs(options.pairs, run, &clients, stop, tell).await
+        measure_pairs(options, run, &clients, stop, tell).await
     };
     let measured = measured.await;
     let mut deleted = Ok(());
@@ -145,7 +150,7 @@ async fn measure(
 }
 
 async fn measure_pairs(
-    pairs: u32,
+    &CompareOptions { pairs, together, .. }: &CompareOptions,
     options: &Options,
     clusters: &[Client],
     stop: &mut watch::Receiver<bool>,
@@ -153,37 +158,61 @@ async fn measure_pairs(
 ) -> Result<Vec<[Report; 2]>, BenchError> {
     let warm_up =
         Options { duration: options.duration.min(WARM_UP), upkeep: None, ..options.clone() };
-    let mut measured = Vec::new();
+    let (mut measured, start, tell) = (Vec::new(), Barrier::new(2), Mutex::new(tell));
     for pair in 0..=pairs {
-        let mut reports = [None, None];
-        for side in if pair % 2 == 1 { [0, 1] } else { [1, 0] } {
-            let engine = ["etcd-tui", "etcd"][side];
-            let (options, place) = match pair {
-                0 => (&warm_up, format!("{engine}, warming up")),
-                _ => (options, format!("{engine}, pair {pair} of {pairs}")),
-            };
-            // Each run has connections of its own, as separate programs would.
-            let target = tokio::select! {
-                target = when_calm(&clusters[side], clusters, options) => target?,
-                () = stopped(stop) => return Err(BenchError::Interrupted),
-            };
-            let mut tell = |line: &str| tell(&format!("{place}  {line}"));
-            let report = run(options.clone(), &target, stop, &mut tell).await?;
-            if report.interrupted {
-                return Err(BenchError::Interrupted);
+        let (options, place) = match pair {
+            0 => (&warm_up, "warming up".to_owned()),
+            _ => (options, format!("pair {pair} of {pairs}")),
+        };
+        let (start, place, tell) = (together.then_some(&start), &place, &tell);
+        let [ours, other] = [(0, "etcd-tui"), (1, "etcd")].map(|(side, engine)| {
+            let mut stop = stop.clone();
+            async move {
+                // Two lines of progress would replace each other.
+                let is_shown = !together || side == 0;
+                let mut tell = |line: &str| {
+                    if is_shown {
+                        tell.lock()(&format!("{engine}, {place}  {line}"));
+                    }
+                };
+                run_once(options, (&clusters[side], clusters), start, &mut stop, &mut tell).await
             }
-            // Otherwise the faster engine would come to its quota first.
-            tokio::select! {
-                done = upkeep::compact(&target.connections[0].wire) => done.map_err(BenchError::Compaction)?,
-                () = stopped(stop) => return Err(BenchError::Interrupted),
-            }
-            reports[side] = Some(report).filter(|_| pair > 0);
-        }
-        if let [Some(first), Some(second)] = reports {
-            measured.push([first, second]);
-        }
+        });
+        let reports = if together {
+            tokio::try_join!(ours, other)?.into()
+        } else if pair % 2 == 1 {
+            [ours.await?, other.await?]
+        } else {
+            let other = other.await?;
+            [ours.await?, other]
+        };
+        measured.extend((pair > 0).then_some(reports));
     }
     Ok(measured)
+}
+
+/// One run on `cluster`, with connections of its own, as a separate program would have.
+async fn run_once(
+    options: &Options,
+    (cluster, all): (&Client, &[Client]),
+    start: Option<&Barrier>,
+    stop: &mut watch::Receiver<bool>,
+    tell: Tell<'_>,
+) -> Result<Report, BenchError> {
+    let target = tokio::select! {
+        target = when_calm(cluster, all, options) => Target { start, ..target? },
+        () = stopped(stop) => return Err(BenchError::Interrupted),
+    };
+    let report = run(options.clone(), &target, stop, tell).await?;
+    if report.interrupted {
+        return Err(BenchError::Interrupted);
+    }
+    // Otherwise the faster engine would come to its quota first.
+    tokio::select! {
+        done = upkeep::compact(&target.connections[0].wire) => done.map_err(BenchError::Compaction)?,
+        () = stopped(stop) => return Err(BenchError::Interrupted),
+    }
+    Ok(report)
 }
 
 /// Connects to a cluster when all have finished the work that their start or last run has left.

@@ -26,6 +26,8 @@ pub struct Comparison {
     /// Processors that members and generator shared.
     pub processors: usize,
     pub generator: Sender,
+    /// Whether both engines had their load at the same time.
+    pub together: bool,
     pub rows: Vec<Row>,
 }
 
@@ -46,12 +48,14 @@ impl Comparison {
         let (members, processors) = (self.members, self.processors);
         let pairs = self.rows.first().map_or(0, |row| row.pairs.len());
         let generator = if self.generator == Sender::Light { "light generator" } else { "library" };
+        let runs =
+            if pairs == 1 { "one pair".to_owned() } else { format!("medians of {pairs} pairs") };
+        let when = if self.together { ", both engines at the same time" } else { "" };
         let mut text = format!(
-            "{first} / {second}: {members} members each, on {processors} processors with the {generator}; \
-             medians of {pairs} pair{}\n\n",
-            if pairs == 1 { "" } else { "s" }
+            "{first} / {second}: {members} members each, on {processors} processors with the {generator}; {runs}{when}\n\n"
         );
-        let head = ["", "calls/s", "ratio", "spread", "p99 ms", "CPU µs", "ratio", "MiB", "disk B"];
+        let head =
+            ["", "calls/s", "ratio", "spread", "p99 ms", "CPU µs", "CPU ratio", "MiB", "disk B"];
         let rows = self.rows.iter().map(Row::cells);
         text += &columns(
             &[head.map(str::to_owned).to_vec()].into_iter().chain(rows).collect::<Vec<_>>(),
@@ -131,7 +135,7 @@ impl Row {
             self.title.clone(),
             self.both(|it| Some(it.calls_per_second)),
             shown(rate_ratio(&self.reports)),
-            format!("{least}–{most}"),
+            if self.pairs.len() > 1 { format!("{least}–{most}") } else { "-".to_owned() },
             self.both(|it| (it.calls > 0).then(|| it.p99_us() / 1000.0)),
             self.both(|it| it.members_cpu_us_per_call),
             shown(median(&mut self.pairs.iter().map(cpu))),
@@ -171,9 +175,25 @@ impl Row {
         Some(text + " on the first engine.")
     }
 
+    /// With a rate both engines answer as many calls, so only their latencies differ.
+    fn latency_ratio(&self) -> Option<String> {
+        self.reports[0].rate?;
+        let p99 = |[first, second]: &[Report; 2]| ratio(second.p99_us(), first.p99_us());
+        let ratio = shown(Some(median(&mut self.pairs.iter().map(p99))?));
+        Some(format!("{}: the rate is fixed, and the ratio of p99 is {ratio}.", self.title))
+    }
+
+    fn upkeep(&self) -> Option<String> {
+        let with = if self.reports[0].upkeep?.defragments { " with defragmentation" } else { "" };
+        let sum = |at: usize| self.pairs.iter().map(|pair| pair[at].compactions).sum::<u64>();
+        Some(format!("{}: compactions{with} under load: {} / {}.", self.title, sum(0), sum(1)))
+    }
+
     /// What the table does not show, and what makes its figures doubtful.
     fn remarks(&self, engines: &[String; 2]) -> Vec<String> {
-        let mut remarks = Vec::from_iter(self.seconds());
+        let mut remarks = Vec::from_iter(
+            [self.latency_ratio(), self.upkeep(), self.seconds()].into_iter().flatten(),
+        );
         for (at, engine) in engines.iter().enumerate() {
             let mut add = |what: String| remarks.push(format!("{}, {engine}: {what}.", self.title));
             let reports = || self.pairs.iter().map(|pair| &pair[at]);
@@ -212,7 +232,7 @@ mod tests {
     use crate::measurement::Usage;
     use crate::recorder::Recorder;
     use crate::usage::{GeneratorTime, MembersUsage};
-    use crate::workload::{Options, Workload};
+    use crate::workload::{Options, Upkeep, Workload};
 
     /// A run with these calls in each second, in which the members used 10 ms.
     fn report(calls: &[u64], latency_ms: u64) -> Report {
@@ -263,6 +283,24 @@ mod tests {
             row.seconds().unwrap(),
             "put: fewest calls in a second 0 / 3, highest p99 of a second 2.00 / 4.00 ms. \
              Of 10 seconds, 1 had the higher p99 and 1 fewer calls on the first engine."
+        );
+    }
+
+    #[test]
+    fn a_fixed_rate_and_the_upkeep_are_reported() {
+        let mut pair = [report(&[9], 2), report(&[9], 5)];
+        let upkeep = Some(Upkeep { interval: Duration::from_secs(1), defragments: true });
+        for (report, compactions) in pair.iter_mut().zip([3, 2]) {
+            (report.rate, report.upkeep, report.compactions) = (Some(9), upkeep, compactions);
+        }
+        let row = Row::new("put".to_owned(), vec![pair]).unwrap();
+        assert_eq!(row.cells()[3], "-", "one pair has no spread");
+        assert_eq!(
+            row.remarks(&["a".to_owned(), "b".to_owned()]),
+            [
+                "put: the rate is fixed, and the ratio of p99 is 2.5.",
+                "put: compactions with defragmentation under load: 3 / 2."
+            ]
         );
     }
 

@@ -31,6 +31,8 @@ pub struct Recorder {
     longest_gap: Duration,
     /// The longest time without an answer after each kill of the leader.
     pub failovers: Vec<Duration>,
+    /// The compactions during the run, each with its defragmentations.
+    pub compactions: u64,
     /// The seconds before that of the last answer, and the latencies in that one.
     seconds: Vec<Second>,
     second: Latencies,

@@ -10,7 +10,7 @@ use crate::latency::{Bar, Latencies};
 use crate::measurement::Usage;
 use crate::recorder::{Recorder, Second};
 use crate::table::{columns, short, time};
-use crate::workload::{Options, Workload};
+use crate::workload::{Options, Upkeep, Workload};
 
 /// From this share of the time on, the generator had always something to do.
 const ALWAYS: f64 = 0.9;
@@ -49,12 +49,16 @@ pub struct Report {
     /// Bytes that all members have written to disk per call, and resident bytes of the largest at the end.
     pub members_disk_bytes_per_call: Option<f64>,
     pub member_memory_bytes: Option<u64>,
+    /// The compactions that ended during the run, each with its defragmentations.
+    pub compactions: u64,
     /// Each whole second of the run.
     pub each_second: Vec<Second>,
     /// The prefix of keys that could not be deleted, and the reason.
     pub keys_left: Option<(String, String)>,
     #[serde(skip)]
     title: String,
+    #[serde(skip)]
+    pub(crate) upkeep: Option<Upkeep>,
 }
 
 /// The calls of one kind.
@@ -202,9 +206,11 @@ impl Report {
             members_cpu_us_per_call: used.members.map(|it| per_call_us(it.cpu, calls)),
             members_disk_bytes_per_call: written.map(|bytes| bytes as f64 / calls.max(1) as f64),
             member_memory_bytes: used.members.and_then(|it| it.memory),
+            compactions: recorder.compactions,
             each_second: recorder.seconds(length.min(options.duration)),
             keys_left: None,
             title: options.title(),
+            upkeep: options.upkeep,
         }
     }
 

@@ -14,7 +14,7 @@ use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use protocol::NodeState;
-use tokio::sync::watch;
+use tokio::sync::{Barrier, watch};
 use tokio::time::Instant;
 
 use crate::frames::FrameLink;
@@ -54,6 +54,8 @@ pub struct Target<'a> {
     pub members: Vec<u32>,
     /// Kills the leaders in the workload `failover`. Without it, that is left to the user.
     pub supervisor: Option<&'a Client>,
+    /// Runs that are made at the same time start their clocks here.
+    pub start: Option<&'a Barrier>,
 }
 
 impl<'a> Target<'a> {
@@ -84,6 +86,7 @@ impl<'a> Target<'a> {
             connections: connections.collect::<Result<_, PlaygroundError>>()?,
             members: running().filter_map(|node| node.pid).collect(),
             supervisor: Some(supervisor),
+            start: None,
         })
     }
 }
@@ -157,7 +160,7 @@ fn whole_run<'a>(
         }
         // Nothing is written before every member has answered.
         reach(run, connections).await?;
-        let measured = measure(run, connections, killer).await;
+        let measured = measure(run, target, killer).await;
         let deleted = delete_keys(run, connections).await;
         let mut report = measured?;
         report.keys_left = deleted.err().map(|failure| (run.keys.prefix.clone(), kind(&failure)));
@@ -182,21 +185,22 @@ fn refused(connection: &Connection, failure: Failure) -> BenchError {
 
 async fn measure(
     run: &Arc<Measurement>,
-    connections: &[Connection],
+    target: &Target<'_>,
     killer: Option<&Client>,
 ) -> Result<Report, BenchError> {
+    let connections = &target.connections;
     create_keys(run, connections).await?;
     reach(run, connections).await?;
     let lines = join_all(connections.iter().map(|it| open_line(it, run.options.sender))).await;
     let lines: Vec<Line> = lines.into_iter().collect::<Result<_, _>>()?;
     let used = if run.options.workload == Workload::Watch {
         let watches = watchers::open(run, &lines).await.map_err(BenchError::Clients)?;
-        run.begin()?;
+        begin(run, target).await?;
         with_upkeep(run, connections, watchers::send(run, watches, &lines[0])).await;
         run.used()
     } else {
         let ready = clients::open(run, &lines).await.map_err(BenchError::Clients)?;
-        run.begin()?;
+        begin(run, target).await?;
         let killing = async {
             let Some(supervisor) = killer else { return Ok(()) };
             failover::kill_leaders(run, supervisor).await.inspect_err(|_| run.pacer.stop())
@@ -215,6 +219,13 @@ async fn measure(
     report.unsent = run.pacer.unsent();
     report.interrupted = run.pacer.is_stopped();
     Ok(report)
+}
+
+async fn begin(run: &Measurement, target: &Target<'_>) -> io::Result<()> {
+    if let Some(start) = target.start {
+        start.wait().await;
+    }
+    run.begin()
 }
 
 async fn open_line(connection: &Connection, sender: Sender) -> Result<Line, BenchError> {

@@ -21,7 +21,9 @@ pub async fn keep_up(run: &Measurement, upkeep: Upkeep, members: &[&Wire]) {
     loop {
         due += upkeep.interval;
         sleep_until(due).await;
-        if let Err(failure) = once(upkeep, members).await {
+        let done = once(upkeep, members).await;
+        run.recorder.lock().compactions += u64::from(done.is_ok());
+        if let Err(failure) = done {
             let kind = format!("compacting or defragmenting: {}", kind(&failure));
             run.recorder.lock().failed(&kind, 1, run.pacer.elapsed());
         }

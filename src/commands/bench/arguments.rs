@@ -105,6 +105,9 @@ pub struct Compare {
     /// Runs on each engine for each workload
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u32).range(1..=100))]
     pub pairs: u32,
+    /// Load both clusters at the same time, so that a stall of the machine hits both in the same second
+    #[arg(long, requires = "rate")]
+    pub together: bool,
     /// What sends the calls: light (writes HTTP/2 itself) or library (tonic, as an application does, and as failover always does)
     #[arg(long, value_name = "NAME", default_value = "light")]
     pub generator: Sender,

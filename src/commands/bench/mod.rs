@@ -94,7 +94,7 @@ async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
         Ok(Connection { endpoint: url.clone(), wire: Wire::new(channel, session.clone()) })
     });
     let connections = connections.collect::<anyhow::Result<_>>()?;
-    Ok(Target { connections, members: Vec::new(), supervisor: None })
+    Ok(Target { connections, members: Vec::new(), supervisor: None, start: None })
 }
 
 async fn compare(arguments: Compare) -> anyhow::Result<ExitCode> {
@@ -113,6 +113,7 @@ async fn compare(arguments: Compare) -> anyhow::Result<ExitCode> {
         other,
         nodes: arguments.nodes,
         pairs: arguments.pairs,
+        together: arguments.together,
         sender: arguments.generator,
         runs: arguments.runs(TIMEOUT),
     };
