@@ -61,7 +61,7 @@ async fn send(
     }
     // Closing it here would free all its space on the thread of clients.
     let file = disk::File::from(file.into_std().await);
-    drop(task::spawn_blocking(move || file.empty()));
+    let _ = task::spawn_blocking(move || file.empty()).await;
     Ok(sent.map(drop)?)
 }
 

@@ -3,8 +3,8 @@
 //! By default mimalloc keeps free pages for a second, and asks the kernel for huge pages, which
 //! count in full when one byte is used. After a large delete a node would then take several times
 //! the memory that it needs. Returning pages at once would cost a tenth of the processor time of a
-//! read, because most of them are needed again right away. Large values lose as much with a delay
-//! of 0.1 s.
+//! read, because most of them are needed again right away. With large values, a delay of 0.1 s
+//! still costs that tenth.
 //!
 //! A resource limit (`ulimit -d`, `-v`) counts mapped memory, and mimalloc maps arenas of up to 1 GiB
 //! that it fills by half and never unmaps. Under such a limit it maps each page by itself, so that

@@ -382,7 +382,7 @@ impl Wal {
     }
 }
 
-/// How to prepare a file. The record that reaches a certain offset is a fair sample of the bytes.
+/// Chooses the zeros of the next file from the size of the current record.
 fn zeros_after(record_bytes: usize) -> Zeros {
     if record_bytes < LARGE_RECORD_BYTES { Zeros::Written } else { Zeros::Allocated }
 }

@@ -4,9 +4,9 @@
 //!
 //! A step reads some consecutive runs and drops the records that are no longer needed. A file that has
 //! lost only a few keeps its bytes and gets a new index. Other runs are written again, joined with
-//! their neighbours so that no small runs remain. A file of large records is not read if it loses
-//! all of them or none. A step only plans the changes. The writer applies them in one write together
-//! with the applied position.
+//! their neighbours so that no small runs remain. A file of large records that loses all of them
+//! or none is usually not read. A step only plans the changes. The writer applies them in one write
+//! together with the applied position.
 //!
 //! # Invariant
 //! Records after the revision and those in `keep` are never removed. Repeating a step has no

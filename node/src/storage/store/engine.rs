@@ -234,7 +234,7 @@ impl Engine {
         self.read_up_to(from, limit, None)
     }
 
-    /// The same, without the blocks before `from` and after the limit.
+    /// The same, but of each run only about `limit` bytes from `from` on.
     pub(super) fn read_parts(&self, from: Revision, limit: u64) -> Result<Runs, StoreError> {
         self.read_up_to(from, limit, Some(Part { from, bytes: limit as usize }))
     }

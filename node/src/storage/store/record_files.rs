@@ -23,8 +23,8 @@ use super::StoreError;
 use crate::storage::disk::{self, File};
 use crate::storage::files::blames_the_machine;
 
-/// The size at which a file of records that are larger than a block ends. Under heavy writes, it
-/// takes a fifth of the CPU time to create, sync and link smaller files.
+/// The size at which a file of records that are larger than a block ends. With files of 512 KiB,
+/// heavy writes spend a fifth of their CPU time on creating, syncing and linking them.
 pub(super) const LARGE_FILE_BYTES: usize = 4 << 20;
 /// Attempts and pause while connections have taken all file descriptors. Together they outlast
 /// connections that send nothing.

@@ -22,7 +22,7 @@ use crate::util::simulated;
 
 /// A write of this size will probably grow further.
 const RESERVE_FROM_BYTES: usize = 16 << 10;
-/// A file of small records ends after this size, because scans read it as a whole.
+/// A file of small records ends after this size, because a step of compaction reads it whole.
 const FILE_BYTES: usize = 512 << 10;
 /// Limit of blocks in one file, so that its index always fits into a cell.
 const BLOCKS_MAX: usize = 200;
@@ -162,7 +162,7 @@ impl RunCell {
     }
 }
 
-/// The records of a file, as its index lists them. Such files are seldom in the page cache.
+/// The records of a file, as its index lists them.
 pub(super) struct LargeRecords {
     pub(super) file: u64,
     pub(super) file_bytes: usize,
@@ -268,10 +268,10 @@ impl FileIndex {
 
     /// Keeps only the blocks of `part`; returns the revision of their last record.
     fn narrow_to(&mut self, Part { from, bytes }: Part) -> Option<Revision> {
-        let mut kept = 0;
+        let mut kept = 0usize;
         self.blocks.retain(|block| {
             let is_wanted = block.last >= from && kept < bytes.max(1);
-            kept += if is_wanted { block.range.len() } else { 0 };
+            kept = kept.saturating_add(if is_wanted { block.range.len() } else { 0 });
             is_wanted
         });
         let ranges = self.blocks.iter().map(|block| block.range.clone());
