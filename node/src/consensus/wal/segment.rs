@@ -8,6 +8,7 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use raft::eraftpb::HardState;
 
@@ -26,7 +27,11 @@ const HEADER_CHAIN: Chain = Chain { epoch: 0, previous: 0 };
 /// looks at all blocks of a folio.
 const ZERO_CHUNK_BYTES: usize = 32 << 10;
 /// Zeros are synced in steps, so that a sync of the log never waits for a whole file.
-const STEP_BYTES: u64 = 2 << 20;
+const STEP_BYTES: u64 = 1 << 20;
+
+/// While there is time, the preparation rests so many times as long as a step took.
+const REST_PER_STEP: u32 = 7;
+const REST_MAX: Duration = Duration::from_millis(50);
 
 /// The numbers in the name of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,6 +148,14 @@ pub(super) enum Zeros {
     Allocated,
 }
 
+/// What another thread asks of a preparation.
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    pub stop: AtomicBool,
+    /// The file is not needed soon. Zeros at full speed would slow down the syncs of the log.
+    pub has_time: AtomicBool,
+}
+
 /// A file full of zeros that can become a segment.
 #[derive(Debug)]
 pub(super) struct ZeroedFile {
@@ -153,12 +166,12 @@ pub(super) struct ZeroedFile {
 
 impl ZeroedFile {
     /// Fills the file at `path` with zeros and makes them durable. An existing file is overwritten.
-    /// Returns [`io::ErrorKind::Interrupted`] when `stop` is set.
+    /// Returns [`io::ErrorKind::Interrupted`] at a stop.
     pub(super) fn prepare(
         path: PathBuf,
         options: WalOptions,
         zeros: Zeros,
-        stop: &AtomicBool,
+        pace: &Pace,
     ) -> Result<Self, WalError> {
         let bytes = options.segment_bytes;
         let file = match File::open_rw(&path) {
@@ -167,29 +180,29 @@ impl ZeroedFile {
         };
         let file = file.map_err(WalError::io("create", &path))?;
         let filled = match zeros {
-            Zeros::Written => file.set_len(bytes).and_then(|()| fill(&file, bytes, options, stop)),
-            Zeros::Allocated => allocate(&file, bytes, options, stop),
+            Zeros::Written => file.set_len(bytes).and_then(|()| fill(&file, bytes, options, pace)),
+            Zeros::Allocated => allocate(&file, bytes, options, pace),
         };
         filled.map_err(WalError::io("fill with zeros", &path))?;
         Ok(Self { file, path, bytes })
     }
 }
 
-fn allocate(file: &File, bytes: u64, options: WalOptions, stop: &AtomicBool) -> io::Result<()> {
+fn allocate(file: &File, bytes: u64, options: WalOptions, pace: &Pace) -> io::Result<()> {
     // A recycled file loses its old records.
     file.empty()?;
     if file.allocate(bytes).is_err() {
         // Not every file system can do it, and a full disk fails again.
-        return fill(file, bytes, options, stop);
+        return fill(file, bytes, options, pace);
     }
     if options.unsafe_no_fsync { Ok(()) } else { file.sync_all() }
 }
 
-fn fill(file: &File, bytes: u64, options: WalOptions, stop: &AtomicBool) -> io::Result<()> {
+fn fill(file: &File, bytes: u64, options: WalOptions, pace: &Pace) -> io::Result<()> {
     let zeros = vec![0; ZERO_CHUNK_BYTES.min(bytes as usize)];
-    let (mut at, mut synced) = (0, 0);
+    let (mut at, mut synced, mut began) = (0, 0, Instant::now());
     while at < bytes {
-        if stop.load(Ordering::Relaxed) {
+        if pace.stop.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::Interrupted.into());
         }
         let length = (zeros.len() as u64).min(bytes - at);
@@ -197,7 +210,10 @@ fn fill(file: &File, bytes: u64, options: WalOptions, stop: &AtomicBool) -> io::
         at += length;
         if at - synced >= STEP_BYTES && !options.unsafe_no_fsync {
             file.sync_data()?;
-            synced = at;
+            if pace.has_time.load(Ordering::Relaxed) {
+                std::thread::sleep(REST_MAX.min(began.elapsed() * REST_PER_STEP));
+            }
+            (synced, began) = (at, Instant::now());
         }
     }
     if options.unsafe_no_fsync { Ok(()) } else { file.sync_all() }

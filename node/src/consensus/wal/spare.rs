@@ -3,8 +3,9 @@
 //! Filling 64 MiB with zeros takes a tenth of a second or more, and the writer must not wait for
 //! it. A background thread prepares the first file of zeros when the log has grown a bit, so that a
 //! member that hardly writes costs nothing. From then on it prepares the next file as soon as one
-//! is taken. It also removes segments that a snapshot has made obsolete. It keeps one of them to
-//! overwrite later, so that the file system need not allocate new space.
+//! is taken, slowly until the active segment is half full. It also removes segments that a snapshot
+//! has made obsolete. It keeps one of them to overwrite later, so that the file system need not
+//! allocate new space.
 //!
 //! # Invariant
 //! A retired segment is renamed, and the directory synced, *before* any of its bytes change.
@@ -24,7 +25,7 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use super::segment::{ZeroedFile, Zeros, sync_directory};
+use super::segment::{Pace, ZeroedFile, Zeros, sync_directory};
 use super::{WalError, WalOptions};
 use crate::storage::disk::{self, File};
 
@@ -46,7 +47,7 @@ pub(super) struct Spares {
 struct Shared {
     state: Mutex<SpareState>,
     changed: Condvar,
-    stop: AtomicBool,
+    pace: Pace,
     /// Set once [`SpareState::failure`] is set.
     failed: AtomicBool,
 }
@@ -113,8 +114,14 @@ impl Spares {
         self.shared.changed.notify_all();
     }
 
+    /// Says whether the next file can be prepared slowly.
+    pub(super) fn set_has_time(&self, has_time: bool) {
+        self.shared.pace.has_time.store(has_time, Ordering::Relaxed);
+    }
+
     /// Returns the prepared file; waits for it if necessary. `next` applies to the file after it.
     pub(super) fn take(&self, next: Zeros) -> Result<ZeroedFile, WalError> {
+        self.set_has_time(false);
         self.start_preparing(next);
         #[cfg(test)]
         while self.shared.state.lock().ready.is_none() && self.step() {}
@@ -161,7 +168,7 @@ impl Drop for Spares {
             // Set under the lock. Otherwise the thread could miss the change between checking and
             // waiting.
             let _state = self.shared.state.lock();
-            self.shared.stop.store(true, Ordering::Relaxed);
+            self.shared.pace.stop.store(true, Ordering::Relaxed);
         }
         self.shared.changed.notify_all();
         #[cfg(test)]
@@ -213,7 +220,7 @@ impl Worker {
             if let Some(path) = state.retired.pop_front() {
                 return Task::Retire(path);
             }
-            if self.shared.stop.load(Ordering::Relaxed) {
+            if self.shared.pace.stop.load(Ordering::Relaxed) {
                 return Task::Stop;
             }
             match &state.ready {
@@ -232,7 +239,7 @@ impl Worker {
     fn prepare(&mut self) {
         let path = self.reusable.pop().unwrap_or_else(|| self.temporary_name());
         let zeros = self.shared.state.lock().zeros;
-        let zeroed = ZeroedFile::prepare(path.clone(), self.options, zeros, &self.shared.stop);
+        let zeroed = ZeroedFile::prepare(path.clone(), self.options, zeros, &self.shared.pace);
         let mut state = self.shared.state.lock();
         if let Err(error) = &zeroed {
             // The incomplete file may occupy the space that is missing.

@@ -239,6 +239,7 @@ impl Wal {
             let range = offset..wal.segments.active.offset;
             wal.spans.add(wal.pending.written, RecordAt { segment: name, range, chain });
             let written = wal.segments.active.offset as u64;
+            wal.segments.spares.set_has_time(written < wal.segments.active.bytes / 2);
             if wal.segments.spare_from.take_if(|from| written >= *from).is_some() {
                 wal.segments.spares.start_preparing(zeros_after(record_bytes));
             }
