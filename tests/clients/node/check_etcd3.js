@@ -220,6 +220,8 @@ const withUsers = {
   async usersAndRoles() {
     const name = prefix.replaceAll('/', '-');
     const role = everybody.role(`role${name}`);
+    // Before the changes of users: as in etcd, a member that has not applied one yet fails a write.
+    await one.put('theirs/a').value('x');
     await role.create();
     await assert.rejects(role.create(), called('EtcdRoleExistsError'));
     await role.grant({ permission: 'Read', range: everybody.range({ prefix: `${prefix}theirs/` }) });
@@ -229,7 +231,6 @@ const withUsers = {
     await user.addRole(role);
     assert.deepEqual((await user.roles()).map((has) => has.name), [`role${name}`]);
     assert.equal((await role.permissions())[0].permission, 'Read');
-    await one.put('theirs/a').value('x');
     const theirs = connect(hosts, `user${name}:secret`).namespace(prefix);
     assert.equal(await theirs.get('theirs/a').string(), 'x');
     await assert.rejects(theirs.put('theirs/a').value('y').exec(), called('EtcdPermissionDeniedError'));

@@ -270,6 +270,9 @@ async fn compaction(world: &mut World) -> Outcome {
 async fn users_and_permissions(world: &mut World) -> Outcome {
     let name = world.prefix.replace('/', "-");
     let one = &mut world.one;
+    // Before the changes of users: as in etcd, a member that has not applied one yet fails a write
+    // with "revision of auth store is old", and this library does not repeat it.
+    one.put(format!("{}a", world.prefix), "x", None).await?;
     one.role_add(name.as_str()).await?;
     refused(one.role_add(name.as_str()).await, "etcdserver: role name already exists");
     let permission = Permission::new(PermissionType::Read, world.prefix.as_str()).with_prefix();
@@ -278,7 +281,6 @@ async fn users_and_permissions(world: &mut World) -> Outcome {
     one.user_add(name.as_str(), "secret", None).await?;
     one.user_grant_role(name.as_str(), name.as_str()).await?;
     assert_eq!(one.user_get(name.as_str()).await?.roles(), [name.as_str()]);
-    one.put(format!("{}a", world.prefix), "x", None).await?;
     let mut reader = world.settings.connect(Some(&format!("{name}:secret"))).await?;
     let denied = "etcdserver: permission denied";
     assert_eq!(reader.get(world.key("a"), None).await?.kvs().len(), 1);
