@@ -203,7 +203,9 @@ async fn run_once(
         target = when_calm(cluster, all, options) => Target { start, ..target? },
         () = stopped(stop) => return Err(BenchError::Interrupted),
     };
-    let report = run(options.clone(), &target, stop, tell).await?;
+    let mut report = run(options.clone(), &target, stop, tell).await?;
+    // The count of a process is too high, and that of the machine includes the other engine.
+    report.members_disk_bytes_per_call.take_if(|_| start.is_some());
     if report.interrupted {
         return Err(BenchError::Interrupted);
     }

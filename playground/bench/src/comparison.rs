@@ -62,7 +62,7 @@ impl Comparison {
         );
         text += &format!(
             "\nratio: above 1, {first} is better. spread: the lowest and highest ratio of a pair.\n\
-             CPU, disk: of all members, per call. MiB: resident memory of the largest member.\n"
+             CPU, disk: used and written by all members, per call. MiB: resident memory of the largest member.\n"
         );
         for remark in self.rows.iter().flat_map(|row| row.remarks(&self.engines)) {
             text += &format!("{remark}\n");
@@ -145,7 +145,7 @@ impl Row {
     }
 
     /// The worst seconds of long runs, and how often the first engine was behind in the same second.
-    fn seconds(&self) -> Option<String> {
+    fn seconds(&self, engine: &str) -> Option<String> {
         let both = |[first, second]: &[Report; 2]| -> Vec<[Second; 2]> {
             first.each_second.iter().zip(&second.each_second).map(|(a, b)| [*a, *b]).collect()
         };
@@ -163,16 +163,16 @@ impl Row {
         let slower = all.iter().filter(|[first, second]| p99_us(*first) > p99_us(*second)).count();
         let mut text = format!(
             "{}: fewest calls in a second {calls} / {other_calls}, highest p99 of a second {p99} / \
-             {other_p99} ms. Of {} seconds, {slower} had the higher p99",
+             {other_p99} ms. Of {} seconds, {engine} had the higher p99 in {slower}",
             self.title,
             all.len()
         );
         // With a rate, the engine that was behind answers more calls when it catches up.
         if self.reports[0].rate.is_none() {
             let fewer = all.iter().filter(|[first, second]| first.calls < second.calls).count();
-            text += &format!(" and {fewer} fewer calls");
+            text += &format!(" and fewer calls in {fewer}");
         }
-        Some(text + " on the first engine.")
+        Some(text + ".")
     }
 
     /// With a rate both engines answer as many calls, so only their latencies differ.
@@ -183,16 +183,23 @@ impl Row {
         Some(format!("{}: the rate is fixed, and the ratio of p99 is {ratio}.", self.title))
     }
 
-    fn upkeep(&self) -> Option<String> {
+    fn upkeep(&self, [first, second]: &[String; 2]) -> Option<String> {
         let with = if self.reports[0].upkeep?.defragments { " with defragmentation" } else { "" };
         let sum = |at: usize| self.pairs.iter().map(|pair| pair[at].compactions).sum::<u64>();
-        Some(format!("{}: compactions{with} under load: {} / {}.", self.title, sum(0), sum(1)))
+        Some(format!(
+            "{}: compactions{with} under load: {} on {first}, {} on {second}.",
+            self.title,
+            sum(0),
+            sum(1)
+        ))
     }
 
     /// What the table does not show, and what makes its figures doubtful.
     fn remarks(&self, engines: &[String; 2]) -> Vec<String> {
         let mut remarks = Vec::from_iter(
-            [self.latency_ratio(), self.upkeep(), self.seconds()].into_iter().flatten(),
+            [self.latency_ratio(), self.upkeep(engines), self.seconds(&engines[0])]
+                .into_iter()
+                .flatten(),
         );
         for (at, engine) in engines.iter().enumerate() {
             let mut add = |what: String| remarks.push(format!("{}, {engine}: {what}.", self.title));
@@ -280,9 +287,9 @@ mod tests {
         let stalls = report(&[9, 9, 9, 0, 9, 9, 9, 9, 9, 9], 2);
         let row = Row::new("put".to_owned(), vec![[stalls, report(&[3; 10], 4)]]).unwrap();
         assert_eq!(
-            row.seconds().unwrap(),
+            row.seconds("a").unwrap(),
             "put: fewest calls in a second 0 / 3, highest p99 of a second 2.00 / 4.00 ms. \
-             Of 10 seconds, 1 had the higher p99 and 1 fewer calls on the first engine."
+             Of 10 seconds, a had the higher p99 in 1 and fewer calls in 1."
         );
     }
 
@@ -299,7 +306,7 @@ mod tests {
             row.remarks(&["a".to_owned(), "b".to_owned()]),
             [
                 "put: the rate is fixed, and the ratio of p99 is 2.5.",
-                "put: compactions with defragmentation under load: 3 / 2."
+                "put: compactions with defragmentation under load: 3 on a, 2 on b."
             ]
         );
     }

@@ -89,7 +89,8 @@ pub struct Load {
 #[derive(Debug, Args)]
 #[command(mut_arg("duration", |it| it.default_value("3s").help("How long each run sends calls")))]
 pub struct Compare {
-    /// Workloads to compare [default: all]
+    /// Workloads to compare; without --vary, put also runs with one client and get also serializable
+    /// [default: all]
     #[arg(value_name = "WORKLOAD")]
     pub workloads: Vec<Workload>,
     /// Members of each cluster
@@ -105,7 +106,8 @@ pub struct Compare {
     /// Runs on each engine for each workload
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u32).range(1..=100))]
     pub pairs: u32,
-    /// Load both clusters at the same time, so that a stall of the machine hits both in the same second
+    /// Load both clusters at the same time, so that a stall of the machine hits both in the same second;
+    /// needs --rate, or each would take processors from the other
     #[arg(long, requires = "rate")]
     pub together: bool,
     /// What sends the calls: light (writes HTTP/2 itself) or library (tonic, as an application does, and as failover always does)
@@ -114,7 +116,7 @@ pub struct Compare {
     /// Compact the history so often during a run
     #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
     pub compact_every: Option<Duration>,
-    /// Defragment the members after each compaction, one after the other
+    /// Defragment the members after each compaction, one after the other; needs --compact-every
     #[arg(long, requires = "compact_every")]
     pub defragment: bool,
     #[command(flatten)]
