@@ -383,7 +383,7 @@ impl Wal {
     }
 }
 
-/// Chooses the zeros of the next file from the size of the current record.
+/// Written zeros make each sync faster, but double the bytes: too many if the records are large.
 fn zeros_after(record_bytes: usize) -> Zeros {
     if record_bytes < LARGE_RECORD_BYTES { Zeros::Written } else { Zeros::Allocated }
 }
