@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
@@ -103,9 +104,18 @@ impl File {
 
     /// The same for the first `bytes`; 0 stands for all.
     pub(crate) fn uncache(&self, bytes: usize) {
+        self.advise(0..bytes, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+    }
+
+    /// Asks the kernel to read `range` into the page cache, and does not wait for it.
+    pub(crate) fn start_reading(&self, range: Range<usize>) {
+        self.advise(range, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
+    }
+
+    fn advise(&self, range: Range<usize>, advice: PosixFadviseAdvice) {
         match &self.0 {
             Backend::Real(file) => {
-                let _ = posix_fadvise(file, 0, bytes as _, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+                let _ = posix_fadvise(file, range.start as _, range.len() as _, advice);
             }
             #[cfg(test)]
             Backend::Simulated(_) => {}

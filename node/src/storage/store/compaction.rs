@@ -4,14 +4,16 @@
 //!
 //! A step reads some consecutive runs and drops the records that are no longer needed. A file that has
 //! lost only a few keeps its bytes and gets a new index. Other runs are written again, joined with
-//! their neighbours so that no small runs remain. A file of large records that loses all of them
-//! or none is usually not read. A step only plans the changes. The writer applies them in one write
-//! together with the applied position.
+//! their neighbours so that no small runs remain. The index of a file of large records lists them
+//! all. Such a file is usually not read if it loses none, and if few remain, only those are read.
+//! A step only plans the changes. The writer applies them in one write together with the applied
+//! position.
 //!
 //! # Invariant
 //! Records after the revision and those in `keep` are never removed. Repeating a step has no
 //! effect, so a scan that was interrupted by a restart simply starts again.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -19,29 +21,27 @@ use crate::state::mvcc::Revision;
 use crate::util::simulated;
 
 use super::cell::Checksums;
+use super::debt::{Debt, step_bytes};
 use super::engine::Engine;
-use super::run::{Blocks, Changes, Packer, Run, Stored};
+use super::run::{Blocks, Changes, LargeRecords, Packer, Part, Run, Stored};
 use super::{Compaction, StoreError};
 
-/// Encoded size of the records that a step reads.
-const STEP_BYTES: usize = 1 << 20;
-/// Files that a step drops or keeps without reading them.
+/// Files that a step passes without reading them whole.
 const UNREAD_FILES_MAX: usize = 8;
+/// One more read costs about as much as reading this many more bytes.
+const READ_COST_BYTES: usize = 32 << 10;
 /// A run of less than this size is joined with small neighbours.
 const SMALL_BYTES: usize = 64 << 10;
 /// A file is written again when less than this percentage of it is in use. So the files take at most
 /// 1.25 times the size of their records.
 const USED_PERCENT_MIN: usize = 80;
 
-pub(super) fn step_bytes() -> u64 {
-    simulated::size(STEP_BYTES, 800) as u64
-}
-
 /// A compaction in progress.
 pub(super) struct CompactionScan {
     compaction: Arc<Compaction>,
     next: Revision,
     began: Instant,
+    pub(super) debt: Debt,
 }
 
 /// The changes of one step.
@@ -49,8 +49,8 @@ pub(super) struct CompactionScan {
 pub(super) struct CompactionStep {
     pub(super) changes: Changes,
     pub(super) removed: Checksums,
-    /// Size of the runs that were read. A single run may exceed the size of a step.
-    pub(super) read: u64,
+    /// Size of the runs that were read whole. A single run may exceed the size of a step.
+    read: u64,
     /// Encoded size of the records in `changes`.
     pub(super) written: u64,
     /// Size of the files that `changes` remove.
@@ -71,7 +71,12 @@ struct Remainder<'a> {
 
 impl CompactionScan {
     pub(super) fn new(compaction: Arc<Compaction>) -> Self {
-        Self { compaction, next: Revision { main: 0, sub: 0 }, began: Instant::now() }
+        Self {
+            compaction,
+            next: Revision { main: 0, sub: 0 },
+            began: Instant::now(),
+            debt: Debt::default(),
+        }
     }
 
     pub(super) fn began(&self) -> Instant {
@@ -84,32 +89,48 @@ impl CompactionScan {
 
     /// Processes the next runs.
     pub(super) fn step(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
-        match self.pass_unread(engine)? {
-            Some(step) => Ok(step),
-            None => self.read_and_filter(engine),
-        }
+        let step = match self.pass_by_index(engine)? {
+            Some(step) => step,
+            None => self.read_and_filter(engine)?,
+        };
+        self.debt.add_step(step.read.max(step.dropped), step.removed.bytes);
+        Ok(step)
     }
 
-    /// Drops or keeps the next files as a whole, if their index is enough to decide. Writes wait
-    /// for a step, and the disk may be slow.
-    fn pass_unread(&mut self, engine: &Engine) -> Result<Option<CompactionStep>, StoreError> {
-        let mut step = CompactionStep::default();
+    /// Passes the next files, as long as their index shows that they need not be read whole. Writes
+    /// wait for a step, and the disk may be slow.
+    fn pass_by_index(&mut self, engine: &Engine) -> Result<Option<CompactionStep>, StoreError> {
+        let (mut step, mut packer) = (CompactionStep::default(), Packer::default());
         for cell in engine.read_some_cells(self.next, UNREAD_FILES_MAX)? {
             let Some(records) = cell.large_records()? else { break };
-            let kept = records.revisions.iter().filter(|at| self.compaction.keeps(**at)).count();
-            let stays = kept == records.revisions.len() && records.is_dense();
-            if kept == 0 {
+            let mut kept = records.places.clone();
+            kept.retain(|(at, _)| self.compaction.keeps(*at));
+            let stays = kept.len() == records.places.len() && records.is_dense();
+            if are_few(&kept, &records) {
+                packer.changes.remove_cell(cell.last);
+                packer.changes.old_files.push(records.file);
+                engine.files.start_reading(records.file, kept.iter().map(|it| it.1.clone()));
+                for (from, _) in kept {
+                    let run = cell.read(&engine.files, Some(Part { from, bytes: 0 }))?;
+                    run.records()?.iter().for_each(|stored| packer.copy(&run, stored));
+                }
                 step.removed.add(records.sums);
-                step.changes.remove_cell(cell.last);
-                step.changes.old_files.push(records.file);
                 step.dropped += records.file_bytes as u64;
-            } else if !stays || cell.last.main > self.revision() {
+            } else if stays {
+                packer.end_run();
+            } else {
                 break;
             }
             step.reached = Some(cell.last);
             self.next = cell.last.successor();
+            step.done = cell.last.main > self.revision();
+            if step.done || packer.sums.bytes >= step_bytes() {
+                break;
+            }
         }
-        Ok(step.reached.map(|_| step))
+        let (changes, written) = packer.finish();
+        step.removed.subtract(written);
+        Ok(step.reached.map(|_| CompactionStep { changes, written: written.bytes, ..step }))
     }
 
     fn read_and_filter(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
@@ -172,6 +193,13 @@ impl Remainder<'_> {
         changes.remove_cell(self.run.last);
         changes.put_index(id, self.run.bytes.len(), &self.blocks);
     }
+}
+
+/// Whether it is clearly faster to read the `kept` records one by one than to read their file.
+fn are_few(kept: &[(Revision, Range<usize>)], records: &LargeRecords) -> bool {
+    let per_read = simulated::size(READ_COST_BYTES, 0);
+    let cost: usize = kept.iter().map(|(_, place)| place.len() + per_read).sum();
+    cost < records.sums.bytes as usize / 4 * 3
 }
 
 /// Replaces neighbouring runs by new ones; returns the size of their files.

@@ -22,8 +22,8 @@
 //!
 //! # Modules
 //! `cell`: format of sled entries · `engine`: access to sled · `directory`: directories of the
-//! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`: physical
-//! compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
+//! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`, `debt`:
+//! physical compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
 //! `run`, `record_files`: format and files of records · `sealed`: the runs for a snapshot ·
 //! `defragmentation` · `open`, `load`, `panics`: the startup ·
 //! `simulated_db`, `stepped`: on a simulated disk.
@@ -32,6 +32,7 @@ mod applied_index;
 mod cell;
 mod compaction;
 mod corruption;
+mod debt;
 mod defragmentation;
 mod directory;
 mod engine;

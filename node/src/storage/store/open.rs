@@ -158,7 +158,6 @@ fn start(
         compaction_scan: None,
         next_compaction: None,
         compact_at: Instant::now(),
-        owed: 0,
         unflushed: 0,
     };
     #[cfg(test)]

@@ -91,6 +91,13 @@ impl RecordFiles {
         read.map_err(|error| unreadable(&path, error))
     }
 
+    /// Lets the disk read these parts side by side. Otherwise each read waits its turn on a busy disk.
+    pub fn start_reading(&self, id: u64, ranges: impl Iterator<Item = Range<usize>>) {
+        if let Ok(file) = File::open(&self.path(id)) {
+            ranges.for_each(|range| file.start_reading(range));
+        }
+    }
+
     /// Makes the contents of a file durable.
     pub fn sync(&self, id: u64) -> Result<(), StoreError> {
         let path = self.path(id);

@@ -166,7 +166,8 @@ impl RunCell {
 pub(super) struct LargeRecords {
     pub(super) file: u64,
     pub(super) file_bytes: usize,
-    pub(super) revisions: Vec<Revision>,
+    /// The revision of each record, and its position in the file.
+    pub(super) places: Vec<(Revision, Range<usize>)>,
     pub(super) sums: Checksums,
 }
 
@@ -262,8 +263,8 @@ impl FileIndex {
             let size = Some(range.len()).filter(|size| *size > block_bytes_max())?;
             sums.add(Checksums::of(*last, size));
         }
-        let revisions = self.blocks.iter().map(|block| block.last).collect();
-        Some(LargeRecords { file: self.id, file_bytes: self.range.len(), revisions, sums })
+        let places = self.blocks.into_iter().map(|block| (block.last, block.range)).collect();
+        Some(LargeRecords { file: self.id, file_bytes: self.range.len(), places, sums })
     }
 
     /// Keeps only the blocks of `part`; returns the revision of their last record.

@@ -24,7 +24,7 @@ use crate::storage::disk;
 
 use super::applied_index::StoredMark;
 use super::cell::{self, Write};
-use super::compaction::{CompactionScan, step_bytes};
+use super::compaction::CompactionScan;
 use super::defragmentation::FreshDatabase;
 use super::engine::Engine;
 use super::queue::{Adoption, Command, NextStep, PendingBatch, Shared, Work};
@@ -43,11 +43,6 @@ const PIECE_BYTES: u64 = 4 << 20;
 pub(super) const PIECE_CELLS: usize = 4096;
 /// Approximate size that sled writes for a small cell in addition to its contents.
 const CELL_COST: u64 = 512;
-/// A compaction reads this many bytes for each byte that is written. Otherwise history could grow to
-/// the quota although it is compacted.
-const READ_PER_WRITTEN: u64 = 4;
-/// Steps that a write waits for at most, after a pause or a large write.
-const OWED_STEPS_MAX: u64 = 8;
 /// Cells of a snapshot in one write.
 const ADOPTED_AT_ONCE: usize = 256;
 
@@ -63,8 +58,6 @@ pub(super) struct Writer {
     pub(super) compaction_scan: Option<CompactionScan>,
     pub(super) next_compaction: Option<Arc<Compaction>>,
     pub(super) compact_at: Instant,
-    /// Bytes that the compaction has to read before the next write.
-    pub(super) owed: u64,
     pub(super) unflushed: u64,
 }
 
@@ -82,8 +75,8 @@ impl Writer {
     }
 
     pub(super) fn next_step(&self) -> Option<NextStep> {
-        let (at, is_owed) = (self.compact_at, self.owed >= step_bytes());
-        self.compaction_scan.as_ref().map(|it| NextStep { revision: it.revision(), at, is_owed })
+        let (scan, at) = (self.compaction_scan.as_ref()?, self.compact_at);
+        Some(NextStep { revision: scan.revision(), at, is_owed: scan.debt.is_due() })
     }
 
     /// Waits for the next task and does it. Returns whether to go on.
@@ -146,7 +139,9 @@ impl Writer {
         let written = sums.bytes + cost(&row_cells);
         changes.cells.extend(row_cells);
         self.mark.sums.add(sums);
-        self.owed = (self.owed + READ_PER_WRITTEN * sums.bytes).min(OWED_STEPS_MAX * step_bytes());
+        if let Some(scan) = &mut self.compaction_scan {
+            scan.debt.add_write(sums.bytes);
+        }
         let begin = Instant::now();
         self.engine.write(changes, Some(&self.mark))?;
         self.shared.options.writes.observe(begin.elapsed());
@@ -237,7 +232,7 @@ impl Writer {
             self.shared.with(|state| state.compacted = state.compacted.max(done));
         } else if self.compaction_scan.is_none() {
             self.compaction_scan = Some(CompactionScan::new(compaction));
-            (self.compact_at, self.owed) = (Instant::now(), 0);
+            self.compact_at = Instant::now();
         } else if self.next_compaction.as_ref().is_none_or(|c| c.revision < compaction.revision) {
             // A newer compaction removes everything that an older one would.
             self.next_compaction = Some(compaction);
@@ -249,7 +244,6 @@ impl Writer {
         let began = Instant::now();
         let step = compaction_scan.step(&self.engine)?;
         self.mark.sums.subtract(step.removed);
-        self.owed = self.owed.saturating_sub(step.read.max(step_bytes()));
         let counts = self.shared.options.compactions.clone();
         counts.keys.fetch_add(step.removed.count, Ordering::Relaxed);
         if step.done {
