@@ -14,10 +14,10 @@ use proto::etcdserverpb::RangeRequest;
 use serde_json::Value;
 use support::client::Client;
 use support::cluster::Cluster;
-use support::eventually;
 use support::harness::main;
 use support::machine::{Machine, is_alive};
 use support::tools::{self, Engine};
+use support::{eventually, http};
 
 /// The revision, and the number of keys of benchmarks.
 fn store(client: &Client) -> (i64, i64) {
@@ -179,6 +179,38 @@ fn a_comparison_deletes_its_clusters_also_when_it_is_interrupted() {
 }
 
 #[test]
+fn a_single_client_of_a_local_cluster_calls_the_leader() {
+    let machine = Machine::new();
+    machine.ok(&["up", "three", "--detach", "--nodes", "3"]);
+    // Another node leads afterwards.
+    machine.ok(&["kill", "n1", "--cluster", "three"]);
+    machine.await_health("three", "at-risk");
+    machine.ok(&["start", "n1", "--cluster", "three"]);
+    let has_puts = |node: &Value| {
+        let url = node["client_url"].as_str().unwrap();
+        let metrics = http::send(url, "GET", "/metrics", &[], "").text();
+        let mut started = metrics.lines().filter(|it| it.starts_with("grpc_server_started_total"));
+        started.any(|line| line.contains("\"Put\"") && !line.ends_with(" 0"))
+    };
+    eventually("a run without an election", || {
+        let before = machine.await_health("three", "healthy");
+        machine.ok(&[
+            "bench",
+            "put",
+            "--cluster",
+            "three",
+            "--clients",
+            "1",
+            "--duration",
+            "200ms",
+        ]);
+        let nodes = before["nodes"].as_array().unwrap();
+        let leader = nodes.iter().find(|node| node["role"] == "leader");
+        leader.filter(|node| has_puts(node)).map(drop).ok_or(format!("{before}"))
+    });
+}
+
+#[test]
 fn failover_kills_leaders_and_leaves_all_members_running() {
     let machine = Machine::new();
     machine.ok(&["up", "one", "--detach", "--nodes", "1"]);
@@ -202,6 +234,16 @@ fn failover_kills_leaders_and_leaves_all_members_running() {
     let gap = report["failover_gaps_us"][0].as_f64().unwrap();
     assert!(gap > 0.0 && gap <= report["longest_gap_us"].as_f64().unwrap(), "{report}");
     machine.await_health("three", "healthy");
+
+    // The only client calls the leader, so no put is acknowledged while that is down.
+    let before = pids();
+    let line = [&line[..6], &["--clients", "1"]].concat();
+    let running = machine.command(&line).stdout(Stdio::null()).spawn().unwrap();
+    eventually("the member of the only client, started again", || {
+        pids().into_iter().find(|pid| !before.contains(pid)).ok_or(format!("still {before:?}"))
+    });
+    interrupt(running.id());
+    running.wait_with_output().unwrap();
 }
 
 fn interrupt(pid: u32) {

@@ -26,8 +26,12 @@ pub async fn check(supervisor: &Client) -> Result<(), PlaygroundError> {
     Err(PlaygroundError::Refused(why.to_owned()))
 }
 
-/// Kills one leader after the other until the end of the run.
-pub async fn kill_leaders(run: &Measurement, supervisor: &Client) -> Result<(), PlaygroundError> {
+/// Kills one leader after the other until the end of the run. The clients use the URLs `called`.
+pub async fn kill_leaders(
+    run: &Measurement,
+    supervisor: &Client,
+    called: &[&str],
+) -> Result<(), PlaygroundError> {
     loop {
         sleep(CALM).await;
         if !run.pacer.is_running() {
@@ -37,7 +41,11 @@ pub async fn kill_leaders(run: &Measurement, supervisor: &Client) -> Result<(), 
         let Some(leader) = view.running_leader().filter(|_| view.is_whole()) else { continue };
         run.recorder.lock().reset_gap();
         supervisor.act(NodeAction::Kill, &leader.name).await?;
-        let gap = write_gap(run, supervisor, view.term()).await;
+        let gap = match called.iter().all(|url| *url == leader.client_url) {
+            // No client can tell when the others take writes again.
+            true => Ok(None),
+            false => write_gap(run, supervisor, view.term()).await,
+        };
         supervisor.act(NodeAction::Start, &leader.name).await?;
         run.recorder.lock().failovers.extend(gap?);
         launch::wait_ready(supervisor).await?;

@@ -59,7 +59,8 @@ pub struct Target<'a> {
 }
 
 impl<'a> Target<'a> {
-    /// `connections` to the running nodes of a local cluster, in turn.
+    /// `connections` to the running nodes of a local cluster, in turn. The first is to the leader:
+    /// through a follower, each call of a single client would take a further hop.
     ///
     /// # Errors
     /// If no node runs, or if the supervisor has no user for a cluster with authentication.
@@ -75,7 +76,9 @@ impl<'a> Target<'a> {
             return Err(PlaygroundError::Refused(why));
         }
         let session = supervisor.session();
-        let connections = running().cycle().take(connections as usize).map(|node| {
+        let leader = view.leader().map(|node| &node.name);
+        let before = running().position(|node| Some(&node.name) == leader).unwrap_or(0);
+        let connections = running().cycle().skip(before).take(connections as usize).map(|node| {
             let endpoint = node.client_url.clone();
             let channel = probe::channel(&endpoint).map_err(|error| {
                 PlaygroundError::Refused(format!("cannot connect to {endpoint}: {error}"))
@@ -203,7 +206,9 @@ async fn measure(
         begin(run, target).await?;
         let killing = async {
             let Some(supervisor) = killer else { return Ok(()) };
-            failover::kill_leaders(run, supervisor).await.inspect_err(|_| run.pacer.stop())
+            let used = connections.iter().take(run.options.clients as usize);
+            let called: Vec<&str> = used.map(|connection| &*connection.endpoint).collect();
+            failover::kill_leaders(run, supervisor, &called).await.inspect_err(|_| run.pacer.stop())
         };
         let sending = with_upkeep(run, connections, clients::send(ready));
         let (finished, killed) = tokio::join!(sending, killing);
