@@ -3,6 +3,8 @@
 //! The flags of `node` and of the proxies are etcd's and not parsed by clap (`crate::etcd_flags`).
 //! Only [`with_etcd_flags`] adds them here, for completions and man pages.
 
+use std::ffi::OsString;
+
 use crate::client_arguments;
 use crate::commands::check::Check;
 use crate::commands::diff::Diff;
@@ -12,7 +14,8 @@ use crate::commands::report::Report;
 use crate::commands::{edits, rescue};
 use clap::parser::ValueSource;
 use clap::{
-    Arg, ArgMatches, Command as Definition, CommandFactory, FromArgMatches, Parser, Subcommand,
+    Arg, ArgMatches, Args as _, Command as Definition, CommandFactory, FromArgMatches, Parser,
+    Subcommand,
 };
 
 use crate::commands::arguments::ClusterName;
@@ -232,6 +235,12 @@ pub fn parse() -> Cli {
     }
     client_arguments::set_typed(typed(innermost));
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit(&error))
+}
+
+/// The settings of the terminal UI, if `arguments` has nothing else.
+pub fn only_settings(arguments: &[OsString]) -> Option<settings::Flags> {
+    let definition = settings::Flags::augment_args(Definition::default().no_binary_name(true));
+    settings::Flags::from_arg_matches(&definition.try_get_matches_from(arguments).ok()?).ok()
 }
 
 /// For a monitoring plugin, 2 would say that the cluster is down.

@@ -74,12 +74,17 @@ pub fn main() -> ExitCode {
             block_on(supervise::run(cluster))
         }
         // In a script, the command line asks for a command.
-        None if arguments.is_empty() && tui_bridge::has_terminal() => block_on(home::run()),
-        None => {
-            let cli = cli::parse();
-            settings::set_flags(cli.settings);
-            block_on(dispatch(cli.command))
-        }
+        None => match cli::only_settings(&arguments).filter(|_| tui_bridge::has_terminal()) {
+            Some(flags) => {
+                settings::set_flags(flags);
+                block_on(home::run())
+            }
+            None => {
+                let cli = cli::parse();
+                settings::set_flags(cli.settings);
+                block_on(dispatch(cli.command))
+            }
+        },
     };
     open::delete_copies();
     match outcome {

@@ -29,6 +29,20 @@ fn an_unreachable_cluster_is_reported_and_the_ui_continues() {
 }
 
 #[test]
+fn settings_without_a_command_apply_to_the_list_of_clusters() {
+    let home = tempfile::tempdir().unwrap();
+    let path = home.path().to_str().unwrap();
+    let variables = [("HOME", path), ("ETCD_TUI_HOME", path), ("XDG_CONFIG_HOME", path)];
+    let keymap = home.path().join("keys.toml");
+    std::fs::write(&keymap, "[global]\n\"Z\" = \"quit\"\n").unwrap();
+    let arguments = ["--theme", "light", "--keymap", keymap.to_str().unwrap()];
+    let mut terminal = Terminal::run(30, 100, &variables, &arguments);
+    terminal.shows("Z quit");
+    terminal.press("Z");
+    assert_eq!(terminal.ends(), 0);
+}
+
+#[test]
 fn sigterm_restores_the_terminal() {
     let mut terminal = Terminal::start(20, 60, &[("NO_COLOR", "1")]);
     terminal.shows("127.0.0.1:9");
