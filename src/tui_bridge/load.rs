@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use bench::{BenchError, Options, Report, Target, Workload};
+use bench::{BenchError, Options, Progress, Report, Stage, Target, Workload};
 use playground::Client;
 use tokio::{
     sync::{mpsc, watch},
@@ -81,15 +81,19 @@ async fn run(
 ) -> Result<Report, BenchError> {
     let target = Target::local(client, CONNECTIONS).await?;
     // A full channel drops the line; the next one replaces it.
-    let mut show = |line: &str| drop(updates.try_send(SupervisorUpdate::Load(Some(brief(line)))));
+    let mut show =
+        |it: Progress| drop(updates.try_send(SupervisorUpdate::Load(Some(brief(it.stage)))));
     bench::run(OPTIONS, &target, &mut stopped, &mut show).await
 }
 
 /// The progress of `bench` without its clock and its latency, which the timeline shows.
-fn brief(line: &str) -> String {
-    let progress = line.split_once(": ").map_or(line, |(_, progress)| progress);
-    let is_kept = |part: &&str| !part.starts_with("p99") && !part.ends_with(" s");
-    progress.split("  ").filter(is_kept).collect::<Vec<_>>().join(", ")
+fn brief(stage: Stage) -> String {
+    match stage {
+        Stage::Sending { rate, errors, .. } => {
+            format!("{} calls/s, {} errors", text::number(rate), text::number(errors))
+        }
+        stage => stage.to_string(),
+    }
 }
 
 #[cfg(test)]
@@ -98,8 +102,9 @@ mod tests {
 
     #[test]
     fn the_progress_has_the_rate_and_the_errors() {
-        let line = "mixed: 6 of 900 s  992 calls/s  p99 1.32 s  0 errors";
-        assert_eq!(brief(line), "992 calls/s, 0 errors");
-        assert_eq!(brief("mixed: connecting, creating keys"), "connecting, creating keys");
+        let (elapsed, length) = (Duration::from_secs(6), OPTIONS.duration);
+        let sending = Stage::Sending { elapsed, length, rate: 992, p99_us: 1.32e6, errors: 0 };
+        assert_eq!(brief(sending), "992 calls/s, 0 errors");
+        assert_eq!(brief(Stage::Preparing), "connecting, creating keys");
     }
 }

@@ -19,6 +19,7 @@ use playground::{Client, Home, PlaygroundError};
 use tokio::sync::{Barrier, watch};
 
 use crate::comparison::{Comparison, Row};
+use crate::progress::Progress;
 use crate::report::Report;
 use crate::run::{BenchError, Target, run, stopped};
 use crate::upkeep;
@@ -203,7 +204,8 @@ async fn run_once(
         target = when_calm(cluster, all, options) => Target { start, ..target? },
         () = stopped(stop) => return Err(BenchError::Interrupted),
     };
-    let mut report = run(options.clone(), &target, stop, tell).await?;
+    let mut tell = |progress: Progress| tell(&progress.to_string());
+    let mut report = run(options.clone(), &target, stop, &mut tell).await?;
     // The count of a process is too high, and that of the machine includes the other engine.
     report.members_disk_bytes_per_call.take_if(|_| start.is_some());
     if report.interrupted {

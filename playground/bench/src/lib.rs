@@ -20,6 +20,7 @@ mod latency;
 mod line;
 mod measurement;
 mod pacer;
+mod progress;
 mod recorder;
 pub mod report;
 pub mod run;
@@ -32,6 +33,7 @@ pub mod workload;
 
 pub use compare::compare;
 pub use comparison::Comparison;
+pub use progress::{Progress, Stage};
 pub use report::Report;
 pub use run::{BenchError, Connection, Target, run};
 pub use workload::{Options, Sender, Upkeep, Workload};

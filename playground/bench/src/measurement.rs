@@ -11,8 +11,8 @@ use tonic::{Response, Status};
 
 use crate::keys::Keys;
 use crate::pacer::Pacer;
+use crate::progress::{Progress, Stage};
 use crate::recorder::Recorder;
-use crate::table::time;
 use crate::usage::{GeneratorTime, MembersUsage};
 use crate::workload::Options;
 
@@ -104,31 +104,27 @@ impl Measurement {
         }
     }
 
-    /// The state of the run in one line. `before` is the number of calls and the time of the line
-    /// before this one, and is replaced.
-    pub fn progress(&self, before: &mut (u64, Duration)) -> String {
-        let name = self.options.workload.as_str();
-        let (now, length) = (self.pacer.elapsed(), self.options.duration);
+    /// `before` is the number of calls and the time of the report before this one, and is replaced.
+    pub fn progress(&self, before: &mut (u64, Duration)) -> Progress {
+        Progress { workload: self.options.workload, stage: self.stage(before) }
+    }
+
+    fn stage(&self, before: &mut (u64, Duration)) -> Stage {
+        let (elapsed, length) = (self.pacer.elapsed(), self.options.duration);
         if !self.pacer.has_begun() {
-            return format!("{name}: connecting, creating keys");
+            return Stage::Preparing;
         }
-        if now > length || self.pacer.is_stopped() {
-            return format!("{name}: waiting for the last answers, deleting the keys");
+        if elapsed > length || self.pacer.is_stopped() {
+            return Stage::Ending;
         }
         let recorder = self.recorder.lock();
         let calls = recorder.calls();
-        let seconds = now.saturating_sub(before.1).as_secs_f64();
-        let rate = (calls - before.0) as f64 / seconds.max(0.001);
-        *before = (calls, now);
+        let seconds = elapsed.saturating_sub(before.1).as_secs_f64();
+        let rate = ((calls - before.0) as f64 / seconds.max(0.001)) as u64;
+        *before = (calls, elapsed);
         let slowest = recorder.operations.iter().map(|latencies| latencies.quantile_us(0.99));
-        format!(
-            "{name}: {} of {} s  {} calls/s  p99 {}  {} errors",
-            now.as_secs(),
-            length.as_secs_f32(),
-            text::number(rate as u64),
-            time(slowest.fold(0.0, f64::max)),
-            text::number(recorder.error_count()),
-        )
+        let p99_us = slowest.fold(0.0, f64::max);
+        Stage::Sending { elapsed, length, rate, p99_us, errors: recorder.error_count() }
     }
 }
 

@@ -20,11 +20,13 @@ use tokio::time::Instant;
 use crate::frames::FrameLink;
 use crate::line::Line;
 use crate::measurement::{Measurement, kind};
+use crate::progress::Progress;
 use crate::report::Report;
+use crate::schedule::Schedule;
 use crate::workload::{Options, Sender, Workload};
 use crate::{clients, failover, upkeep, watchers};
 
-/// Interval between two lines of progress.
+/// Interval between two reports of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// Transactions that create keys at the same time.
 const CREATORS: usize = 8;
@@ -126,7 +128,7 @@ pub async fn stopped(stop: &mut watch::Receiver<bool>) {
 
 /// Measures one workload.
 ///
-/// `tell` gets a line about the progress now and then. After a stop, calls that are under way are
+/// `tell` gets the progress now and then. After a stop, calls that are under way are
 /// still awaited, so that none of them writes a key after the deletion.
 ///
 /// # Errors
@@ -135,7 +137,7 @@ pub async fn run(
     options: Options,
     target: &Target<'_>,
     stop: &mut watch::Receiver<bool>,
-    tell: &mut (dyn FnMut(&str) + Send),
+    tell: &mut (dyn FnMut(Progress) + Send),
 ) -> Result<Report, BenchError> {
     let run = Measurement::new(options, &target.members);
     let mut work = whole_run(&run, target);
@@ -145,7 +147,7 @@ pub async fn run(
         tokio::select! {
             report = &mut work => return report,
             () = stopped(stop), if !run.pacer.is_stopped() => run.pacer.stop(),
-            _ = ticks.tick() => tell(&run.progress(&mut before)),
+            _ = ticks.tick() => tell(run.progress(&mut before)),
         }
     }
 }
@@ -227,8 +229,12 @@ async fn measure(
 }
 
 async fn begin(run: &Measurement, target: &Target<'_>) -> io::Result<()> {
-    if let Some(start) = target.start {
-        start.wait().await;
+    if let Some(start) = target.start
+        && start.wait().await.is_leader()
+        && let Some(rate) = run.options.rate
+    {
+        // The two runs take turns. At the same instants, their calls would wait for each other.
+        tokio::time::sleep(Schedule::new(rate).start(1) / 2).await;
     }
     run.begin()
 }
@@ -332,4 +338,24 @@ async fn delete(
         tokio::time::sleep(DELETE_PAUSE).await;
     }
     Err(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn runs_at_the_same_time_begin_half_an_interval_apart() {
+        let (start, now) = (Some(&Barrier::new(2)), Instant::now());
+        let target = Target { connections: vec![], members: vec![], supervisor: None, start };
+        let began = async || {
+            let options = Options { rate: Some(10), ..Options::of_one_client(Workload::Put) };
+            let run = Measurement::new(options, &[]);
+            begin(&run, &target).await.unwrap();
+            run.pacer.stop();
+            now.elapsed()
+        };
+        let (one, other) = tokio::join!(began(), began());
+        assert_eq!(one.abs_diff(other), Duration::from_millis(50));
+    }
 }

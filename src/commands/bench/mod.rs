@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use arguments::{Command, Compare, Run};
 use bench::compare::CompareOptions;
-use bench::{BenchError, Connection, Target, Workload};
+use bench::{BenchError, Connection, Progress, Target, Workload};
 use client::Wire;
 use playground::{Engine, PlaygroundError};
 use tokio::sync::watch;
@@ -50,7 +50,7 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
     let timeout = arguments.client.command_timeout()?.unwrap_or(TIMEOUT);
     let options = arguments.load.options(workload, arguments.serializable, timeout);
     let mut meter = output::Meter::default();
-    let mut tell = |line: &str| meter.print(line);
+    let mut tell = |progress: Progress| meter.print(&progress.to_string());
     let report = bench::run(options, &target, &mut stop(), &mut tell).await;
     drop(meter);
     let report = report.map_err(explained)?;
