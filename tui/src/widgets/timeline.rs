@@ -95,20 +95,27 @@ pub fn fitting(timeline: &Timeline, height: u16) -> usize {
 }
 
 /// The series that are drawn, in their order. Those of the whole cluster are the most important,
-/// then those in which members differ.
+/// then those of the members with the most failures, then those in which members differ.
 fn chosen(timeline: &Timeline, room: usize) -> Vec<&Series> {
-    let rank = |series: &Series| match series.name.rsplit_once(' ') {
-        Some(("serializable get", _)) => 1,
-        Some(("linearizable get", _)) => 2,
-        Some(("put", _)) => 3,
-        Some(("watch", _)) => 4,
-        _ => 0,
-    };
+    let failed = |it: &Series| it.cells.iter().filter(|cell| **cell >= Cell::Refused).count();
+    let members: Vec<_> =
+        timeline.series.iter().filter_map(|it| Some((of_member(it)?.0, failed(it)))).collect();
+    let most = members.iter().map(|(_, failed)| *failed).max().unwrap_or(0);
+    let is_hit =
+        |name| members.iter().any(|(member, failed)| *member == name && 2 * failed >= most);
+    let rank = |series| of_member(series).map(|(member, kind)| (!is_hit(member), kind));
     let mut by_rank: Vec<usize> = (0..timeline.series.len()).collect();
     by_rank.order_by_key(|at| rank(&timeline.series[*at]));
     by_rank.truncate(room);
     by_rank.order();
     by_rank.into_iter().map(|at| &timeline.series[at]).collect()
+}
+
+/// The member of a series, if it has one, and the rank of its kind of request.
+fn of_member(series: &Series) -> Option<(&str, usize)> {
+    let (kind, member) = series.name.rsplit_once(' ')?;
+    let kinds = ["serializable get", "linearizable get", "put", "watch"];
+    Some((member, kinds.iter().position(|it| *it == kind)?))
 }
 
 /// Draws as much as fits. The series come first, then faults and leader, then the axis.
@@ -242,4 +249,28 @@ fn axis(canvas: &mut Canvas<'_>, y: u16, timeline: &Timeline, scale: &Scale, sho
     canvas.put(scale.x, y, columns, &left, Tone::Dim);
     let x = scale.x + columns - right.width() as u16;
     canvas.put(x, y, columns, &right, Tone::Dim);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rows_of_a_member_that_fails_are_not_left_out() {
+        let shown = |failures: [usize; 2]| {
+            let mut timeline = Timeline::default();
+            timeline.series.push(Series { name: "put".into(), cells: Vec::new() });
+            for kind in ["put", "serializable get"] {
+                for (member, failed) in ["n1", "n2"].into_iter().zip(failures) {
+                    let cells = vec![Cell::Refused; failed];
+                    timeline.series.push(Series { name: format!("{kind} {member}"), cells });
+                }
+            }
+            chosen(&timeline, 3).iter().map(|it| it.name.clone()).collect::<Vec<_>>()
+        };
+        assert_eq!(shown([1, 9]), ["put", "put n2", "serializable get n2"]);
+        for alike in [[0, 0], [8, 9]] {
+            assert_eq!(shown(alike), ["put", "serializable get n1", "serializable get n2"]);
+        }
+    }
 }
