@@ -54,6 +54,11 @@ pub fn print_lines(lines: &[String]) -> io::Result<()> {
     print(&lines.iter().map(|line| format!("{line}\n")).collect::<String>())
 }
 
+/// The columns of a terminal. Other outputs have no limit.
+pub fn width(output: &impl IsTerminal) -> usize {
+    output.is_terminal().then(tui::terminal_columns).flatten().unwrap_or(usize::MAX)
+}
+
 /// A line on standard error that is replaced while work goes on, and removed at its end. Nothing is
 /// printed if standard error is no terminal.
 #[derive(Debug, Default)]
@@ -65,7 +70,8 @@ impl Meter {
     pub fn print(&mut self, line: &str) {
         if io::stderr().is_terminal() {
             tui::release_terminal();
-            eprint!("\r\x1b[K{}", visible(line));
+            // Only the last row of a line that wraps could be replaced.
+            eprint!("\r\x1b[K{}", text::fit(&visible(line), width(&io::stderr()) - 1));
             self.is_shown = true;
         }
     }

@@ -16,6 +16,7 @@ use support::client::Client;
 use support::cluster::Cluster;
 use support::harness::main;
 use support::machine::{Machine, is_alive};
+use support::terminal::Terminal;
 use support::tools::{self, Engine};
 use support::{eventually, http};
 
@@ -90,6 +91,43 @@ fn an_interrupted_run_is_reported_and_leaves_no_keys() {
     assert_eq!((output.status.code(), &report["interrupted"]), (Some(130), &Value::Bool(true)));
     assert!(report["calls"].as_u64().unwrap() > 0 && errors(&report) == 0, "{report}");
     assert_eq!(store(&client).1, 0);
+}
+
+#[test]
+fn a_run_says_that_a_member_is_missing_the_database_full_or_the_quorum_lost() {
+    let machine = Machine::new();
+    machine.ok(&["up", "small", "--detach", "--nodes", "3", "--quota-backend-bytes", "1500kB"]);
+    machine.ok(&["kill", "n3", "--cluster", "small"]);
+    machine.await_health("small", "at-risk");
+    let line = "bench put --cluster small --duration 1s --value-size 1000000 --clients 2";
+    let line: Vec<&str> = line.split(' ').collect();
+    let output = machine.command(&line).output().unwrap();
+    let [report, advice] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    assert!(report.contains("not measured: n3."), "{report}{advice}");
+    for advice in [advice, machine.fails(1, &line)] {
+        assert!(advice.contains("until you run `etcd-tui free-space small`"), "{advice}");
+    }
+    machine.ok(&["kill", "n2", "--cluster", "small"]);
+    let refusal = machine.fails(1, &line);
+    assert!(refusal.contains("cluster small has no quorum"), "{refusal}");
+}
+
+#[test]
+fn progress_and_table_fit_the_terminal() {
+    let Some(etcd) = any_etcd() else { return };
+    let home = tempfile::tempdir().unwrap();
+    let line = "bench compare lease --nodes 1 --pairs 1 --duration 1s --etcd-bin";
+    let line: Vec<&str> = line.split(' ').chain([&*etcd]).collect();
+    let variables = [("ETCD_TUI_HOME", home.path().to_str().unwrap())];
+    let mut terminal = Terminal::run(40, 50, &variables, &line);
+    terminal.wait("table without the progress", |screen| {
+        let rows: Vec<String> = screen.rows(0, 50).collect();
+        let is_whole = |word| rows.iter().any(|row| row.starts_with(' ') && row.contains(word));
+        rows[0].starts_with("etcd-tui / etcd")
+            && is_whole("calls/s")
+            && is_whole("disk B")
+            && rows.iter().filter(|row| row.starts_with("lease, 100 clients  ")).count() > 1
+    });
 }
 
 fn any_etcd() -> Option<String> {

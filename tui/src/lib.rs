@@ -42,6 +42,7 @@ pub use messages::supervisor::{
     SupervisorCommand, SupervisorLink, SupervisorPort, SupervisorUpdate, link,
 };
 pub use screens::learn::course;
+pub use terminal::columns as terminal_columns;
 pub use terminal::password::ask_password;
 pub use terminal::release as release_terminal;
 pub use widgets::theme::ContextColor;

@@ -251,9 +251,14 @@ pub fn count(number: usize, what: &str) -> String {
     format!("{number} {what}{}", if number == 1 { "" } else { "s" })
 }
 
+/// `1 error`, `1,432 errors`.
+pub fn counted(count: u64, what: &str) -> String {
+    format!("{} {what}{}", number(count), if count == 1 { "" } else { "s" })
+}
+
 /// `1 key`, `1,432 keys`.
 pub fn keys(count: u64) -> String {
-    format!("{} key{}", number(count), if count == 1 { "" } else { "s" })
+    counted(count, "key")
 }
 
 /// 26_345_472 → `25.1 MiB`.

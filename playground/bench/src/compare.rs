@@ -73,24 +73,25 @@ pub async fn compare(
     for (done, run) in options.runs.iter().enumerate() {
         let place = format!("{}/{}", done + 1, options.runs.len());
         let mut tell = |line: &str| tell(&format!("{place} {line}"));
-        // The light generator does not connect again, and does not wait for a free stream.
-        let is_crowded = run.clients.div_ceil(run.connections) > STREAMS_MAX;
-        let sender = if run.workload == Workload::Failover || is_crowded {
-            Sender::Library
-        } else {
-            options.sender
-        };
+        let sender = sender(run, options.sender);
         let pairs = measure(options, &Options { sender, ..run.clone() }, stop, &mut tell).await?;
         rows.extend(Row::new(title(run, &options.runs), pairs));
     }
+    let is_used = options.runs.iter().any(|run| sender(run, options.sender) == options.sender);
     Ok(Comparison {
         engines: ["etcd-tui".to_owned(), format!("etcd {}", binary.version)],
         members: options.nodes,
         processors: std::thread::available_parallelism().map_or(1, usize::from),
-        generator: options.sender,
+        generator: if is_used { options.sender } else { Sender::Library },
         together: options.together,
         rows,
     })
+}
+
+/// The light generator does not connect again, and does not wait for a free stream.
+fn sender(run: &Options, wanted: Sender) -> Sender {
+    let is_crowded = run.clients.div_ceil(run.connections) > STREAMS_MAX;
+    if run.workload == Workload::Failover || is_crowded { Sender::Library } else { wanted }
 }
 
 /// The title of a run, with the sizes in which it differs from others. What most have is left out.
@@ -130,7 +131,7 @@ async fn measure(
         engine,
         ..UpRequest::default()
     });
-    tell(&format!("starting {} members of each engine", options.nodes));
+    tell(&format!("starting {} of each engine", text::count(options.nodes, "member")));
     // A stop is noticed afterwards: a supervisor that is about to start could not be ended.
     let measured = async {
         let mut clients = Vec::new();

@@ -7,7 +7,7 @@ use text::order::Order as _;
 
 use crate::recorder::Second;
 use crate::report::{Limit, Report, blocks};
-use crate::table::{columns, short};
+use crate::table::{columns_within, sentence, short};
 use crate::workload::Sender;
 
 /// From runs of so many seconds on, their single seconds are compared too.
@@ -42,24 +42,24 @@ pub struct Row {
 }
 
 impl Comparison {
-    /// The table for people.
-    pub fn text(&self) -> String {
+    /// The table for people, in parts if it is wider than `width`.
+    pub fn text(&self, width: usize) -> String {
         let [first, second] = &self.engines;
-        let (members, processors) = (self.members, self.processors);
+        let (members, processors) =
+            (text::count(self.members, "member"), text::count(self.processors, "processor"));
         let pairs = self.rows.first().map_or(0, |row| row.pairs.len());
         let generator = if self.generator == Sender::Light { "light generator" } else { "library" };
         let runs =
             if pairs == 1 { "one pair".to_owned() } else { format!("medians of {pairs} pairs") };
         let when = if self.together { ", both engines at the same time" } else { "" };
         let mut text = format!(
-            "{first} / {second}: {members} members each, on {processors} processors with the {generator}; {runs}{when}\n\n"
+            "{first} / {second}: {members} each, on {processors} with the {generator}; {runs}{when}\n\n"
         );
         let head =
             ["", "calls/s", "ratio", "spread", "p99 ms", "CPU µs", "CPU ratio", "MiB", "disk B"];
         let rows = self.rows.iter().map(Row::cells);
-        text += &columns(
-            &[head.map(str::to_owned).to_vec()].into_iter().chain(rows).collect::<Vec<_>>(),
-        );
+        let rows: Vec<_> = [head.map(str::to_owned).to_vec()].into_iter().chain(rows).collect();
+        text += &columns_within(&rows, width);
         text += &format!(
             "\nratio: above 1, {first} is better. spread: the lowest and highest ratio of a pair.\n\
              CPU, disk: used and written by all members, per call. MiB: resident memory of the largest member.\n"
@@ -202,7 +202,8 @@ impl Row {
                 .flatten(),
         );
         for (at, engine) in engines.iter().enumerate() {
-            let mut add = |what: String| remarks.push(format!("{}, {engine}: {what}.", self.title));
+            let mut add =
+                |what: String| remarks.push(sentence(format!("{}, {engine}: {what}", self.title)));
             let reports = || self.pairs.iter().map(|pair| &pair[at]);
             let mut all = self.reports[at].clone();
             all.failover_gaps_us = reports().flat_map(|it| it.failover_gaps_us.clone()).collect();
@@ -210,11 +211,11 @@ impl Row {
             all.gaps().into_iter().for_each(&mut add);
             let errors: u64 = reports().flat_map(|it| it.errors.values()).sum();
             if let Some(kind) = reports().flat_map(|it| it.errors.keys()).next() {
-                add(format!("{} errors, among them: {kind}", text::number(errors)));
+                add(format!("{}, among them: {kind}", text::counted(errors, "error")));
             }
             let unsent: u64 = reports().map(|it| it.unsent).sum();
             if unsent > 0 {
-                add(format!("{} planned calls were not sent", text::number(unsent)));
+                add(all.not_sent(unsent));
             }
             if self.reports[at].generator.limit == Some(Limit::Generator) {
                 add("the generator was the limit".to_owned());

@@ -66,7 +66,7 @@ async fn write_gap(
         sleep(POLL).await;
         let recorder = run.recorder.lock();
         if is_replaced && recorder.calls() > calls {
-            return Ok(Some(recorder.gap(recorder.last)));
+            return Ok(Some(recorder.gap(recorder.last.min(run.pacer.sending_time()))));
         }
     }
     Ok(None)

@@ -1,6 +1,6 @@
 //! The state that all clients of a run share.
 
-use client::Failure;
+use client::{Failure, FailureKind};
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -93,12 +93,15 @@ impl Measurement {
 
     /// Records a call that was answered now.
     pub fn answered(&self, operation: usize, start: Duration) {
-        self.recorder.lock().answered(operation, start, self.pacer.elapsed());
+        let (mut recorder, now) = (self.recorder.lock(), self.pacer.elapsed());
+        recorder.answered(operation, start, now);
+        recorder.end_gap(now.min(self.pacer.sending_time()));
     }
 
     /// Records a failed call, and pauses its client if necessary.
     pub async fn failed(&self, failure: &Failure) {
         self.recorder.lock().failed(&kind(failure), 1, self.pacer.elapsed());
+        self.recorder.lock().is_full |= failure.kind == FailureKind::NoSpace;
         if !self.pacer.has_rate() {
             tokio::time::sleep(ERROR_PAUSE).await;
         }

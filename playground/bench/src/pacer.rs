@@ -132,7 +132,13 @@ impl Pacer {
 
     /// Planned calls that no client could take before the end. Only true after it.
     pub fn unsent(&self) -> u64 {
-        self.due.available_permits() as u64
+        match self.schedule.filter(|_| self.is_stopped()) {
+            // A stop leaves no time to take the newest ones.
+            Some(schedule) => schedule
+                .count_before(self.sending_time().saturating_sub(LATE_MAX))
+                .saturating_sub(self.taken.load(Relaxed)),
+            None => self.due.available_permits() as u64,
+        }
     }
 }
 
@@ -159,6 +165,18 @@ mod tests {
         pacer.began.set(Instant::now() - Duration::from_secs(1)).unwrap();
         pacer.release(Schedule::new(2000));
         assert_eq!(pacer.unsent(), 100);
+    }
+
+    #[test]
+    fn the_calls_just_before_a_stop_do_not_count_as_unsent() {
+        for (taken, unsent) in [(998, 0), (500, 400)] {
+            let (pacer, now) = (Pacer::new(Duration::from_secs(10), Some(1000)), Instant::now());
+            pacer.began.set(now).unwrap();
+            pacer.stopped.set(now + Duration::from_secs(1)).unwrap();
+            pacer.taken.store(taken, Relaxed);
+            pacer.due.add_permits(1000 - taken as usize);
+            assert_eq!(pacer.unsent(), unsent);
+        }
     }
 
     #[tokio::test]

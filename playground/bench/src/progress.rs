@@ -40,12 +40,12 @@ impl fmt::Display for Stage {
             Self::Preparing => out.write_str("connecting, creating keys"),
             Self::Sending { elapsed, length, rate, p99_us, errors } => write!(
                 out,
-                "{} of {} s  {} calls/s  p99 {}  {} errors",
+                "{} of {} s  {} calls/s  p99 {}  {}",
                 elapsed.as_secs(),
                 length.as_secs_f32(),
                 text::number(rate),
                 time(p99_us),
-                text::number(errors),
+                text::counted(errors, "error"),
             ),
             Self::Ending => out.write_str("waiting for the last answers, deleting the keys"),
         }

@@ -24,10 +24,14 @@ pub struct Recorder {
     /// In the order of the workload's operations.
     pub operations: Vec<Latencies>,
     pub errors: BTreeMap<String, u64>,
+    /// Whether a call failed because the database is full.
+    pub is_full: bool,
     /// When the last call ended.
     pub last: Duration,
-    /// When the last call was answered, and the longest time between two answers.
-    last_answer: Duration,
+    /// When the last call was answered.
+    pub last_answer: Duration,
+    /// When the current time without an answer began, and the longest one before it.
+    gap_began: Duration,
     longest_gap: Duration,
     /// The longest time without an answer after each kill of the leader.
     pub failovers: Vec<Duration>,
@@ -46,9 +50,7 @@ impl Recorder {
 
     /// A call of this operation that started, or should have started, at `start`.
     pub fn answered(&mut self, operation: usize, start: Duration, now: Duration) {
-        self.last = now;
-        self.longest_gap = self.gap(now);
-        self.last_answer = now;
+        (self.last, self.last_answer) = (now, now);
         while (self.seconds.len() as u64) < now.as_secs() {
             self.seconds.push(self.last_second());
             self.second.clear();
@@ -79,9 +81,14 @@ impl Recorder {
         *self.errors.entry(kind.to_owned()).or_default() += calls;
     }
 
+    /// An answer has come. `at` is at most the end of sending: after that, none is to be expected.
+    pub fn end_gap(&mut self, at: Duration) {
+        (self.longest_gap, self.gap_began) = (self.gap(at), at);
+    }
+
     /// The longest time without an answer since [`Recorder::reset_gap`], also if it still lasts.
     pub fn gap(&self, now: Duration) -> Duration {
-        self.longest_gap.max(now.saturating_sub(self.last_answer))
+        self.longest_gap.max(now.saturating_sub(self.gap_began))
     }
 
     pub fn reset_gap(&mut self) {
@@ -136,12 +143,12 @@ mod tests {
     fn only_an_answer_ends_a_gap() {
         let at = Duration::from_millis;
         let mut recorder = Recorder::new(1);
-        recorder.answered(0, at(0), at(900));
+        recorder.end_gap(at(900));
         recorder.reset_gap();
         recorder.failed("no leader", 1, at(950));
         assert_eq!(recorder.gap(at(1000)), at(100));
-        recorder.answered(0, at(1190), at(1200));
-        recorder.answered(0, at(1200), at(1201));
+        recorder.end_gap(at(1200));
+        recorder.end_gap(at(1201));
         assert_eq!(recorder.gap(at(1210)), at(300));
     }
 }

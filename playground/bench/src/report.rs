@@ -9,7 +9,7 @@ use text::order::Order as _;
 use crate::latency::{Bar, Latencies};
 use crate::measurement::Usage;
 use crate::recorder::{Recorder, Second};
-use crate::table::{columns, short, time};
+use crate::table::{columns, sentence, short, time};
 use crate::workload::{Options, Upkeep, Workload};
 
 /// From this share of the time on, the generator had always something to do.
@@ -55,6 +55,11 @@ pub struct Report {
     pub each_second: Vec<Second>,
     /// The prefix of keys that could not be deleted, and the reason.
     pub keys_left: Option<(String, String)>,
+    /// The nodes of a local cluster that did not run at the start.
+    pub members_left_out: Vec<String>,
+    /// Whether a call failed because the database is full.
+    #[serde(skip)]
+    pub is_full: bool,
     #[serde(skip)]
     title: String,
     #[serde(skip)]
@@ -172,19 +177,20 @@ fn per_call_us(time: Duration, calls: u64) -> f64 {
 }
 
 impl Report {
-    /// The report of a run that lasted this long and needed this CPU time.
+    /// The report of a run that sent calls for this long and needed this CPU time.
     pub fn new(
         options: &Options,
         connections: usize,
         recorder: &Recorder,
-        length: Duration,
+        sending: Duration,
         used: Usage,
     ) -> Self {
-        let (seconds, calls) = (length.as_secs_f64(), recorder.calls());
+        // Late answers lengthen the run. The wait for calls that fail does not.
+        let (seconds, calls) = (sending.max(recorder.last_answer).as_secs_f64(), recorder.calls());
         let names = options.workload.operations().iter().zip(&recorder.operations);
         let written = used.members.and_then(|it| it.written);
         let us = |gap: &Duration| gap.as_secs_f64() * 1e6;
-        let longest = recorder.failovers.iter().copied().fold(recorder.gap(length), Duration::max);
+        let longest = recorder.failovers.iter().copied().fold(recorder.gap(sending), Duration::max);
         Self {
             workload: options.workload.as_str(),
             clients: options.clients,
@@ -202,13 +208,15 @@ impl Report {
             unsent: 0,
             longest_gap_us: (options.workload == Workload::Failover).then(|| us(&longest)),
             failover_gaps_us: recorder.failovers.iter().map(us).collect(),
-            generator: Generator::new(used, seconds, calls),
+            generator: Generator::new(used, sending.max(recorder.last).as_secs_f64(), calls),
             members_cpu_us_per_call: used.members.map(|it| per_call_us(it.cpu, calls)),
             members_disk_bytes_per_call: written.map(|bytes| bytes as f64 / calls.max(1) as f64),
             member_memory_bytes: used.members.and_then(|it| it.memory),
             compactions: recorder.compactions,
-            each_second: recorder.seconds(length.min(options.duration)),
+            each_second: recorder.seconds(sending),
             keys_left: None,
+            members_left_out: Vec::new(),
+            is_full: recorder.is_full,
             title: options.title(),
             upkeep: options.upkeep,
         }
@@ -221,28 +229,41 @@ impl Report {
 
     /// The report for people.
     pub fn text(&self) -> String {
-        let connections = match self.connections {
-            1 => "1 connection".to_owned(),
-            count => format!("{count} connections"),
-        };
-        let rate = self.rate.map(|rate| format!(", {} calls/s planned", text::number(rate.into())));
-        let (title, rate) = (&self.title, rate.unwrap_or_default());
-        let mut text = format!("{title} on {connections}{rate}, {} s\n\n", short(self.seconds));
+        let (title, connections) = (&self.title, text::count(self.connections, "connection"));
+        let planned = self.planned();
+        let rate =
+            self.rate.map(|it| format!(", {} {planned}s/s planned", text::number(it.into())));
+        let (rate, seconds) = (rate.unwrap_or_default(), short(self.seconds));
+        let end = if self.interrupted { "interrupted after " } else { "" };
+        let (figures, remarks) = (self.figures(), self.remarks().join("\n"));
+        format!("{title} on {connections}{rate}, {end}{seconds} s\n\n{figures}\n{remarks}\n")
+    }
+
+    /// What the rate counts.
+    fn planned(&self) -> &'static str {
+        if self.workload == Workload::Watch.as_str() { "put" } else { "call" }
+    }
+
+    fn figures(&self) -> String {
+        if self.calls == 0 {
+            return "No call was answered.\n".to_owned();
+        }
         let head = ["", "calls", "calls/s", "p50", "p90", "p99", "p99.9", "max"];
         let mut rows = vec![head.map(str::to_owned).to_vec()];
         rows.extend(self.operations.iter().map(|it| {
-            let latencies = [it.p50_us, it.p90_us, it.p99_us, it.p999_us, it.max_us].map(time);
+            let latencies = [it.p50_us, it.p90_us, it.p99_us, it.p999_us, it.max_us];
+            let latencies = latencies.map(|us| if it.calls > 0 { time(us) } else { "-".into() });
             let rate = short(it.calls as f64 / self.seconds.max(0.001));
             [it.name.to_owned(), text::number(it.calls), rate]
                 .into_iter()
                 .chain(latencies)
                 .collect()
         }));
-        text += &columns(&rows);
+        let mut text = columns(&rows);
         for operation in self.operations.iter().filter(|operation| operation.calls > 0) {
             text += &format!("\nLatency of {}\n{}", operation.name, operation.picture());
         }
-        text + "\n" + &self.remarks().join("\n") + "\n"
+        text
     }
 
     /// How long writes stopped, in words; only for the workload `failover`.
@@ -250,17 +271,29 @@ impl Report {
         let longest = format!("longest gap {}", time(self.longest_gap_us?));
         let mut gaps = self.failover_gaps_us.clone();
         gaps.order_by(f64::total_cmp);
-        Some(match gaps[..] {
+        let text = match gaps[..] {
             [] => format!("{longest}; no kill of a leader was measured"),
             [gap] => format!("{longest}; after the kill of the leader {}", time(gap)),
             [least, .., most] => {
-                let [least, median, most] = [least, gaps[gaps.len() / 2], most].map(time);
                 let kills = gaps.len();
+                let median = gaps[(kills - 1) / 2].midpoint(gaps[kills / 2]);
+                let [least, median, most] = [least, median, most].map(time);
                 format!(
                     "{longest}; after {kills} kills of the leader {least} to {most}, median {median}"
                 )
             }
-        })
+        };
+        // A gap includes the wait for the next put.
+        let least = gaps.first().copied().or(self.longest_gap_us)?;
+        let apart = self.rate.map(|rate| 1e6 / f64::from(rate)).filter(|us| *us > least / 10.0);
+        let apart = apart.map(|us| format!("; at this rate puts are {} apart", time(us)));
+        Some(text + &apart.unwrap_or_default())
+    }
+
+    /// Says that so many planned calls were not sent.
+    pub(crate) fn not_sent(&self, count: u64) -> String {
+        let planned = text::counted(count, &format!("planned {}", self.planned()));
+        format!("{planned} {} not sent", if count == 1 { "was" } else { "were" })
     }
 
     /// Errors, CPU times, and what limits the meaning of the figures.
@@ -272,16 +305,24 @@ impl Report {
                     .errors
                     .iter()
                     .map(|(kind, count)| format!("{} × {kind}", text::number(*count)));
-                format!("{} errors: {}.", text::number(count), kinds.collect::<Vec<_>>().join(", "))
+                sentence(format!(
+                    "{}: {}",
+                    text::counted(count, "error"),
+                    kinds.collect::<Vec<_>>().join(", ")
+                ))
             }
         }];
         remarks.extend(self.gaps().map(|gaps| format!("Writes: {gaps}.")));
         if self.unsent > 0 {
             remarks.push(format!(
-                "{} planned calls were not sent: the answers came too slowly for this rate. With more \
-                 time the latencies would be longer.",
-                text::number(self.unsent)
+                "{}: the answers came too slowly for this rate. With more time the latencies would \
+                 be longer.",
+                self.not_sent(self.unsent)
             ));
+        }
+        if !self.members_left_out.is_empty() {
+            let names = self.members_left_out.join(", ");
+            remarks.push(format!("Not running, and not measured: {names}."));
         }
         if self.calls > 0 {
             let members =
@@ -376,9 +417,35 @@ CPU time per call: all members 2.50 ms, generator 1.00 ms.
     fn a_run_without_calls_has_a_report() {
         let nothing = Recorder::new(2);
         let report = Report::new(&options(), 1, &nothing, Duration::ZERO, Usage::default());
-        assert!(report.text().contains("No errors"));
+        let text = Report { interrupted: true, ..report.clone() }.text();
+        assert!(text.ends_with("after 0.00 s\n\nNo call was answered.\n\nNo errors.\n"), "{text}");
         let json = serde_json::to_string(&report).unwrap();
         assert!(json.contains(r#""calls_per_second":0.0"#), "{json}");
+    }
+
+    #[test]
+    fn the_wait_for_calls_that_fail_is_no_gap_and_lowers_no_rate() {
+        let (at, mut recorder) = (Duration::from_millis, Recorder::new(1));
+        for now in (10..=1000).step_by(10).map(at) {
+            recorder.answered(0, now, now);
+            recorder.end_gap(now);
+        }
+        recorder.failed("is it running?", 1, at(6000));
+        let options = Options { rate: Some(100), ..Options::of_one_client(Workload::Failover) };
+        let mut report = Report::new(&options, 1, &recorder, at(1000), Usage::default());
+        assert_eq!((report.calls_per_second, report.longest_gap_us), (100.0, Some(10_000.0)));
+        assert!(report.text().contains("\n1 error: 1 × is it running?\n"), "{}", report.text());
+        report.failover_gaps_us = vec![40_000.0, 20_000.0];
+        let gaps = report.gaps().unwrap();
+        assert!(gaps.ends_with("median 30.0 ms; at this rate puts are 10.0 ms apart"), "{gaps}");
+    }
+
+    #[test]
+    fn the_rate_of_a_watch_counts_puts() {
+        let options = Options { rate: Some(5), ..Options::of_one_client(Workload::Watch) };
+        let report = Report::new(&options, 1, &Recorder::new(1), Duration::ZERO, Usage::default());
+        let text = Report { unsent: 1, ..report }.text();
+        assert!(text.contains("5 puts/s planned") && text.contains("1 planned put was not"));
     }
 
     #[test]

@@ -49,11 +49,13 @@ pub struct Connection {
 }
 
 /// The cluster that is measured.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Target<'a> {
     pub connections: Vec<Connection>,
     /// Pids of its members, if they run on this machine.
     pub members: Vec<u32>,
+    /// The nodes of a local cluster that get no connection, because they do not run.
+    pub left_out: Vec<String>,
     /// Kills the leaders in the workload `failover`. Without it, that is left to the user.
     pub supervisor: Option<&'a Client>,
     /// Runs that are made at the same time start their clocks here.
@@ -87,9 +89,11 @@ impl<'a> Target<'a> {
             })?;
             Ok(Connection { endpoint, wire: Wire::new(channel, session.clone()) })
         });
+        let others = view.nodes.iter().filter(|node| node.state != NodeState::Running);
         Ok(Self {
             connections: connections.collect::<Result<_, PlaygroundError>>()?,
             members: running().filter_map(|node| node.pid).collect(),
+            left_out: others.map(|node| node.name.clone()).collect(),
             supervisor: Some(supervisor),
             start: None,
         })
@@ -164,13 +168,22 @@ fn whole_run<'a>(
             failover::check(supervisor).await?;
         }
         // Nothing is written before every member has answered.
-        reach(run, connections).await?;
+        if let Err(error) = reach(run, connections).await {
+            return Err(without_quorum(target).await.unwrap_or(error));
+        }
         let measured = measure(run, target, killer).await;
         let deleted = delete_keys(run, connections).await;
         let mut report = measured?;
         report.keys_left = deleted.err().map(|failure| (run.keys.prefix.clone(), kind(&failure)));
         Ok(report)
     })
+}
+
+/// The error for a local cluster that has no quorum, whose members then do not answer.
+async fn without_quorum(target: &Target<'_>) -> Option<BenchError> {
+    let name = target.supervisor?.view().await.ok().filter(|view| !view.has_quorum())?.cluster;
+    let why = format!("cluster {name} has no quorum: {} shows why", advice::ps(&name));
+    Some(PlaygroundError::Refused(why).into())
 }
 
 /// Sends one linearizable read over each connection. It opens the connection, logs in, and makes the
@@ -220,9 +233,9 @@ async fn measure(
         used
     };
     let recorder = run.recorder.lock();
-    // The last answers come after the last calls were sent.
-    let length = run.pacer.sending_time().max(recorder.last);
-    let mut report = Report::new(&run.options, connections.len(), &recorder, length, used);
+    let sending = run.pacer.sending_time();
+    let mut report = Report::new(&run.options, connections.len(), &recorder, sending, used);
+    report.members_left_out.clone_from(&target.left_out);
     report.unsent = run.pacer.unsent();
     report.interrupted = run.pacer.is_stopped();
     Ok(report)
@@ -347,7 +360,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn runs_at_the_same_time_begin_half_an_interval_apart() {
         let (start, now) = (Some(&Barrier::new(2)), Instant::now());
-        let target = Target { connections: vec![], members: vec![], supervisor: None, start };
+        let target = Target { start, ..Target::default() };
         let began = async || {
             let options = Options { rate: Some(10), ..Options::of_one_client(Workload::Put) };
             let run = Measurement::new(options, &[]);

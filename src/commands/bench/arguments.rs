@@ -71,8 +71,8 @@ pub struct Load {
     /// Connections that the clients share, to all endpoints in turn
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = value_parser!(u32).range(1..=10_000))]
     pub connections: u32,
-    /// Calls per second at planned times, from which latency counts [default: each client sends its
-    /// next call after an answer]
+    /// Calls per second at planned times, from which latency counts; for watch, puts [default: each
+    /// client sends its next call after an answer]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1_000_000))]
     pub rate: Option<u32>,
     /// Number of keys
@@ -88,6 +88,7 @@ pub struct Load {
 
 #[derive(Debug, Args)]
 #[command(mut_arg("duration", |it| it.default_value("3s").help("How long each run sends calls")))]
+#[command(mut_arg("engine", |it| it.hide(true)))]
 pub struct Compare {
     /// Workloads to compare; without --vary, put also runs with one client and get also serializable
     /// [default: all]

@@ -13,7 +13,7 @@ use std::time::Duration;
 use arguments::{Command, Compare, Run};
 use bench::compare::CompareOptions;
 use bench::{BenchError, Connection, Progress, Target, Workload};
-use client::Wire;
+use client::{FailureKind, Wire};
 use playground::{Engine, PlaygroundError};
 use tokio::sync::watch;
 
@@ -53,14 +53,32 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
     let mut tell = |progress: Progress| meter.print(&progress.to_string());
     let report = bench::run(options, &target, &mut stop(), &mut tell).await;
     drop(meter);
-    let report = report.map_err(explained)?;
+    let report = report.map_err(|error| match error {
+        BenchError::Member { failure, .. } if failure.kind == FailureKind::NoSpace => {
+            anyhow::anyhow!(full(arguments, &target))
+        }
+        error => explained(error),
+    })?;
     let json = || serde_json::to_string_pretty(&report).map(|json| json + "\n");
     output::print(&if arguments.json { json()? } else { report.text() })?;
+    if report.is_full {
+        output::print_error(&format!("etcd-tui: {}", full(arguments, &target)));
+    }
     Ok(match report.interrupted {
         true => ExitCode::from(130),
         false if report.calls == 0 || report.keys_left.is_some() => ExitCode::FAILURE,
         false => ExitCode::SUCCESS,
     })
+}
+
+/// Deleting the keys does not end that state: their history stays, and so does the alarm.
+fn full(arguments: &Run, target: &Target<'_>) -> String {
+    let url = target.connections.first().map_or("", |connection| &connection.endpoint);
+    let command = match &arguments.cluster {
+        Some(name) => advice::free_space(name),
+        None => advice::free_space_remote(arguments.context.as_deref().unwrap_or(url)),
+    };
+    format!("the database is full, and the cluster refuses writes until you run {command}")
 }
 
 async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
@@ -94,7 +112,7 @@ async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
         Ok(Connection { endpoint: url.clone(), wire: Wire::new(channel, session.clone()) })
     });
     let connections = connections.collect::<anyhow::Result<_>>()?;
-    Ok(Target { connections, members: Vec::new(), supervisor: None, start: None })
+    Ok(Target { connections, ..Target::default() })
 }
 
 async fn compare(arguments: Compare) -> anyhow::Result<ExitCode> {
@@ -123,7 +141,8 @@ async fn compare(arguments: Compare) -> anyhow::Result<ExitCode> {
     drop(meter);
     let comparison = comparison.map_err(explained)?;
     let json = || serde_json::to_string_pretty(&comparison).map(|json| json + "\n");
-    output::print(&if arguments.json { json()? } else { comparison.text() })?;
+    let width = output::width(&std::io::stdout());
+    output::print(&if arguments.json { json()? } else { comparison.text(width) })?;
     if arguments.vary.is_some() && !arguments.json {
         output::print(&format!("\n{}", comparison.picture()))?;
     }

@@ -163,6 +163,11 @@ pub fn release() -> bool {
     is_handed_over
 }
 
+/// The width of the terminal, if it has one.
+pub fn columns() -> Option<usize> {
+    Some(crossterm::terminal::window_size().ok()?.columns.into()).filter(|columns| *columns > 0)
+}
+
 /// Whether ctrl-c and ctrl-z send signals, also in raw mode.
 fn set_signal_keys(enabled: bool) -> io::Result<()> {
     let mut modes = tcgetattr(stdout())?;
