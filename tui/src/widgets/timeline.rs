@@ -95,7 +95,7 @@ pub fn fitting(timeline: &Timeline, height: u16) -> usize {
 }
 
 /// The series that are drawn, in their order. Those of the whole cluster are the most important,
-/// then those of the members with the most failures, then those in which members differ.
+/// then one for each member, then the others of the members with the most failures.
 fn chosen(timeline: &Timeline, room: usize) -> Vec<&Series> {
     let failed = |it: &Series| it.cells.iter().filter(|cell| **cell >= Cell::Refused).count();
     let members: Vec<_> =
@@ -103,7 +103,7 @@ fn chosen(timeline: &Timeline, room: usize) -> Vec<&Series> {
     let most = members.iter().map(|(_, failed)| *failed).max().unwrap_or(0);
     let is_hit =
         |name| members.iter().any(|(member, failed)| *member == name && 2 * failed >= most);
-    let rank = |series| of_member(series).map(|(member, kind)| (!is_hit(member), kind));
+    let rank = |series| of_member(series).map(|(member, kind)| (kind > 0 && !is_hit(member), kind));
     let mut by_rank: Vec<usize> = (0..timeline.series.len()).collect();
     by_rank.order_by_key(|at| rank(&timeline.series[*at]));
     by_rank.truncate(room);
@@ -260,17 +260,19 @@ mod tests {
         let shown = |failures: [usize; 2]| {
             let mut timeline = Timeline::default();
             timeline.series.push(Series { name: "put".into(), cells: Vec::new() });
-            for kind in ["put", "serializable get"] {
+            for kind in ["put", "linearizable get", "serializable get"] {
                 for (member, failed) in ["n1", "n2"].into_iter().zip(failures) {
                     let cells = vec![Cell::Refused; failed];
                     timeline.series.push(Series { name: format!("{kind} {member}"), cells });
                 }
             }
-            chosen(&timeline, 3).iter().map(|it| it.name.clone()).collect::<Vec<_>>()
+            chosen(&timeline, 5).iter().map(|it| it.name.clone()).collect::<Vec<_>>().join(", ")
         };
-        assert_eq!(shown([1, 9]), ["put", "put n2", "serializable get n2"]);
+        let of_each = "serializable get n1, serializable get n2";
+        assert_eq!(shown([1, 9]), format!("put, put n2, linearizable get n2, {of_each}"));
         for alike in [[0, 0], [8, 9]] {
-            assert_eq!(shown(alike), ["put", "serializable get n1", "serializable get n2"]);
+            let expected = format!("put, linearizable get n1, linearizable get n2, {of_each}");
+            assert_eq!(shown(alike), expected);
         }
     }
 }
