@@ -120,6 +120,11 @@ fn progress_and_table_fit_the_terminal() {
     let line: Vec<&str> = line.split(' ').chain([&*etcd]).collect();
     let variables = [("ETCD_TUI_HOME", home.path().to_str().unwrap())];
     let mut terminal = Terminal::run(40, 50, &variables, &line);
+    // In steps, each with its own time limit. The table's title has the word too.
+    terminal
+        .wait("clusters", |it| ["warming", "pair"].iter().any(|word| it.contents().contains(word)));
+    terminal.shows("pair");
+    terminal.shows("ratio");
     terminal.wait("table without the progress", |screen| {
         let rows: Vec<String> = screen.rows(0, 50).collect();
         let is_whole = |word| rows.iter().any(|row| row.starts_with(' ') && row.contains(word));

@@ -127,3 +127,12 @@ impl Terminal {
         nix::sys::signal::kill(pid, signal).expect("it is there");
     }
 }
+
+impl Drop for Terminal {
+    /// A failed test leaves no program behind.
+    fn drop(&mut self) {
+        if self.child.try_wait().is_ok_and(|status| status.is_none()) {
+            let _ = self.child.kill();
+        }
+    }
+}

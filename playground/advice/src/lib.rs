@@ -56,7 +56,6 @@ commands! {
     grow_to(count, cluster) => "`etcd-tui grow {cluster} --nodes {count}`";
     shrink_to(count, cluster) => "`etcd-tui shrink {cluster} --nodes {count}`";
     free_space(cluster) => "`etcd-tui free-space {cluster}`";
-    free_space_remote(context) => "`etcd-tui free-space {context} --write`";
     backup(cluster) => "`etcd-tui backup {cluster}`";
     /// Makes a snapshot file of a stopped member.
     export(path) => "`etcd-tui snapshot export {path}.db --data-dir {path}`";

@@ -55,14 +55,14 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
     drop(meter);
     let report = report.map_err(|error| match error {
         BenchError::Member { failure, .. } if failure.kind == FailureKind::NoSpace => {
-            anyhow::anyhow!(full(arguments, &target))
+            anyhow::anyhow!(full(arguments))
         }
         error => explained(error),
     })?;
     let json = || serde_json::to_string_pretty(&report).map(|json| json + "\n");
     output::print(&if arguments.json { json()? } else { report.text() })?;
     if report.is_full {
-        output::print_error(&format!("etcd-tui: {}", full(arguments, &target)));
+        output::print_error(&format!("etcd-tui: {}", full(arguments)));
     }
     Ok(match report.interrupted {
         true => ExitCode::from(130),
@@ -72,11 +72,11 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
 }
 
 /// Deleting the keys does not end that state: their history stays, and so does the alarm.
-fn full(arguments: &Run, target: &Target<'_>) -> String {
-    let url = target.connections.first().map_or("", |connection| &connection.endpoint);
+fn full(arguments: &Run) -> String {
     let command = match &arguments.cluster {
         Some(name) => advice::free_space(name),
-        None => advice::free_space_remote(arguments.context.as_deref().unwrap_or(url)),
+        // No line to paste: without the route and the credentials, it could reach another cluster.
+        None => "the command free-space with the same connection flags and --write".to_owned(),
     };
     format!("the database is full, and the cluster refuses writes until you run {command}")
 }
