@@ -90,7 +90,7 @@ async fn run(
 fn brief(stage: Stage) -> String {
     match stage {
         Stage::Sending { rate, errors, .. } => {
-            format!("{} calls/s, {}", text::number(rate), text::counted(errors, "error"))
+            format!("{} calls/s, {}", text::number(rate), text::count_with_commas(errors, "error"))
         }
         stage => stage.to_string(),
     }

@@ -251,14 +251,14 @@ pub fn count(number: usize, what: &str) -> String {
     format!("{number} {what}{}", if number == 1 { "" } else { "s" })
 }
 
-/// `1 error`, `1,432 errors`.
-pub fn counted(count: u64, what: &str) -> String {
+/// Like [`count`], for large numbers: `1,432 errors`.
+pub fn count_with_commas(count: u64, what: &str) -> String {
     format!("{} {what}{}", number(count), if count == 1 { "" } else { "s" })
 }
 
 /// `1 key`, `1,432 keys`.
 pub fn keys(count: u64) -> String {
-    counted(count, "key")
+    count_with_commas(count, "key")
 }
 
 /// 26_345_472 → `25.1 MiB`.

@@ -211,7 +211,7 @@ impl Row {
             all.gaps().into_iter().for_each(&mut add);
             let errors: u64 = reports().flat_map(|it| it.errors.values()).sum();
             if let Some(kind) = reports().flat_map(|it| it.errors.keys()).next() {
-                add(format!("{}, among them: {kind}", text::counted(errors, "error")));
+                add(format!("{}, among them: {kind}", text::count_with_commas(errors, "error")));
             }
             let unsent: u64 = reports().map(|it| it.unsent).sum();
             if unsent > 0 {

@@ -139,3 +139,20 @@ pub fn kind(failure: &Failure) -> String {
         text => text[..text.floor_char_boundary(LENGTH_MAX)].to_owned(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::Workload;
+
+    #[test]
+    fn an_answer_after_the_end_does_not_lengthen_a_gap() {
+        let run = Measurement::new(Options::of_one_client(Workload::Failover), &[]);
+        run.begin().unwrap();
+        run.pacer.stop();
+        let end = run.pacer.sending_time();
+        while run.pacer.elapsed() <= end {}
+        run.answered(0, Duration::ZERO);
+        assert_eq!(run.recorder.lock().gap(end), end);
+    }
+}

@@ -45,7 +45,7 @@ impl fmt::Display for Stage {
                 length.as_secs_f32(),
                 text::number(rate),
                 time(p99_us),
-                text::counted(errors, "error"),
+                text::count_with_commas(errors, "error"),
             ),
             Self::Ending => out.write_str("waiting for the last answers, deleting the keys"),
         }

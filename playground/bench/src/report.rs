@@ -292,7 +292,7 @@ impl Report {
 
     /// Says that so many planned calls were not sent.
     pub(crate) fn not_sent(&self, count: u64) -> String {
-        let planned = text::counted(count, &format!("planned {}", self.planned()));
+        let planned = text::count_with_commas(count, &format!("planned {}", self.planned()));
         format!("{planned} {} not sent", if count == 1 { "was" } else { "were" })
     }
 
@@ -307,7 +307,7 @@ impl Report {
                     .map(|(kind, count)| format!("{} × {kind}", text::number(*count)));
                 sentence(format!(
                     "{}: {}",
-                    text::counted(count, "error"),
+                    text::count_with_commas(count, "error"),
                     kinds.collect::<Vec<_>>().join(", ")
                 ))
             }

@@ -55,14 +55,14 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
     drop(meter);
     let report = report.map_err(|error| match error {
         BenchError::Member { failure, .. } if failure.kind == FailureKind::NoSpace => {
-            anyhow::anyhow!(full(arguments))
+            anyhow::anyhow!(full_database_advice(arguments))
         }
         error => explained(error),
     })?;
     let json = || serde_json::to_string_pretty(&report).map(|json| json + "\n");
     output::print(&if arguments.json { json()? } else { report.text() })?;
     if report.is_full {
-        output::print_error(&format!("etcd-tui: {}", full(arguments)));
+        output::print_error(&format!("etcd-tui: {}", full_database_advice(arguments)));
     }
     Ok(match report.interrupted {
         true => ExitCode::from(130),
@@ -71,8 +71,8 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// Deleting the keys does not end that state: their history stays, and so does the alarm.
-fn full(arguments: &Run) -> String {
+/// Deleting the keys does not help: their history stays, and so does the alarm.
+fn full_database_advice(arguments: &Run) -> String {
     let command = match &arguments.cluster {
         Some(name) => advice::free_space(name),
         // No line to paste: without the route and the credentials, it could reach another cluster.
