@@ -181,10 +181,6 @@ fn a_corrupt_cluster(engine: Engine) {
     client.put("k", "v").unwrap();
     let corrupt = Refusal { code: Code::DataLoss, text: "etcdserver: corrupt cluster".to_string() };
     assert_eq!(alarm(&client, Activate, 7), [(7, pb::AlarmType::Corrupt)]);
-    if engine != Engine::Ours {
-        // A single etcd 3.5.1 answers before its log is written (etcd issue 14370).
-        alarms(&client);
-    }
     // The alarm survives a restart, and may name a member that does not exist.
     cluster.nodes[0].kill();
     cluster.spawn(0);

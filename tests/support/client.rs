@@ -129,6 +129,12 @@ impl Client {
         Ok((status.header.expect("a header").member_id, status.leader))
     }
 
+    /// The hash of the whole database.
+    pub fn hash(&self) -> Result<u32, Refusal> {
+        let mut client = MaintenanceClient::new(self.channel.clone());
+        Ok(self.wait(client.hash(pb::HashRequest {}))?.hash)
+    }
+
     /// The hash of the key space at a revision, and the compact revision.
     pub fn hash_kv(&self, revision: i64) -> Result<(u32, i64), Refusal> {
         let mut client = MaintenanceClient::new(self.channel.clone());

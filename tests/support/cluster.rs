@@ -41,6 +41,8 @@ pub struct Node {
     /// The value of `--initial-cluster` at its first start.
     initial_cluster: String,
     state: &'static str,
+    /// It is etcd 3.5.1 and has no other member.
+    is_lone_etcd35: bool,
     child: Option<Child>,
 }
 
@@ -70,6 +72,7 @@ impl Node {
             scheme: "http",
             initial_cluster: String::new(),
             state: "new",
+            is_lone_etcd35: false,
             child: None,
         }
     }
@@ -155,9 +158,23 @@ impl Node {
     /// Kills the process with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
+            if self.is_lone_etcd35 {
+                self.save_acknowledged_writes();
+            }
             child.kill().expect("kill -9");
             child.wait().expect("the end of a killed node");
         }
+    }
+
+    /// Two bugs of etcd 3.5.1 lose a write that it has acknowledged just before SIGKILL.
+    fn save_acknowledged_writes(&self) {
+        let client = Client::new(&self.client_url());
+        // Alone, it answers before it writes its log (etcd issue 14370). A linearizable read waits
+        // for that write, even if it is then refused for lack of a user.
+        let _ = client.get("any", false);
+        // It may store the index of an entry without the entry's keys (etcd issue 13766). A hash
+        // commits the database.
+        let _ = client.hash();
     }
 
     /// Sends SIGTERM and waits until the process has ended.
@@ -228,8 +245,9 @@ impl Cluster {
             .prefix("cluster-")
             .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
             .expect("a directory for the cluster");
-        let nodes: Vec<Node> =
+        let mut nodes: Vec<Node> =
             (1..=count).map(|number| Node::new(format!("n{number}"), root.path())).collect();
+        nodes[0].is_lone_etcd35 = engine == Engine::Etcd35 && count == 1;
         let token = format!("token-{}", nodes[0].peer_port.number);
         let flags = flags.iter().map(|flag| flag.to_string()).collect();
         let mut cluster = Cluster { engine, nodes, environment: Vec::new(), flags, token, root };
@@ -312,6 +330,7 @@ impl Cluster {
     /// A new node that is to join. It must be added to the member list before it starts.
     pub fn add_node(&mut self) -> usize {
         let number = self.nodes.len() + 1;
+        self.nodes[0].is_lone_etcd35 = false;
         self.nodes.push(Node::new(format!("n{number}"), self.root.path()));
         number - 1
     }
