@@ -132,8 +132,7 @@ fn the_check_detects_every_kind_of_loss(engine: Engine) {
     ];
     for ack in forged {
         let told: Vec<Ack> = acks.iter().cloned().chain([ack.clone()]).collect();
-        let check = std::panic::AssertUnwindSafe(|| load::assert_kept(&client, &told));
-        assert!(std::panic::catch_unwind(check).is_err(), "{ack:?} was not noticed");
+        assert!(load::loss(&client, &told).is_some(), "{ack:?} was not noticed");
     }
 }
 

@@ -159,7 +159,13 @@ pub fn stored(client: &Client) -> Result<BTreeMap<String, (String, i64)>, Refusa
 
 /// Asserts that every acknowledged write exists with its value and revision, and that no revision
 /// was returned twice.
+#[track_caller]
 pub fn assert_kept(client: &Client, acks: &[Ack]) {
+    assert_eq!(loss(client, acks), None);
+}
+
+/// What [`assert_kept`] would report.
+pub fn loss(client: &Client, acks: &[Ack]) -> Option<String> {
     let started = Instant::now();
     let stored = loop {
         match stored(client) {
@@ -172,16 +178,14 @@ pub fn assert_kept(client: &Client, acks: &[Ack]) {
         .iter()
         .filter(|ack| stored.get(&ack.key) != Some(&(ack.value.clone(), ack.revision)))
         .collect();
-    let shown = lost.len().min(5);
-    assert!(
-        lost.is_empty(),
-        "{} of {} acknowledged writes are missing or changed, first {:?}",
-        lost.len(),
-        acks.len(),
-        &lost[..shown]
-    );
+    if !lost.is_empty() {
+        let (count, all, first) = (lost.len(), acks.len(), &lost[..lost.len().min(5)]);
+        return Some(format!(
+            "{count} of {all} acknowledged writes are missing or changed, first {first:?}"
+        ));
+    }
     let mut revisions: Vec<i64> = acks.iter().map(|ack| ack.revision).collect();
     revisions.sort_unstable();
     revisions.dedup();
-    assert_eq!(revisions.len(), acks.len(), "two writes got the same revision");
+    (revisions.len() != acks.len()).then(|| "two writes got the same revision".to_owned())
 }
