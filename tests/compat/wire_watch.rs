@@ -24,6 +24,7 @@ against_every_server!(
     cancel_ends_one_watch_only,
     filters_and_previous_values,
     large_responses_are_fragmented,
+    values_of_every_size_arrive_whole,
     bad_ranges_are_cancelled,
     compaction_cancels_with_its_revision,
     progress_of_the_whole_stream,
@@ -199,6 +200,31 @@ fn filters_and_previous_values(engine: Engine) {
     assert_eq!(events(&response), [pair("k", "1"), pair("k", "2")]);
     assert!(response.events[0].prev_kv.is_none(), "nothing was there before");
     assert_eq!(response.events[1].prev_kv.as_ref().unwrap().mod_revision, 2);
+}
+
+fn values_of_every_size_arrive_whole(engine: Engine) {
+    let (_cluster, client) = single(engine);
+    let sizes = [3, 500_000, 20_000, 0, 70_000].into_iter().chain([15_000; 8]);
+    let value = |(size, letter): (usize, char)| letter.to_string().repeat(size);
+    let values: Vec<String> = sizes.zip('a'..).map(value).collect();
+    let mut stream = Stream::open(&client);
+    // The first watcher gets each put at once, and the second all of them from the history.
+    for is_live in [true, false] {
+        let (key, prev_kv, start_revision) = ("k".into(), true, 2);
+        let watch = pb::WatchCreateRequest { key, prev_kv, start_revision, ..Default::default() };
+        stream.send(create_with(watch));
+        assert!(stream.next().created);
+        for value in values.iter().filter(|_| is_live) {
+            client.put("k", value).unwrap();
+        }
+        let mut seen = Vec::new();
+        while seen.len() < values.len() {
+            seen.extend(stream.next().events);
+        }
+        let current = seen.iter().map(|event| &event.kv.as_ref().unwrap().value);
+        let previous = seen.iter().filter_map(|event| Some(&event.prev_kv.as_ref()?.value));
+        assert!(current.eq(&values) && previous.eq(&values[..values.len() - 1]), "live: {is_live}");
+    }
 }
 
 fn large_responses_are_fragmented(engine: Engine) {

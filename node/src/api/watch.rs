@@ -27,7 +27,7 @@ use crate::state::auth::Caller;
 use crate::util::turns;
 use crate::util::when_woken::when_woken;
 use crate::watch::service::WatchStream;
-use crate::watch::{Delivery, WatchSpec};
+use crate::watch::{Delivery, Pieces, WatchSpec};
 
 /// Bytes taken from the hub and encoded at a time.
 const TAKE_BYTES: usize = 32 << 10;
@@ -51,8 +51,8 @@ pub fn open(service: &Service, request: Request<Streaming<WatchRequest>>) -> Res
         }
     });
     let failure = Some(failure.boxed());
-    let service = service.clone();
-    Ok(Body::new(WatchBody { service, stream, failure, rest: Vec::new(), was_large: false }))
+    let (service, pieces, rest) = (service.clone(), Pieces::default(), Vec::new());
+    Ok(Body::new(WatchBody { service, stream, failure, pieces, rest, was_large: false }))
 }
 
 /// The responses of a watch stream. The connection polls it while the client reads.
@@ -61,31 +61,35 @@ struct WatchBody {
     stream: Arc<WatchStream>,
     /// Handles the requests, and completes with the error that ends the stream; `None` after that.
     failure: Option<BoxFuture<'static, Status>>,
+    /// The rest of the encoded responses.
+    pieces: Pieces,
     /// Deliveries that wait behind a fragment. Only one fragment is encoded at a time.
     rest: Vec<Delivery>,
-    /// Whether the last frame was large enough to be part of a backlog.
+    /// Whether the last responses were large enough to be part of a backlog.
     was_large: bool,
 }
 
 impl WatchBody {
-    fn encode(&mut self, deliveries: Vec<Delivery>) -> Result<Bytes, Status> {
+    fn encode(&mut self, deliveries: Vec<Delivery>) -> Result<(), Status> {
         let member = &self.service.member;
         let max = member.config.limits.max_request_bytes + RESPONSE_EXTRA;
         let (header, began) = (self.service.header_at(0), Instant::now());
         let size = deliveries.iter().map(|delivery| delivery.response_size(max)).sum();
         packed::check_length(size)?;
-        let (mut out, mut events, mut has_control) = (Vec::with_capacity(size), 0, false);
+        self.pieces.reserve(size);
+        self.was_large = size > TAKE_BYTES / 4;
+        let (mut events, mut has_control) = (0, false);
         let mut deliveries = deliveries.into_iter();
         while let Some(delivery) = deliveries.next() {
             events += delivery.events();
             has_control |= delivery.events() == 0;
-            if let Some(rest) = delivery.encode(header, max, &mut out) {
+            if let Some(rest) = delivery.encode(header, max, &mut self.pieces) {
                 events -= rest.events();
                 self.rest = [rest].into_iter().chain(&mut deliveries).collect();
             }
         }
         member.metrics.watch_sent(events, has_control, began.elapsed());
-        Ok(out.into())
+        Ok(())
     }
 
     /// The trailers that end the stream with `error`.
@@ -105,6 +109,10 @@ impl http_body::Body for WatchBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        // First, so that no error ends the stream within a response.
+        if let Some(piece) = self.pieces.next() {
+            return Poll::Ready(Some(Ok(Frame::data(piece))));
+        }
         let Some(failure) = &mut self.failure else { return Poll::Ready(None) };
         if let Poll::Ready(error) = failure.as_mut().poll(context) {
             return Poll::Ready(Some(self.end(&error)));
@@ -122,13 +130,10 @@ impl http_body::Body for WatchBody {
         if deliveries.is_empty() {
             return Poll::Pending;
         }
-        Poll::Ready(Some(match self.encode(deliveries) {
-            Ok(bytes) => {
-                self.was_large = bytes.len() > TAKE_BYTES / 4;
-                Ok(Frame::data(bytes))
-            }
-            Err(error) => self.end(&error),
-        }))
+        Poll::Ready(match self.encode(deliveries) {
+            Ok(()) => self.pieces.next().map(|piece| Ok(Frame::data(piece))),
+            Err(error) => Some(self.end(&error)),
+        })
     }
 }
 

@@ -11,6 +11,7 @@ use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use smallvec::SmallVec;
 
 use super::event::Event;
+use super::pieces::Pieces;
 
 /// The watch id of responses that concern no watcher, or all watchers of a stream.
 pub const NO_WATCHER: i64 = -1;
@@ -90,7 +91,7 @@ impl Delivery {
         self,
         header: ResponseHeader,
         max_response_bytes: usize,
-        out: &mut Vec<u8>,
+        out: &mut Pieces,
     ) -> Option<Self> {
         let mut response = WatchResponse {
             header: Some(ResponseHeader { revision: self.revision, ..header }),
@@ -119,7 +120,7 @@ impl Delivery {
                 return Some(Self { content: Content::Events(rest), ..self });
             }
         }
-        with_prefix(out, |out| response.encode_raw(out));
+        put_head(&response, 0, out.end());
         None
     }
 
@@ -128,8 +129,9 @@ impl Delivery {
     pub fn into_proto(self, header: ResponseHeader, max_bytes: usize) -> Vec<WatchResponse> {
         let (mut rest, mut responses) = (Some(self), Vec::new());
         while let Some(delivery) = rest {
-            let mut encoded = Vec::new();
-            rest = delivery.encode(header, max_bytes, &mut encoded);
+            let mut pieces = Pieces::default();
+            rest = delivery.encode(header, max_bytes, &mut pieces);
+            let encoded: Vec<u8> = pieces.flatten().collect();
             let response = WatchResponse::decode(&encoded[5..]).unwrap();
             let length = (response.encoded_len() as u32).to_be_bytes();
             assert_eq!(encoded, [&[0], &length[..], &response.encode_to_vec()].concat());
@@ -139,12 +141,12 @@ impl Delivery {
     }
 }
 
-/// Appends gRPC's prefix (no flags, and the length), and the message that `encode` writes.
-fn with_prefix(out: &mut Vec<u8>, encode: impl FnOnce(&mut Vec<u8>)) {
+/// Appends gRPC's prefix (no flags, and the length) and `head`, which `events_size` bytes follow.
+fn put_head(head: &WatchResponse, events_size: usize, out: &mut Vec<u8>) {
     out.extend_from_slice(&[0; 5]);
     let start = out.len();
-    encode(out);
-    let length = (out.len() - start) as u32;
+    head.encode_raw(out);
+    let length = (out.len() - start + events_size) as u32;
     out[start - 4..start].copy_from_slice(&length.to_be_bytes());
 }
 
@@ -169,7 +171,7 @@ impl Events {
         mut self,
         mut head: WatchResponse,
         max_bytes: usize,
-        out: &mut Vec<u8>,
+        out: &mut Pieces,
     ) -> Option<Self> {
         let count = match self.fragment {
             // The `fragment` field takes two bytes.
@@ -177,13 +179,10 @@ impl Events {
             false => self.events.len(),
         };
         head.fragment = count < self.events.len();
-        with_prefix(out, |out| {
-            head.encode_raw(out);
-            for event in self.events.drain(..count) {
-                event.encode(self.prev_kv, out);
-                self.size -= event.size(self.prev_kv);
-            }
-        });
+        let size = self.events[..count].iter().map(|event| event.size(self.prev_kv)).sum();
+        put_head(&head, size, out.end());
+        self.events.drain(..count).for_each(|event| event.encode(self.prev_kv, out));
+        self.size -= size;
         head.fragment.then_some(self)
     }
 

@@ -6,6 +6,7 @@
 //! # Invariant
 //! [`Event::encode`] writes the same bytes as prost does for an `mvccpb.Event`.
 
+use super::pieces::Pieces;
 use crate::state::mvcc::{Change, Fields, KeyValue, RecordKind, field_len, put_field};
 
 // The first byte of each field: its number and its wire type.
@@ -36,12 +37,11 @@ impl Event {
     }
 
     /// Appends the event as a field of a `WatchResponse`, in [`Event::size`] bytes.
-    pub fn encode(&self, with_previous: bool, out: &mut Vec<u8>) {
-        put_field(EVENTS, self.message_len(with_previous) as u64, self.type_field, out);
-        let kv = self.kv.encoded();
-        put_field(KV, kv.len() as u64, kv, out);
+    pub fn encode(&self, with_previous: bool, out: &mut Pieces) {
+        put_field(EVENTS, self.message_len(with_previous) as u64, self.type_field, out.end());
+        out.put_version(KV, &self.kv);
         if let Some(previous) = self.previous(with_previous) {
-            put_field(PREV_KV, previous.len() as u64, previous, out);
+            out.put_version(PREV_KV, previous);
         }
     }
 
@@ -51,12 +51,12 @@ impl Event {
     }
 
     fn message_len(&self, with_previous: bool) -> usize {
-        let previous = self.previous(with_previous).map_or(0, |bytes| field_len(bytes.len()));
+        let previous = self.previous(with_previous).map_or(0, |it| field_len(it.encoded().len()));
         self.type_field.len() + field_len(self.kv.encoded().len()) + previous
     }
 
-    fn previous(&self, is_wanted: bool) -> Option<&[u8]> {
-        self.previous.as_ref().filter(|_| is_wanted).map(KeyValue::encoded)
+    fn previous(&self, is_wanted: bool) -> Option<&KeyValue> {
+        self.previous.as_ref().filter(|_| is_wanted)
     }
 }
 
@@ -89,8 +89,9 @@ mod tests {
             let prev_kv = with_previous.then(|| old.to_proto());
             let events =
                 vec![mvccpb::Event { r#type: r#type.into(), kv: Some(kv.clone()), prev_kv }];
-            let mut encoded = Vec::new();
-            event.encode(with_previous, &mut encoded);
+            let mut pieces = Pieces::default();
+            event.encode(with_previous, &mut pieces);
+            let encoded: Vec<u8> = pieces.flatten().collect();
             assert_eq!(encoded, WatchResponse { events, ..Default::default() }.encode_to_vec());
             assert_eq!(encoded.len(), event.size(with_previous));
         }

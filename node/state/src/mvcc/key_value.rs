@@ -66,10 +66,15 @@ impl KeyValue {
         &self.0
     }
 
+    /// The same bytes, for a response that outlives this version.
+    pub fn shared(&self) -> Bytes {
+        Bytes::from_owner(self.0.clone())
+    }
+
     /// Converts to the protobuf type, which shares key and value.
     pub fn to_proto(&self) -> mvccpb::KeyValue {
         let Fields { key, create_revision, mod_revision, version, value, lease } = self.fields();
-        let shared = Bytes::from_owner(self.0.clone());
+        let shared = self.shared();
         let (key, value) = (shared.slice_ref(key), shared.slice_ref(value));
         mvccpb::KeyValue { key, create_revision, mod_revision, version, value, lease }
     }
