@@ -1,7 +1,7 @@
 //! The encoded responses of a watch stream, in pieces.
 //!
-//! A large version is a piece of its own, which shares the memory of the key index. So a thousand
-//! watchers of a large value take no thousand copies of it.
+//! A large version is a piece of its own, which shares the memory of the key index. So it is in
+//! memory once, however many clients have not read it yet.
 //!
 //! # Invariant
 //! The pieces are the appended bytes, complete and in order. None is empty.
@@ -16,6 +16,8 @@ use crate::state::mvcc::{KeyValue, put_field};
 const SHARED_BYTES_MIN: usize = 16 << 10;
 /// Copied bytes that end a piece, so that a long response needs no long buffer.
 const COPIED_BYTES_MAX: usize = 48 << 10;
+/// Room for a piece and the version that ends it.
+const BUFFER_BYTES: usize = COPIED_BYTES_MAX + SHARED_BYTES_MIN;
 
 /// Bytes that wait to be sent.
 #[derive(Debug, Default)]
@@ -28,7 +30,7 @@ pub struct Pieces {
 impl Pieces {
     /// Makes room for responses of about `size` bytes.
     pub fn reserve(&mut self, size: usize) {
-        self.open.reserve(size.min(COPIED_BYTES_MAX + SHARED_BYTES_MIN));
+        self.open.reserve(size.min(BUFFER_BYTES));
     }
 
     /// The buffer to append a few bytes to.
@@ -41,14 +43,14 @@ impl Pieces {
         let encoded = version.encoded();
         if encoded.len() >= SHARED_BYTES_MIN {
             put_field(first, encoded.len() as u64, &[], &mut self.open);
-            // A copy of these few bytes frees the reserved room for those that follow.
+            // Copied, so that the piece does not keep the whole reserved buffer.
             self.complete.extend([Bytes::copy_from_slice(&self.open), version.shared()]);
             return self.open.clear();
         }
         put_field(first, encoded.len() as u64, encoded, &mut self.open);
         if self.open.len() >= COPIED_BYTES_MAX {
             self.complete.push_back(std::mem::take(&mut self.open).into());
-            self.reserve(usize::MAX);
+            self.open.reserve(BUFFER_BYTES);
         }
     }
 }
