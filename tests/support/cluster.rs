@@ -173,7 +173,7 @@ impl Node {
         // for that write, even if it is then refused for lack of a user.
         let _ = client.get("any", false);
         // It may store the index of an entry without the entry's keys (etcd issue 13766). A hash
-        // commits the database.
+        // commits the database, but is refused while authentication is on.
         let _ = client.hash();
     }
 
