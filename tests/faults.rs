@@ -440,6 +440,57 @@ fn sigterm_hands_leadership_over_and_ends_with_success() {
 }
 
 /// Any web page can make a browser send such a request.
+/// Three members of which only the last still runs, with this election timeout. It has noticed the
+/// end of the leader, whose index is returned.
+fn a_lone_follower(election_ms: u32) -> (Cluster, usize) {
+    let mut cluster = Cluster::prepare(Engine::Ours, 3, &[]);
+    cluster.nodes[2].flags.push(format!("--election-timeout={election_ms}"));
+    cluster.nodes[2].flags.push("--initial-election-tick-advance=false".into());
+    (0..3).for_each(|index| cluster.spawn(index));
+    cluster.nodes.iter_mut().for_each(|node| node.wait_healthy());
+    // On a busy machine the last may have been elected. A leader that is stopped hands over.
+    while cluster.leader() == 2 {
+        cluster.nodes[2].stop();
+        cluster.restart(2);
+    }
+    let leader = cluster.leader();
+    cluster.nodes[1 - leader].kill();
+    cluster.nodes[leader].kill();
+    eventually("a member without a leader", || match cluster.client(2).leader()? {
+        (_, 0) => Ok(()),
+        (_, leader) => Err(format!("it follows {leader:x}")),
+    });
+    (cluster, leader)
+}
+
+/// Opens a watch stream as `etcdctl watch` does.
+async fn watch_with_leader(channel: tonic::transport::Channel) -> Result<(), tonic::Status> {
+    let create = RequestUnion::CreateRequest(Default::default());
+    let create = tokio_stream::once(pb::WatchRequest { request_union: Some(create) });
+    let mut request = tonic::Request::new(create.chain(tokio_stream::pending()));
+    request.metadata_mut().insert("hasleader", "true".parse().unwrap());
+    WatchClient::new(channel).watch(request).await.map(drop)
+}
+
+#[test]
+fn a_call_that_requires_a_leader_waits_for_the_fast_failover() {
+    let (mut cluster, leader) = a_lone_follower(50_000);
+    let client = cluster.client(2);
+    let mut watch = Box::pin(watch_with_leader(client.channel()));
+    let early = client.block_on(async { tokio::time::timeout(10 * GIVE_UP, &mut watch).await });
+    assert!(early.is_err(), "it did not wait: {early:?}");
+    cluster.spawn(leader);
+    client.block_on(watch).unwrap();
+}
+
+#[test]
+fn a_call_that_requires_a_leader_is_refused_if_the_fast_failover_finds_none() {
+    let (cluster, _) = a_lone_follower(2000);
+    let client = cluster.client(2);
+    let refusal = client.block_on(watch_with_leader(client.channel())).unwrap_err();
+    assert_eq!(refusal.message(), "etcdserver: no leader");
+}
+
 #[test]
 fn the_peer_service_is_not_served_over_http1() {
     let cluster = Cluster::start(Engine::Ours, 1, &[]);

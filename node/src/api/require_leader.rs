@@ -2,6 +2,9 @@
 //!
 //! Invariant: as in etcd, every such call is refused while the member knows no leader, and a stream
 //! that is open ends after three election timeouts without one.
+//!
+//! The fast failover gives up a leader an election timeout before etcd would, just when that leader's
+//! clients arrive from their broken connections. Their calls wait for the election.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -18,11 +21,17 @@ fn requires_leader(headers: &HeaderMap) -> bool {
 }
 
 impl Service {
-    /// Refuses a call that requires a leader while there is none.
-    pub(super) fn check_leader(&self, headers: &HeaderMap) -> Result<(), Status> {
-        match requires_leader(headers) && self.handle.progress().leader.load(Relaxed) == 0 {
-            true => Err(rpc_errors::no_leader()),
-            false => Ok(()),
+    /// Whether a call requires a leader, and there is none.
+    pub(super) fn lacks_leader(&self, headers: &HeaderMap) -> bool {
+        requires_leader(headers) && self.handle.progress().leader.load(Relaxed) == 0
+    }
+
+    /// Waits for a leader while one is expected. Fails if there is none then.
+    pub(super) async fn await_leader(&self) -> Result<(), Status> {
+        let mut leadership = self.handle.watch_leadership();
+        match leadership.wait_for(|now| !now.expects_leader).await {
+            Ok(now) if now.leader != 0 => Ok(()),
+            _ => Err(rpc_errors::no_leader()),
         }
     }
 

@@ -68,7 +68,9 @@ impl Service {
         method: &RpcMethod,
         request: Request<Body>,
     ) -> Result<Response<Body>, Status> {
-        self.check_leader(request.headers())?;
+        if self.lacks_leader(request.headers()) {
+            Box::pin(self.await_leader()).await?;
+        }
         if let Some(check) = gate::access_check(method, &request) {
             Box::pin(self.authorize(check)).await?;
         }

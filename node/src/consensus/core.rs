@@ -155,6 +155,11 @@ impl RaftCore {
         }
     }
 
+    /// The shortest election timeout.
+    pub fn election_ticks(&self) -> usize {
+        self.node.raft.election_timeout()
+    }
+
     /// Shortens the wait for the first election, as if `ticks` had passed without a leader.
     pub fn advance_election(&mut self, ticks: usize) {
         self.node.raft.election_elapsed += ticks;

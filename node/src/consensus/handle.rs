@@ -394,7 +394,7 @@ mod tests {
         };
         let (reads, waiting) = mpsc::unbounded_channel();
         let (answer, answers) = mpsc::unbounded_channel();
-        let lost = Leadership { leader: 2, term: 5, is_leader: false };
+        let lost = Leadership { leader: 2, term: 5, is_leader: false, expects_leader: false };
         let (leadership, watching) = watch::channel(lost);
         let reader = ReadTask {
             gate: ReadGate::new(0),
@@ -411,7 +411,12 @@ mod tests {
         reads.send(reply).unwrap();
         tokio::task::yield_now().await;
         assert!(matches!(asked()[..], [Input::Read(1)]));
-        leadership.send_replace(Leadership { leader: 3, term: 6, is_leader: false });
+        leadership.send_replace(Leadership {
+            leader: 3,
+            term: 6,
+            is_leader: false,
+            expects_leader: false,
+        });
         tokio::task::yield_now().await;
         // The retry interval cannot have passed yet.
         assert!(matches!(asked()[..], [Input::Read(2)]));

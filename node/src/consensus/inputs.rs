@@ -110,6 +110,8 @@ pub struct Leadership {
     pub leader: u64,
     pub term: u64,
     pub is_leader: bool,
+    /// There is no leader, but the fast failover is about to elect one.
+    pub expects_leader: bool,
 }
 
 /// Counters of the raft loop that other threads read.

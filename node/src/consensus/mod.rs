@@ -40,5 +40,6 @@ pub mod router;
 #[cfg(test)]
 mod simulation;
 pub mod transport;
+mod vacancy;
 pub mod wal;
 pub mod wal_thread;

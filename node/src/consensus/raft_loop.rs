@@ -189,8 +189,7 @@ impl RaftLoop {
     /// Publishes leader, term and counters after each batch.
     fn publish(&mut self) {
         let status = self.router.status();
-        let now =
-            Leadership { leader: status.leader, term: status.term, is_leader: status.is_leader };
+        let now = self.router.leadership();
         self.leadership.send_if_modified(|seen| {
             if *seen == now {
                 return false;

@@ -20,8 +20,10 @@ use super::catch_up::{CatchUp, Hold, LogLimits};
 use super::core::{Actions, FollowerProgress, Persist, RaftCore, RaftError, RaftStatus};
 use super::entry::{conf_change, entry_origin};
 use super::guard::LostEntries;
+use super::inputs::Leadership;
 use super::proposals::{Proposal, Proposals};
 use super::read_index::Waiter;
+use super::vacancy::Vacancy;
 
 /// Largest number of commands in one proposal to raft.
 const PROPOSE_MAX: usize = 512;
@@ -80,6 +82,7 @@ pub struct Router {
     catch_up: CatchUp,
     applied: u64,
     fast_failover: bool,
+    vacancy: Vacancy,
     effects: Vec<Effect>,
 }
 
@@ -104,6 +107,7 @@ impl Router {
             catch_up: CatchUp::new(limits),
             applied,
             fast_failover: true,
+            vacancy: Vacancy::default(),
             effects: Vec::new(),
         }
     }
@@ -259,6 +263,17 @@ impl Router {
         self.core.replace_leader();
     }
 
+    /// The leader, as the rest of the member sees it.
+    pub fn leadership(&self) -> Leadership {
+        let RaftStatus { leader, term, is_leader, .. } = self.status();
+        let expects_leader = self.fast_failover && self.vacancy.expects_leader();
+        Leadership { leader, term, is_leader, expects_leader }
+    }
+
+    fn follow_leader(&mut self) {
+        self.vacancy.follow(self.status().leader != 0, self.core.election_ticks());
+    }
+
     /// Starts a leadership transfer to a member.
     pub fn transfer(&mut self, target: u64) {
         self.core.transfer(target);
@@ -266,7 +281,9 @@ impl Router {
 
     /// One tick of the heartbeat clock.
     pub fn tick(&mut self) {
+        self.follow_leader();
         self.core.tick();
+        self.vacancy.tick(self.status().leader != 0);
         self.pending.tick();
         let holds = self.catch_up.tick(&mut self.core, self.applied);
         self.effects.push(Effect::Trim(holds));
@@ -275,6 +292,7 @@ impl Router {
     /// Processes a batch of inputs and collects the resulting effects. `now` counts from any fixed
     /// moment.
     pub fn poll(&mut self, now: Duration) {
+        self.follow_leader();
         if !self.batching.waits(self.core.status(), now) {
             self.send_proposals();
         }
@@ -487,9 +505,14 @@ mod tests {
         for (fast, leader_after) in [(true, 0), (false, 3)] {
             let mut router = Router::new(1, follower(true), 1, 50, LogLimits::new(None))
                 .with_fast_failover(fast);
+            router.poll(Duration::ZERO);
             router.process_ended(3);
             router.replace_leader();
             assert_eq!(router.status().leader, leader_after);
+            router.tick();
+            assert_eq!(router.leadership().expects_leader, fast);
+            (0..100).for_each(|_| router.tick());
+            assert_eq!((router.status().leader, router.leadership().expects_leader), (0, false));
         }
     }
 

@@ -213,7 +213,7 @@ mod tests {
     }
 
     fn leading(term: u64) -> Leadership {
-        Leadership { leader: 1, term, is_leader: true }
+        Leadership { leader: 1, term, is_leader: true, expects_leader: false }
     }
 
     fn state(term: u64) -> State {
@@ -266,7 +266,10 @@ mod tests {
         assert!(keeper.active().is_none());
         keeper.promote_if_due(&state(4), ms(20));
         assert_eq!(keeper.active().map(|(_, term)| term), Some(4));
-        keeper.follow(Leadership { leader: 2, term: 5, is_leader: false }, ms(30));
+        keeper.follow(
+            Leadership { leader: 2, term: 5, is_leader: false, expects_leader: false },
+            ms(30),
+        );
         keeper.promote_if_due(&state(5), ms(30));
         assert!(keeper.active().is_none());
     }
@@ -282,7 +285,10 @@ mod tests {
             entry(Kind::LeaseRevoke(LeaseRevoke::default())),
         ];
         let mut keeper = confirmed_leader(true);
-        keeper.follow(Leadership { leader: 2, term: 3, is_leader: false }, ms(500));
+        keeper.follow(
+            Leadership { leader: 2, term: 3, is_leader: false, expects_leader: false },
+            ms(500),
+        );
         assert_eq!(keeper.apply_delay(&entries, ms(530)), ms(220));
         assert_eq!(keeper.apply_delay(&entries[..1], ms(530)), ms(0));
         assert_eq!(keeper.apply_delay(&entries, ms(750)), ms(0));

@@ -13,7 +13,7 @@ use raft::eraftpb::Entry;
 use super::checker::Checked;
 use super::cluster::{Event, SimulatedCluster, TICK};
 use super::lease_checker::RenewalRequest;
-use crate::consensus::inputs::{Input, Leadership};
+use crate::consensus::inputs::Input;
 use crate::consensus::proposals::Proposal;
 use crate::context::lease_keeper::{LeaseKeeper, Renewal, RenewalStep};
 use crate::state::apply::LeaseEvent;
@@ -53,10 +53,7 @@ impl SimulatedCluster {
     fn keeper(&mut self, node: u64) -> &mut LeaseKeeper {
         let now = clock(self.now);
         let run = self.running(node);
-        let status = run.router.status();
-        let leadership =
-            Leadership { leader: status.leader, term: status.term, is_leader: status.is_leader };
-        run.leases.follow(leadership, now);
+        run.leases.follow(run.router.leadership(), now);
         &mut run.leases
     }
 
