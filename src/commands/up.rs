@@ -142,6 +142,12 @@ async fn report(home: &Home, up: &launch::Up) -> anyhow::Result<ExitCode> {
     };
     output::print(&summary(&view, outcome))?;
     let spec = ClusterSpec::load(&home.cluster(&view.cluster).spec())?;
+    if spec.endpoints() != view.endpoints() {
+        output::print(&format!(
+            "\nThe URLs above are the launcher's own. Applications use these:\n  {}\n",
+            spec.endpoints().join(",")
+        ))?;
+    }
     let is_unasked = spec.engine == Engine::Builtin && spec.settings.failover.is_none();
     if up.outcome == UpOutcome::Created && is_unasked && spec.nodes.len() > 1 {
         output::print(

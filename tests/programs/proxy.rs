@@ -171,6 +171,17 @@ fn a_trace_keeps_the_clients_of_a_remote_cluster_behind_it() {
 }
 
 #[test]
+fn up_names_the_urls_for_applications_if_its_table_has_others() {
+    let machine = Machine::new();
+    let said = machine.ok(&["up", "-d", "-n", "1", "--proxy", "--ephemeral"]);
+    let env: Value = serde_json::from_str(&machine.ok(&["env", "--json"])).unwrap();
+    let url = env["endpoints"][0].as_str().unwrap();
+    assert!(said.contains(&format!("Applications use these:\n  {url}\n")), "{said}");
+    let said = machine.ok(&["up", "plain", "-d", "-n", "1", "--ephemeral"]);
+    assert!(!said.contains("Applications"), "{said}");
+}
+
+#[test]
 fn calls_beyond_the_limit_are_refused_and_others_are_served() {
     let machine = Machine::new();
     machine.ok(&["up", "-d", "-n", "1", "--proxy", "--ephemeral"]);
