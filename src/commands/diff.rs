@@ -30,7 +30,7 @@ pub struct Diff {
     #[arg(long, value_name = "FILE", group = "there")]
     pub snapshot: Option<PathBuf>,
     /// Compare with this revision
-    #[arg(long, group = "there", value_parser = clap::value_parser!(i64).range(1..))]
+    #[arg(long, group = "there", value_parser = text::parse::positive::<i64>)]
     pub revision: Option<i64>,
     /// Compare with the keys under this prefix
     #[arg(long, value_name = "PREFIX", group = "there")]

@@ -74,7 +74,7 @@ pub struct PutBack {
     #[arg(long, value_name = "FILE", required_unless_present = "revision")]
     pub snapshot: Option<PathBuf>,
     /// Take them from this revision, of the cluster or of the snapshot
-    #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
+    #[arg(long, value_parser = text::parse::positive::<i64>)]
     pub revision: Option<i64>,
     /// Only bring back keys that are missing; keys that exist keep their values
     #[arg(long, conflicts_with = "exact")]

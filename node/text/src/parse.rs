@@ -1,8 +1,9 @@
-//! Reads durations and sizes that users type.
+//! Reads durations, sizes and numbers that users type.
 //!
 //! Invariant: what [`duration`](crate::duration) and [`size`](crate::size) write is read back. Numbers
 //! are exact, and one that is too large is refused.
 
+use std::num::{IntErrorKind, NonZeroU64};
 use std::time::Duration;
 
 /// Why a text was refused.
@@ -12,6 +13,8 @@ pub enum ParseError {
     Duration(String),
     #[error("{0:?} is not a size like 500, 10k, 1.5MiB or 8GB")]
     Size(String),
+    #[error("{0:?} is not a whole number above 0")]
+    Positive(String),
     #[error("{0:?} is too large")]
     TooLarge(String),
 }
@@ -64,6 +67,16 @@ pub fn size(text: &str) -> Result<u64, ParseError> {
     };
     let bytes = times(number, 1 << (10 * power)).ok_or_else(wrong)?;
     i64::try_from(bytes).map(i64::unsigned_abs).map_err(|_| ParseError::TooLarge(text.to_owned()))
+}
+
+/// A count or a revision: a whole number above 0.
+pub fn positive<T: TryFrom<u64>>(text: &str) -> Result<T, ParseError> {
+    let too_large = || ParseError::TooLarge(text.to_owned());
+    match text.parse::<NonZeroU64>() {
+        Ok(number) => T::try_from(number.get()).map_err(|_| too_large()),
+        Err(error) if *error.kind() == IntErrorKind::PosOverflow => Err(too_large()),
+        Err(_) => Err(ParseError::Positive(text.to_owned())),
+    }
 }
 
 /// Adds up the numbers with their units in `text`; an error quotes `typed`.
@@ -132,6 +145,17 @@ mod tests {
         }
         for text in ["1 h", "1d", "5M"] {
             assert!(duration(text).is_ok() && go_duration(text).is_err(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_positive_number_fits_its_type() {
+        assert_eq!(["1", "+7"].map(positive::<i64>), [Ok(1), Ok(7)]);
+        for text in ["0", "-1", "", "1.5", "x"] {
+            assert_eq!(positive::<i64>(text), Err(ParseError::Positive(text.into())));
+        }
+        for text in [&u64::MAX.to_string(), &"9".repeat(99)] {
+            assert_eq!(positive::<i64>(text), Err(ParseError::TooLarge(text.into())));
         }
     }
 

@@ -82,7 +82,7 @@ pub struct Load {
     #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = value_size)]
     pub value_size: u32,
     /// Keys that a range reads
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = text::parse::positive::<u64>)]
     pub range_keys: u64,
 }
 
