@@ -109,6 +109,50 @@ fn edits_respect_the_limits_of_the_member(engine: Engine) {
     assert_eq!((site.get(&key), site.get("app/79")), (Some(large), Some("v".to_owned())));
     let (_, entries) = site.json(&["undo", "--list"]);
     assert_eq!(entries[1]["can_be_undone"], false, "{entries}");
+/// Not on etcd, which answers nothing after a start until it has a leader.
+#[test]
+fn a_snapshot_without_a_quorum_is_the_newest_and_gets_a_warning() {
+    let mut site = Site::start(Engine::Ours, 5, &[]);
+    let (file, client) = (site.file("now.db"), site.cluster.client(4));
+    let save = |site: &Site| {
+        let (code, said) = site.machine.run(&["snapshot", "save", &file, "--context", "prod"]);
+        assert_eq!(code, 0, "{said}");
+        let status = site.machine.ok(&["snapshot", "status", &file, "-w", "json"]);
+        (serde_json::from_str::<Value>(&status).unwrap()["revision"].clone(), said)
+    };
+    site.cluster.nodes[0].kill();
+    let revision = support::eventually("a write", || Ok(client.put("k", "v")?));
+    let revision = support::eventually("a snapshot without a warning", || match save(&site) {
+        (saved, said) if saved.as_i64() >= Some(revision) && !said.contains("warning") => Ok(saved),
+        (saved, said) => Err(format!("{saved} {said}")),
+    });
+    client.catch_up();
+    (1..4).for_each(|index| site.cluster.nodes[index].kill());
+    let lagging = site.cluster.client(0);
+    // It cannot catch up from a follower, and two of five elect nobody.
+    support::eventually("no leader", || {
+        (client.leader()?.1 == 0).then_some(()).ok_or_else(String::new)
+    });
+    site.cluster.spawn(0);
+    support::eventually("an answer", || Ok(lagging.status()?));
+    let (saved, said) = save(&site);
+    assert!(saved == revision && said.contains("may lack recent writes"), "{saved} {said}");
+}
+
+#[test]
+fn the_status_of_a_damaged_snapshot_is_a_failure() {
+    let site = Site::start(Engine::Ours, 1, &[]);
+    let file = site.file("monday.db");
+    site.cluster.client(0).put("colour", "green").unwrap();
+    site.machine.ok(&["snapshot", "save", &file, "--cluster", "prod"]);
+    let mut bytes = std::fs::read(&file).unwrap();
+    let at = bytes.windows(5).position(|it| it == b"green").unwrap();
+    bytes[at] = b'G';
+    std::fs::write(&file, &bytes).unwrap();
+    assert!(site.machine.fails(1, &["snapshot", "status", &file]).contains("damaged"));
+    // A copy of member/snap/db has no SHA-256.
+    std::fs::write(&file, &bytes[..bytes.len() - 32]).unwrap();
+    site.machine.ok(&["snapshot", "status", &file]);
 }
 
 fn a_prefix_comes_back_from_a_snapshot(engine: Engine) {

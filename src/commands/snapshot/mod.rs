@@ -52,6 +52,10 @@ fn status(arguments: &Status) -> anyhow::Result<()> {
     let file = open(&arguments.file, &std::env::temp_dir())?;
     let status = backup::status(&file.path, &Progress::default())?;
     output::print(&print::status(&status, arguments.write_out))?;
+    // Afterwards, because the figures of a damaged file tell whether it is worth a rescue.
+    if file.hash()? == Hash::Check {
+        backup::file::verify(&file.path, &Progress::default())?;
+    }
     Ok(())
 }
 

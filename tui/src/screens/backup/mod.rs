@@ -44,11 +44,12 @@ enum State {
 }
 
 /// The members that can be asked for a snapshot. Learners of etcd before 3.6 refuse, so they are asked
-/// only if no voter answers.
+/// only if no voter answers. A member that is cut off from the leader has old data.
 fn sources(shared: &Shared) -> Vec<MemberRow> {
     let is_fit = |row: &MemberRow| row.voter || shared.cluster.has_only_learners();
     let rows = shared.cluster.rows().into_iter();
-    rows.filter(|row| row.healthy() && is_fit(row) && row.endpoint.is_some()).collect()
+    let has_leader = shared.cluster.leader().is_some();
+    rows.filter(|row| row.serves(has_leader) && is_fit(row) && row.endpoint.is_some()).collect()
 }
 
 /// A name made of the cluster and the time.

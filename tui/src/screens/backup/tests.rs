@@ -40,6 +40,16 @@ fn a_follower_is_asked_and_the_result_can_be_opened() {
 }
 
 #[test]
+fn a_member_that_is_cut_off_is_not_asked() {
+    let mut scene = Scene::remote(3, true);
+    for _ in 0..10 {
+        scene.up(1, 1, 2).up(2, 0, 2).up(3, 1, 2).round();
+    }
+    scene.press(&["B", "enter"]);
+    assert_eq!(asked(&scene).expect("a request").1, url(3));
+}
+
+#[test]
 fn what_a_cancelled_run_still_reports_is_ignored() {
     let mut scene = Scene::remote(3, false);
     scene.press(&["B", "up", "enter"]);

@@ -66,6 +66,9 @@ fn lines(screen: &BackupScreen, shared: &Shared, chosen: Option<&MemberRow>) -> 
     match &screen.state {
         State::Ready => {
             let effect = match chosen.map(|row| row.role) {
+                _ if shared.cluster.leader().is_none() => {
+                    "There is no leader, so this member may lack recent writes."
+                }
                 Some(Role::Leader) => {
                     "The leader sends all its data, which can slow down writes. A follower is the \
                      better choice."
