@@ -88,6 +88,8 @@ fn a_full_cluster_is_critical_until_space_is_freed(engine: Engine) {
     let (code, document) = site.json(&["free-space", "--write"]);
     assert_eq!(code, 0, "{document}");
     client.put("hot", "v").unwrap();
+    let said = site.machine.ok(&["free-space", "prod", "--write"]);
+    assert!(said.lines().last().unwrap().contains("in use;"), "{said}");
     assert_eq!(site.json(&CHECK).0, 0);
 }
 
@@ -109,6 +111,24 @@ fn edits_respect_the_limits_of_the_member(engine: Engine) {
     assert_eq!((site.get(&key), site.get("app/79")), (Some(large), Some("v".to_owned())));
     let (_, entries) = site.json(&["undo", "--list"]);
     assert_eq!(entries[1]["can_be_undone"], false, "{entries}");
+}
+
+fn space_is_freed_past_a_dead_member_only_with_force(engine: Engine) {
+    let mut site = Site::start(engine, 3, &[]);
+    let dead = site.cluster.follower();
+    site.cluster.nodes[dead].kill();
+    let (code, document) = site.json(&["free-space", "--write"]);
+    assert!(code == 1 && document.to_string().contains("--force"), "{document}");
+    // On a starved machine a second member can seem silent.
+    support::eventually("a run that leaves out one member", || {
+        let (code, document) = site.json(&["free-space", "--write", "--force"]);
+        let steps = document["steps"].as_array().unwrap();
+        let count = |state: &str| steps.iter().filter(|step| step["state"] == state).count();
+        let is_past = (code, count("left-out"), count("done")) == (3, 1, 3);
+        is_past.then_some(()).ok_or(document.to_string())
+    });
+}
+
 /// Not on etcd, which answers nothing after a start until it has a leader.
 #[test]
 fn a_snapshot_without_a_quorum_is_the_newest_and_gets_a_warning() {
@@ -304,6 +324,7 @@ on_engines!(
     check_follows_the_failures_of_members,
     a_full_cluster_is_critical_until_space_is_freed,
     edits_respect_the_limits_of_the_member,
+    space_is_freed_past_a_dead_member_only_with_force,
     a_prefix_comes_back_from_a_snapshot,
     no_call_goes_to_another_cluster,
     a_user_with_some_rights_is_told_what_is_missing,

@@ -16,7 +16,7 @@ pub const EXIT_CODES: &str =
 
 #[derive(Clone, Copy, Debug, Args)]
 pub struct PlanFlags {
-    /// Go on without a question where writes would stop
+    /// Go on without a question where writes would stop; `free-space` also passes a silent member
     #[arg(long)]
     pub force: bool,
     /// Print JSON
@@ -89,10 +89,9 @@ pub async fn run(
             &serde_json::json!({ "cluster": title, "dry_run": dry_run, "steps": steps }),
         )?;
     } else {
-        // The first fact is the present state. The others are about what was still to be done.
-        let facts = plan.facts().into_iter().filter(|fact| !said.contains(fact));
-        let count = if dry_run { usize::MAX } else { 1 };
-        output::print_lines(&facts.take(count).collect::<Vec<_>>())?;
+        let mut facts = if dry_run { plan.facts() } else { plan.result() };
+        facts.retain(|fact| !said.contains(fact));
+        output::print_lines(&facts)?;
         let planned = steps.iter().filter(|_| dry_run);
         output::print_lines(&planned.flat_map(with_commands).collect::<Vec<_>>())?;
     }

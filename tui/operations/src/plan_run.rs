@@ -133,6 +133,11 @@ impl PlanRun {
         facts.into_iter().map(|(_, text)| text).collect()
     }
 
+    /// How things stand after the steps.
+    pub fn result(&self) -> Vec<String> {
+        self.plan.result(&situation(&self.observer, &self.context.cluster))
+    }
+
     pub fn steps(&self) -> Vec<StepReport> {
         let seen = situation(&self.observer, &self.context.cluster);
         let report = |(index, row): (usize, &crate::plans::Row)| {
@@ -141,7 +146,9 @@ impl PlanRun {
                 (State::Skipped(text), _) => (StepState::LeftOut, text),
                 (State::Failed(text), _) => (StepState::Failed, text),
                 (_, Check::Ready(effect)) => (StepState::Planned, effect.sentence),
-                (_, Check::Blocked(_)) if Some(index) > self.runner.next() => {
+                (_, Check::Blocked(_))
+                    if Some(index) > self.runner.next() && !row.step.is_optional() =>
+                {
                     (StepState::Planned, "after the steps before it".to_owned())
                 }
                 (_, Check::Done(text) | Check::Blocked(text) | Check::LeftOut(text)) => {
@@ -174,6 +181,13 @@ impl PlanRun {
         }
         let seen = situation(&self.observer, &self.context.cluster);
         let row = &mut self.runner.rows[index];
+        if let (true, Check::Blocked(why)) = (row.step.is_optional(), row.step.check(&seen)) {
+            row.state = match is_forced {
+                true => State::Skipped(format!("left out: {why}")),
+                false => State::Failed(format!("{why}; --force leaves it out")),
+            };
+            return Some(index);
+        }
         let title = row.step.title(&seen);
         row.is_confirmed = true;
         let mut orders = Vec::new();

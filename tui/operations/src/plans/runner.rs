@@ -166,7 +166,8 @@ impl Runner {
             return Err(refusal.to_owned());
         }
         row.state = match row.step.check(seen) {
-            Check::Blocked(why) => {
+            Check::Blocked(mut why) => {
+                why.extend(row.step.is_optional().then_some("; s leaves it out"));
                 row.state = State::Failed(why.clone());
                 return Err(why);
             }

@@ -33,6 +33,11 @@ pub trait Plan: Debug + Send + Sync {
     /// Why the plan is useful now and what it has achieved; one paragraph each.
     fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)>;
 
+    /// How things stand after a run. The other facts are about what was still to be done.
+    fn result(&self, seen: &Situation<'_>) -> Vec<String> {
+        self.facts(seen).into_iter().take(1).map(|(_, text)| text).collect()
+    }
+
     fn steps(&self, seen: &Situation<'_>) -> Vec<Box<dyn Step>>;
 
     /// What a later session needs to go on; `None` if the cluster itself tells it all.
@@ -126,6 +131,11 @@ pub trait Step: Debug + Send + Sync {
 
     /// The commands that do the same, for a shell.
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String>;
+
+    /// Whether the user may leave it out while it is blocked, and go on with the others.
+    fn is_optional(&self) -> bool {
+        false
+    }
 
     /// Whether it waits for the user to run these commands.
     fn needs_user(&self, _seen: &Situation<'_>) -> bool {

@@ -148,7 +148,10 @@ impl Step for Compact {
             0 => self.keep.revision(seen).unwrap_or(0),
             started => started,
         };
-        format!("compact history up to revision {}", text::number(revision.max(0) as u64))
+        match revision {
+            ..=0 => "compact history".to_owned(),
+            _ => format!("compact history up to revision {}", text::number(revision as u64)),
+        }
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {

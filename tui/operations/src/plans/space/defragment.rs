@@ -190,9 +190,13 @@ impl Step for Defragment {
         };
         // Never left out for its number of free pages: a quiet etcd reports them late.
         if !row.healthy() {
-            return Check::Blocked("it does not answer from here; s leaves it out".to_owned());
+            return Check::Blocked("it does not answer from here".to_owned());
         }
         Check::Ready(effect(seen, &row))
+    }
+
+    fn is_optional(&self) -> bool {
+        true
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {

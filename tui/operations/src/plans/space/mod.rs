@@ -68,9 +68,9 @@ impl Space {
             old => format!("at least {} of {}", text::size(old), text::size(self.in_use)),
         };
         let text = format!(
-            "History: {} revisions of {} keys, {size}.",
-            text::number(revisions.max(0) as u64),
-            text::number(keys.max(0) as u64),
+            "History: {} of {}, {size}.",
+            text::count_with_commas(revisions.max(0) as u64, "revision"),
+            text::keys(keys.max(0) as u64),
         );
         Some((Level::Text, text))
     }
@@ -84,9 +84,18 @@ impl Space {
                 "Nearly full. If the steps do not change that, delete keys or raise --quota-backend-bytes."
             }
             _ => {
-                "Nearly full. If the steps do not change that, keep no history: e, 0, then a again."
+                "Nearly full. If the steps do not change that, run them again and keep 0 revisions."
             }
         })
+    }
+
+    /// That the cluster is full, or nearly so.
+    fn trouble(&self, seen: &Situation<'_>) -> Option<(Level, String)> {
+        let Some(alarm) = seen.cluster.alarms.iter().find(|alarm| is_nospace(alarm)) else {
+            return Some((Level::Warn, self.advice(seen).filter(|_| self.compacts())?.to_owned()));
+        };
+        let name = seen.cluster.member_name(alarm.member);
+        Some((Level::Bad, format!("Writes are refused: {name} has reached its quota.")))
     }
 
     /// The size of a member's database, before and now.
@@ -127,14 +136,7 @@ impl Plan for Space {
     }
 
     fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
-        let mut facts = Vec::new();
-        if let Some(alarm) = seen.cluster.alarms.iter().find(|alarm| is_nospace(alarm)) {
-            let name = seen.cluster.member_name(alarm.member);
-            let text = format!("Writes are refused: {name} has reached its quota.");
-            facts.push((Level::Bad, text));
-        } else if self.compacts() {
-            facts.extend(self.advice(seen).map(|text| (Level::Warn, text.to_owned())));
-        }
+        let mut facts = Vec::from_iter(self.trouble(seen));
         let history = self.history().filter(|_| self.compacts());
         facts.extend(history);
         facts.extend(seen.cluster.rows().iter().map(|row| self.size(row)));
@@ -144,6 +146,11 @@ impl Plan for Space {
         }
 
         facts
+    }
+
+    fn result(&self, seen: &Situation<'_>) -> Vec<String> {
+        let sizes = seen.cluster.rows().into_iter().map(|row| self.size(&row));
+        self.trouble(seen).into_iter().chain(sizes).map(|(_, text)| text).collect()
     }
 
     /// Followers first, the leader last.

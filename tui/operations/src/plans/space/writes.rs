@@ -58,7 +58,7 @@ impl Step for Disarm {
                         let request = Maintenance::Disarm(alarm);
                         Next::Ask(request, format!("clears the alarm of {name}"))
                     }
-                    None => Next::Done("no member has this alarm".to_owned()),
+                    None => Next::Done("no member has it any more".to_owned()),
                 }
             }
             Event::Answered(Err(failure)) if !failure.kind.is_temporary() => {
