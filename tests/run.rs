@@ -261,3 +261,27 @@ fn a_cluster_stays_only_if_it_has_got_its_keys() {
     assert!(!machine.directory("s").join("tied-to.json").exists());
     machine.ok(&["wait", "value a 1", "--timeout", "0", "--cluster", "s"]);
 }
+
+#[test]
+fn a_shell_that_env_has_pointed_at_another_cluster_is_put_right() {
+    let machine = Machine::new();
+    machine.ok(&["up", "-d", "-n", "1"]);
+    machine.ok(&["up", "safe", "-d", "-n", "1", "--tls", "--add-user", "app:pw"]);
+    let safe: Value = serde_json::from_str(&machine.ok(&["env", "safe", "--json"])).unwrap();
+    let in_that_shell = |arguments: &[&str], own: &[(&str, &str)]| {
+        let set = safe["variables"].as_object().unwrap().iter();
+        let mut command = machine.command(arguments);
+        command.envs(set.map(|(name, value)| (name, value.as_str().unwrap())));
+        let output = command.envs(own.iter().copied()).output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let unset = |own| in_that_shell(&["env"], own).matches("unset ").count();
+    assert_eq!(unset(&[]), 5, "the API, three files and the user");
+    assert_eq!(unset(&[("ETCDCTL_USER", "me:pw"), ("ETCDCTL_CACERT", "/etc/tls/ca.crt")]), 3);
+    assert!(in_that_shell(&["pause", "n1"], &[]).contains("add --cluster safe"));
+    assert!(!in_that_shell(&["resume", "n1", "--cluster", "default"], &[]).contains("warning"));
+    // The nodes' certificates are read with the cluster's own.
+    assert!(machine.run(&["check", "safe"]).1.contains("the first expires"));
+    machine.ok(&["stop", "all", "--cluster", "safe"]);
+    assert!(!machine.ok(&["logs", "safe"]).contains("rejected connection"));
+}

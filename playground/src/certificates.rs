@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use client::{ConnectOptions, Connector};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose,
@@ -37,6 +38,20 @@ impl Certificates {
             client: file("client.crt"),
             client_key: file("client.key"),
         }
+    }
+
+    /// A connector with these files, if the cluster has them. Without them, reading the nodes'
+    /// certificates would leave rejected connections in their logs.
+    pub fn connector(self) -> Connector {
+        if !self.authority.exists() {
+            return Connector::default();
+        }
+        let mut options = ConnectOptions::default();
+        options.tls.trusted_ca_file = Some(self.authority);
+        options.tls.client_cert_file = Some(self.client);
+        options.tls.client_key_file = Some(self.client_key);
+        // The plain ports work without these files.
+        Connector::new(options, false).unwrap_or_default()
     }
 }
 

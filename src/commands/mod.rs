@@ -65,6 +65,7 @@ async fn supervisor(home: &Home, cluster: &str) -> anyhow::Result<Client> {
 
 /// Sends a request to the supervisor of a cluster and prints the answer.
 async fn perform(home: &Home, cluster: &str, request: Request) -> anyhow::Result<ExitCode> {
+    env::warn_of_other_cluster(home, cluster);
     let client = supervisor(home, cluster).await?;
     let continues =
         || format!("cluster {cluster} continues with it; {} shows its state", advice::ps(cluster));

@@ -14,6 +14,7 @@ use anyhow::bail;
 use clap::Args;
 use client::{Credentials, Pool};
 use operations::observer::Observer;
+use playground::certificates::Certificates;
 use playground::launch::{self, NAME_DEFAULT};
 use playground::spec::ClusterSpec;
 use playground::{Home, PlaygroundError, owner_session};
@@ -30,7 +31,7 @@ const NAMED_TWICE: &str = "name the cluster once: as an argument, or with a flag
 #[derive(Clone, Debug, Args)]
 pub struct Target {
     /// Local cluster, saved context, or client URLs [default: the endpoints, or else the local
-    /// cluster `default`]
+    /// cluster `default`; commands about processes ignore ETCDCTL_ENDPOINTS]
     #[arg(long, value_name = "NAME|URL,URL…")]
     pub cluster: Option<String>,
     /// Saved context, also if a local cluster has the same name
@@ -184,11 +185,13 @@ impl From<Connection> for Found {
 impl Found {
     /// A local cluster, with the rights of its owner.
     pub fn as_owner(home: &Home, view: ClusterView) -> Self {
-        let session = owner_session::session(&home.cluster(&view.cluster));
+        let dirs = home.cluster(&view.cluster);
+        let (session, connector) =
+            (owner_session::session(&dirs), Certificates::of(&dirs).connector());
         Self {
             title: view.cluster.clone(),
             endpoints: view.endpoints(),
-            credentials: Credentials { session, ..Credentials::default() },
+            credentials: Credentials { session, connector, ..Credentials::default() },
             separator: None,
             view: Some(view),
             connection: None,

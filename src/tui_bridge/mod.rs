@@ -19,6 +19,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::bail;
 use client::{Session, User};
+use playground::certificates::Certificates;
 use playground::{Client, Home, PlaygroundError, launch, lifetime};
 use protocol::{DrillSummary, Request};
 use tokio::sync::mpsc;
@@ -255,6 +256,7 @@ async fn local_session(
         save_snapshot: Some(download::for_terminal_ui()),
         credentials: client::Credentials {
             session: Session::new(user),
+            connector: Certificates::of(&home.cluster(&view.cluster)).connector(),
             ..client::Credentials::default()
         },
         ..tui::Session::default()
