@@ -1,7 +1,7 @@
 //! Tests of the editor and of deleting keys.
 
 use crate::messages::effect::Effect;
-use crate::messages::msg::{Msg, Reply, RequestId};
+use crate::messages::msg::{Child, Msg, Reply, RequestId};
 use crate::testing::*;
 use client::keys::KeyMeta;
 use operations::edits::{Content, KeyEdit, KeyNow};
@@ -30,6 +30,20 @@ fn an_edit_is_a_compare_and_swap_on_the_revision_that_was_seen() {
     scene.write("!").press(&["ctrl-s"]);
     let new = Some(Content { value: b"v1!".to_vec(), lease: 0 });
     assert_eq!(scene.edits(), [KeyEdit { key: b"/version".to_vec(), expect: 1_100, new }]);
+}
+
+#[test]
+fn a_masked_secret_is_not_opened_in_the_editor() {
+    let mut scene = Scene::remote(3, false);
+    let secret = key("secrets/token", 1_100);
+    let listing = |child| Ok(Reply::Listing { children: vec![child], next: None, revision: 1_200 });
+    scene.press(&["2"]).answer(list, listing(Child::Directory(b"secrets/".to_vec())));
+    scene.answer(list, listing(Child::Key(secret.clone()))).press(&["end"]);
+    let found = Some((secret, b"hunter2".to_vec()));
+    scene.answer(get, Ok(Reply::Value { revision: 1_200, found }));
+    assert!(!is_editing(scene.press(&["e"])) && !is_editing(scene.press(&["E"])));
+    assert!(scene.toast().contains("press V"), "{}", scene.toast());
+    assert!(scene.press(&["V", "e"]).text().contains("hunter2") && is_editing(&scene));
 }
 
 #[test]

@@ -308,6 +308,21 @@ fn a_count_that_failed_is_unknown_and_is_asked_for_again() {
 }
 
 #[test]
+fn a_key_with_the_name_of_its_directory_has_a_name() {
+    let mut scene = Scene::remote(3, true);
+    let listing = |child| Ok(Reply::Listing { children: vec![child], next: None, revision: 1_200 });
+    scene.press(&["2"]).answer(list, listing(Child::Directory(b"own/".to_vec())));
+    let rows = |scene: &Scene| {
+        let text = scene.text();
+        text.lines()
+            .filter(|line| line.chars().take(20).collect::<String>().contains("own/"))
+            .count()
+    };
+    let before = rows(&scene);
+    assert_eq!(rows(scene.answer(list, listing(Child::Key(key("own/", 1_100))))), before + 1);
+}
+
+#[test]
 fn the_pane_of_a_directory_masks_secrets() {
     let mut scene = Scene::remote(3, true);
     counted(scene.keys().press(&["down"]), totals);

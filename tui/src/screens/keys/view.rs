@@ -221,6 +221,8 @@ fn draw_row(tree: &Tree, canvas: &mut Canvas<'_>, line: Rect, row: &TreeRow) {
         RowKind::Key(meta) => {
             let from =
                 if tree.flat || tree.scan.is_some() { 0 } else { parent_length(tree, &meta.key) };
+            // A key with the name of its directory has nothing else to show.
+            let from = if from == meta.key.len() { 0 } else { from };
             let tone =
                 if tree.changed.contains_key(&meta.key) { Tone::Changed } else { Tone::Text };
             let mut pieces =

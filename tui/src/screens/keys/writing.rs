@@ -31,11 +31,14 @@ impl KeysScreen {
     /// Opens the value in the pane in our editor, or `outside` in the user's own. If that can damage
     /// the value, the user is asked first.
     pub(super) fn edit_value(&mut self, shared: &Shared, out: &mut Outbox, outside: bool) {
-        if self.tree.current_key().is_none() {
+        let Some(current) = self.tree.current_key() else {
             return out.notify(Tone::Text, "only a key can be edited");
-        }
+        };
         if !Self::may_write(shared, out) {
             return;
+        }
+        if shared.masks(&current.key) {
+            return out.notify(Tone::Text, "the editor would show this secret: press V first");
         }
         let Some(editor) = self.editor_for_value() else {
             return out.notify(Tone::Text, "the value has not been read yet");
