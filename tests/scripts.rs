@@ -129,6 +129,32 @@ fn space_is_freed_past_a_dead_member_only_with_force(engine: Engine) {
     });
 }
 
+fn changes_of_one_key_are_undone_one_after_the_other(engine: Engine) {
+    let site = Site::start(engine, 1, &[]);
+    let import = |value: &str| {
+        std::fs::write(site.file("k.yaml"), format!("k: {value}")).unwrap();
+        assert_eq!(site.json(&["import", &site.file("k.yaml"), "--write"]).0, 0);
+    };
+    let undo = || (site.json(&["undo", "--write"]).0, site.get("k"));
+    ["a", "b", "c"].into_iter().for_each(import);
+    assert_eq!([undo(), undo(), undo()], [(0, Some("b".into())), (0, Some("a".into())), (0, None)]);
+    // A write of another client stays, even if it has the same value.
+    ["a", "b"].into_iter().for_each(import);
+    undo();
+    site.cluster.client(0).put("k", "a").unwrap();
+    assert_eq!(undo(), (3, Some("a".into())));
+    let said = site.machine.fails(1, &["undo", "999", "--write", "--context", "prod"]);
+    assert!(said.contains("no entry 999"), "{said}");
+}
+
+fn an_import_names_the_key_that_is_too_large(engine: Engine) {
+    let site = Site::start(engine, 1, &["--max-request-bytes=4000"]);
+    std::fs::write(site.file("k.yaml"), format!("a: 1\nhuge: {}", "x".repeat(5000))).unwrap();
+    let said =
+        site.machine.fails(1, &["import", &site.file("k.yaml"), "--write", "--context=prod"]);
+    assert!(said.contains("it ended early: huge: "), "{said}");
+}
+
 /// Not on etcd, which answers nothing after a start until it has a leader.
 #[test]
 fn a_snapshot_without_a_quorum_is_the_newest_and_gets_a_warning() {
@@ -199,6 +225,8 @@ fn a_prefix_comes_back_from_a_snapshot(engine: Engine) {
         (site.get("app/1").unwrap(), site.get("app/new").unwrap()),
         ("v".into(), "kept".into())
     );
+    let mistyped = ["put-back", "apq/", "--snapshot", &snapshot, "--write", "--context", "prod"];
+    assert!(site.machine.ok(&mistyped).contains("no such keys"));
     assert_eq!(site.json(&["export", &site.file("out.yaml"), "--prefix", "app/"]).1["keys"], 4);
     site.machine.fails(2, &["diff", "--snapshot", &site.file("out.yaml"), "--cluster", "prod"]);
 }
@@ -243,9 +271,22 @@ fn a_user_with_some_rights_is_told_what_is_missing(engine: Engine) {
         ctl.ok(&command.split(' ').collect::<Vec<_>>());
     }
     assert_eq!(site.json(&["check", "--skip", "metrics", "--user", "root:pw"]).0, 0);
-    assert_eq!(site.json(&["check", "--user", "root:wrong"]).0, 3);
+    let (code, document) = site.json(&["check", "--user", "root:wrong"]);
+    assert!(code == 3 && document.to_string().contains("refuse this user"), "{document}");
     let (code, document) = site.json(&["export", &site.file("ann.json"), "--user", "ann:pw"]);
     assert_eq!((code, &document["keys"], &document["partial"]), (3, &json!(1), &json!(true)));
+    let snapshot = site.file("all.db");
+    site.machine.ok(&["snapshot", "save", &snapshot, "--context", "prod", "--user", "root:pw"]);
+    let (code, document) = site.json(&["diff", "--snapshot", &snapshot, "--user", "ann:pw"]);
+    assert_eq!((code, &document["keys"], &document["same"]), (2, &json!([]), &json!(1)));
+    let url = &site.cluster.endpoints()[0];
+    let said = site.machine.fails(2, &["diff", "--with", url, "--context=prod", "--user=root:pw"]);
+    assert!(said.contains("give --with a context"), "{said}");
+    let du = ["du", "--endpoints", url, "--user", "root"];
+    let said = site.machine.fails(1, &du);
+    assert!(said.contains("ETCDCTL_PASSWORD"), "{said}");
+    let mut du = site.machine.command(&du);
+    assert!(du.env("ETCDCTL_PASSWORD", "pw").output().unwrap().status.success());
     let page = site.machine.ok(&["report", "prod", "--user", "root:pw", "--format", "html"]);
     assert!(
         page.contains("<td>n1</td>") && !page.contains("secret") && !page.contains("pw"),
@@ -325,6 +366,8 @@ on_engines!(
     a_full_cluster_is_critical_until_space_is_freed,
     edits_respect_the_limits_of_the_member,
     space_is_freed_past_a_dead_member_only_with_force,
+    changes_of_one_key_are_undone_one_after_the_other,
+    an_import_names_the_key_that_is_too_large,
     a_prefix_comes_back_from_a_snapshot,
     no_call_goes_to_another_cluster,
     a_user_with_some_rights_is_told_what_is_missing,

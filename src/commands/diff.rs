@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
+use client::FailureKind;
 use operations::edits::{Compared, Comparison, Difference, DifferentKey, EditContext};
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -83,6 +84,7 @@ async fn compare(
     let prefix = text::escape(&here);
     let (cluster, others) = other.map(|it| (it.title.clone(), it.as_other())).unzip();
     let comparison = Comparison { here, there, cluster, revision: arguments.revision.unwrap_or(0) };
+    let has_user = context.pool.user_name().is_some();
     let (sender, mut news) = mpsc::channel::<Compared>(1);
     let collect = async {
         let (mut meter, mut all) = (Meter::default(), Compared::default());
@@ -102,6 +104,11 @@ async fn compare(
         () = stop_signal() => return Err(Interrupted("the comparison is not complete".to_owned()).into()),
     };
     if let Some(failure) = compared.failure {
+        if let (FailureKind::Anonymous, true, Some(other)) =
+            (failure.kind, has_user, &arguments.with)
+        {
+            anyhow::bail!("{other} needs a user: give --with a context that has one");
+        }
         return Err(failure.into());
     }
     print(&compared, &prefix, arguments.json)?;

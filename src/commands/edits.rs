@@ -318,6 +318,9 @@ fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String> {
         "{}: {created} to create, {replaced} to replace, {deleted} to delete, {same} already so{unread}",
         preview.title
     )];
+    if preview.found_none {
+        lines.push("there were no such keys: check the prefix".to_owned());
+    }
     if preview.leases_gone > 0 {
         lines.push(format!(
             "their lease has ended, so they do not expire: {}",

@@ -208,7 +208,7 @@ fn ask(user: &str, cluster: &str) -> anyhow::Result<String> {
     let answer = tui::ask_password(&output::visible(&question)).with_context(|| {
         format!(
             "{user} needs a password, and there is no terminal to ask for it: \
-             --password-from env:VARIABLE reads it from a variable"
+             set ETCDCTL_PASSWORD, or for a saved context its `password-from`"
         )
     })?;
     answer.context("no password was entered")

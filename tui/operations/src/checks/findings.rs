@@ -23,6 +23,7 @@ pub fn findings(survey: &Survey, wants: impl Fn(&str) -> bool) -> Vec<Finding> {
         let status = if is_ours { Verdict::Unknown } else { Verdict::Critical };
         let text = match failure.kind {
             FailureKind::NoLeader => failure.text.clone(),
+            kind if kind.is_about_rights() => format!("the members refuse this user: {failure}"),
             _ => format!("no member answers: {failure}"),
         };
         // An expired certificate may be the reason.

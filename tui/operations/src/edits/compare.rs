@@ -21,14 +21,14 @@ const BEFORE_BYTES: usize = 30;
 struct Side<'a> {
     pool: &'a Pool,
     pages: Pages,
-    prefix: usize,
+    prefix: &'a [u8],
     waiting: VecDeque<KeyValue>,
 }
 
 impl<'a> Side<'a> {
-    fn new(pool: &'a Pool, prefix: &[u8], revision: i64) -> Self {
+    fn new(pool: &'a Pool, prefix: &'a [u8], revision: i64) -> Self {
         let pages = Pages::new(vec![KeyRange::of_prefix(prefix)], revision);
-        Self { pool, pages, prefix: prefix.len(), waiting: VecDeque::new() }
+        Self { pool, pages, prefix, waiting: VecDeque::new() }
     }
 
     /// Reads the next page if there is no key left.
@@ -43,7 +43,13 @@ impl<'a> Side<'a> {
 
     /// The name of the next key below the prefix.
     fn name(&self) -> Option<&[u8]> {
-        self.waiting.front().map(|kv| &kv.key[self.prefix..])
+        self.waiting.front().map(|kv| &kv.key[self.prefix.len()..])
+    }
+
+    /// Whether the user may not read the key of this name, so that its absence says nothing.
+    fn hides(&self, name: Option<&[u8]>) -> bool {
+        let key = [self.prefix, name.unwrap_or_default()].concat();
+        self.pool.readable_part(&key, &[&key[..], &[0]].concat()).is_none()
     }
 }
 
@@ -82,9 +88,16 @@ impl EditContext {
                 (None, Some(_)) => Ordering::Greater,
                 (Some(a), Some(b)) => a.cmp(b),
             };
+            let is_hidden = match order {
+                Ordering::Less => there.hides(here.name()),
+                Ordering::Greater => here.hides(there.name()),
+                Ordering::Equal => false,
+            };
             let ours = here.waiting.pop_front_if(|_| order.is_le());
             let theirs = there.waiting.pop_front_if(|_| order.is_ge());
-            add(compared, comparison.here.len(), comparison.there.len(), ours, theirs);
+            if !is_hidden {
+                add(compared, comparison.here.len(), comparison.there.len(), ours, theirs);
+            }
             if sent.elapsed() >= REPORT_EVERY {
                 sent = Instant::now();
                 let found = std::mem::take(&mut compared.found);

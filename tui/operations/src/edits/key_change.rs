@@ -3,6 +3,7 @@
 use crate::edits::{Content, KeyEdit, KeyNow};
 use client::keys::meta;
 use proto::mvccpb::KeyValue;
+use std::ops::RangeInclusive;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct KeyChange {
@@ -46,6 +47,13 @@ impl KeyChange {
             (None, None) => self.existed(),
             _ => false,
         }
+    }
+
+    /// Whether a write in one of these ranges of revisions has brought back what this change left.
+    pub fn is_restored(&self, now: Option<&KeyValue>, writes: &[RangeInclusive<i64>]) -> bool {
+        self.after.as_ref().zip(now).is_some_and(|(after, now)| {
+            is_same(after, now) && writes.iter().any(|range| range.contains(&now.mod_revision))
+        })
     }
 
     /// Whether the key is as it was before.

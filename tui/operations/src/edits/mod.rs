@@ -230,10 +230,12 @@ impl EditContext {
         let (header, mut entry, writer) = self.begin(&edit.title).await?;
         let undone = match (&edit.source, &self.journal) {
             (EditSource::Undo(id), Some(journal)) => {
-                let undone = find_undone(journal, &header, id.as_deref())?;
-                entry.text = undo_text(journal, &header, &undone);
+                let entries = journal.entries(header.cluster_id);
+                let entries = entries.map_err(|error| disk_failure("read", &error))?;
+                let undone = find_undone(&entries, &header, id.as_deref())?.clone();
+                entry.text = undo_text(&entries, &undone);
                 entry.undoes = Some(undone.id.clone());
-                Some((journal, undone))
+                Some((journal, undone, entries))
             }
             _ => None,
         };
@@ -261,8 +263,8 @@ impl EditContext {
                 planner.put_back(source, (ranges, *revision), *extent, progress).await?;
             }
             (EditSource::Import(path), _) => planner.import(path, progress).await?,
-            (EditSource::Undo(_), Some((journal, undone))) => {
-                planner.undo(journal, &undone, progress).await?;
+            (EditSource::Undo(_), Some((journal, undone, entries))) => {
+                planner.undo(journal, (&undone, &entries), progress).await?;
             }
             (EditSource::Undo(_) | EditSource::Export(..), _) => return Err(no_directory()),
         }
@@ -376,19 +378,21 @@ async fn entry(
 }
 
 /// The entry to undo: the one with this id, or the last that can be undone.
-fn find_undone(
-    journal: &Journal,
+fn find_undone<'a>(
+    entries: &'a [JournalEntry],
     header: &ResponseHeader,
     id: Option<&str>,
-) -> Result<JournalEntry, Failure> {
+) -> Result<&'a JournalEntry, Failure> {
     let refuse = |text: String| Failure::local(text);
-    let entries = journal.entries(header.cluster_id);
-    let mut entries = entries.map_err(|error| disk_failure("read", &error))?.into_iter().rev();
+    let mut entries = entries.iter().rev();
     let entry = match id {
         Some(id) => entries.find(|entry| entry.id == id),
         None => entries.find(|it| it.undoes.is_none() && it.undo_refusal().is_none()),
     };
-    let entry = entry.ok_or_else(|| refuse("there is no change to undo".to_owned()))?;
+    let entry = entry.ok_or_else(|| match id {
+        Some(id) => refuse(format!("the journal of this cluster has no entry {id}")),
+        None => refuse("there is no change to undo".to_owned()),
+    })?;
     if let Some(reason) = entry.undo_refusal() {
         return Err(refuse(reason.to_owned()));
     }
@@ -403,8 +407,7 @@ fn find_undone(
 }
 
 /// What undoing an entry is called: after the change that it all began with.
-fn undo_text(journal: &Journal, header: &ResponseHeader, undone: &JournalEntry) -> String {
-    let entries = journal.entries(header.cluster_id).unwrap_or_default();
+fn undo_text(entries: &[JournalEntry], undone: &JournalEntry) -> String {
     let earlier =
         |entry: &&JournalEntry| entries.iter().find(|it| Some(&it.id) == entry.undoes.as_ref());
     let chain: Vec<_> =

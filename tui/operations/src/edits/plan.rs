@@ -86,11 +86,12 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// Plans to undo the changes of a journal entry. Keys that were written since are left alone.
+    /// Plans to undo the changes of a journal entry. Keys that were written since are left alone,
+    /// unless those writes are undone. `entries` are all of the cluster.
     pub async fn undo(
         &mut self,
         journal: &Journal,
-        entry: &JournalEntry,
+        (entry, entries): (&JournalEntry, &[JournalEntry]),
         progress: &mut Progress,
     ) -> Result<(), Failure> {
         let open = Reader::open_ended(&journal.saved_file(&entry.id));
@@ -101,6 +102,9 @@ impl<'a> Planner<'a> {
             }
             _ => disk_failure("read", &error),
         })?;
+        let later = entries.iter().skip_while(|it| it.id != entry.id).skip(1);
+        let undos: Vec<_> =
+            later.filter(|it| it.undoes.is_some()).filter_map(JournalEntry::revisions).collect();
         let mut seen = 0;
         loop {
             let chunk: io::Result<Vec<KeyChange>> =
@@ -115,7 +119,7 @@ impl<'a> Planner<'a> {
             for (change, now) in chunk.iter().zip(now) {
                 if change.is_undone(now.as_ref()) {
                     self.preview.same += 1;
-                } else if change.is_made(now.as_ref()) {
+                } else if change.is_made(now.as_ref()) || change.is_restored(now.as_ref(), &undos) {
                     let back = KeyChange::new(&change.before.key, now, change.content_before());
                     self.add(back).await?;
                 } else {

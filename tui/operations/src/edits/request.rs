@@ -151,6 +151,9 @@ pub struct EditPreview {
     pub refused: KeySample,
     /// Whether there may be other keys, which the user may not read.
     pub partial: bool,
+    /// Whether there were no keys to put back.
+    #[serde(skip)]
+    pub found_none: bool,
     /// The first keys that change.
     pub first: Vec<String>,
 }

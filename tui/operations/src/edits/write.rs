@@ -6,7 +6,7 @@
 use super::key_change::{KeyChange, key_now, revision};
 use super::transaction::{self, BYTES_MOST, found};
 use super::{ANSWER_WITHIN, Progress, disk_failure, send};
-use crate::edits::{EditOutcome, KeyNow};
+use crate::edits::{EditOutcome, KeyNow, KeySample};
 use client::keys::kv;
 use client::{Failure, FailureKind, Pool};
 use futures::{StreamExt, stream};
@@ -33,6 +33,15 @@ pub struct Written {
     pub changed: Vec<KeyNow>,
     pub unknown: u64,
     pub failure: Option<Failure>,
+    /// The keys that the failure is about.
+    refused: Option<String>,
+}
+
+/// Names the keys of a transaction, of which a member has refused at least one.
+fn name_keys(changes: &[KeyChange]) -> String {
+    let mut keys = KeySample::default();
+    changes.iter().for_each(|change| keys.add(&change.before.key));
+    if keys.count == 1 { keys.to_string() } else { format!("one of {keys}") }
 }
 
 /// Changes whose transaction is to be sent.
@@ -68,8 +77,10 @@ pub async fn write(
                 }
             }
             Err(failure) if count == 1 && failure.kind == FailureKind::RequestTooLarge => {
+                let keys = name_keys(&part.changes);
                 if let Err(failure) = written.put_alone(pool, part).await {
                     written.unknown += u64::from(failure.kind.may_have_applied());
+                    written.refused = Some(keys);
                     written.failure = Some(failure);
                     return written;
                 }
@@ -82,6 +93,9 @@ pub async fn write(
                 part.unsure |= failure.kind.may_have_applied();
                 if !failure.kind.is_temporary() || Instant::now() > deadline {
                     written.unknown += if part.unsure { count as u64 } else { 0 };
+                    let is_about_keys =
+                        failure.kind == FailureKind::Denied || failure.kind.is_too_large();
+                    written.refused = is_about_keys.then(|| name_keys(&part.changes));
                     written.failure = Some(failure);
                     return written;
                 }
@@ -190,7 +204,10 @@ pub async fn write_all(
         outcome.revision = outcome.revision.max(written.revision);
         written.changed.iter().for_each(|now| outcome.changed.add(&now.key));
         if let Some(failure) = written.failure {
-            outcome.failure.get_or_insert(failure.text);
+            outcome.failure.get_or_insert(match written.refused {
+                Some(keys) => format!("{keys}: {}", failure.text),
+                None => failure.text,
+            });
             stop.store(true, Ordering::Relaxed);
         }
         progress.report(outcome.done + outcome.changed.count, total).await;

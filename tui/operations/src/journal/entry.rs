@@ -1,6 +1,7 @@
 //! An entry of the journal: what was changed from this program, for the user to look up and to undo.
 
 use serde::{Deserialize, Serialize};
+use std::ops::RangeInclusive;
 
 /// A change of a cluster. On disk it is a line of JSON; when it has ended, it is written again with
 /// its outcome.
@@ -33,6 +34,11 @@ pub struct JournalEntry {
 }
 
 impl JournalEntry {
+    /// The revisions among which it has written, once it has ended.
+    pub fn revisions(&self) -> Option<RangeInclusive<i64>> {
+        Some(self.revision.saturating_add(1)..=self.outcome.as_ref()?.revision)
+    }
+
     /// Why it cannot be undone; `None` if it can.
     pub fn undo_refusal(&self) -> Option<&'static str> {
         match self {
