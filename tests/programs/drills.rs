@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::support::machine::{Machine, is_alive};
-use crate::support::tools::{self, Engine};
+use crate::support::tools::{self, Ctl, Engine};
 
 fn python() -> Vec<String> {
     vec!["python3".into(), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/services/service.py").into()]
@@ -138,6 +138,19 @@ fn drills_that_do_not_apply_are_skipped_and_leave_no_process() {
         pids.lines().count() == 2 && !pids.lines().any(|pid| is_alive(pid.parse().unwrap())),
         "{pids}"
     );
+}
+
+#[test]
+fn a_call_that_is_never_permitted_is_named() {
+    if !tools::are_there([Ctl::V35.program()]) {
+        return;
+    }
+    let etcdctl = Ctl::V35.program().unwrap();
+    let line =
+        format!("while :; do {0} put /other x; {0} get /app/k; sleep 0.2; done", etcdctl.display());
+    let options = ["member-dies", "--add-user", "app:pw", "--grant", "app:readwrite:/app/"];
+    let (_, said) = run(&Machine::new(), &options, &sh(&line));
+    assert!(said.contains("before any fault: Put /other"), "{said}");
 }
 
 #[test]

@@ -7,12 +7,18 @@
 //! - As soon as the cluster may have been changed, there is exactly one rollback, also after a failed
 //!   step, a time limit or an interruption.
 //! - Steps run one after the other.
+//! - A fault that is the last step stays until an outage could have exceeded its limit.
 
 use std::time::Duration;
 
+use protocol::NodeAction;
 use protocol::drill::DrillPhase;
 
 use crate::format::Drill;
+use crate::format::action::Action;
+
+/// How much longer than the limit of an outage a last fault stays.
+const HOLD_MARGIN: Duration = Duration::from_secs(1);
 
 /// Result of a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,6 +109,8 @@ pub struct DrillMachine {
     /// For each step the wait before it, and whether its failure ends the drill.
     plan: Vec<(Duration, bool)>,
     warm_up: Duration,
+    /// The wait between the last step and the rollback.
+    hold: Duration,
     abort_after: Duration,
     pub phase: DrillPhase,
     pub ended: Ended,
@@ -119,6 +127,22 @@ pub struct DrillMachine {
     deadline: Option<Duration>,
 }
 
+/// How long a fault stays that no step observes. Without that time the rollback would end it at once,
+/// and every limit would be met.
+fn hold(drill: &Drill) -> Duration {
+    let mut actions = drill.steps.iter().map(|step| &step.action);
+    let is_open = match actions.rfind(|it| !matches!(it, Action::Say(_) | Action::Pick(_))) {
+        Some(Action::Heal | Action::Act { action: NodeAction::Start | NodeAction::Resume, .. }) => {
+            false
+        }
+        last => last.is_some_and(Action::is_fault),
+    };
+    let until_rollback = drill.expectations.iter().filter(|it| is_open && it.to.is_none());
+    let limits = until_rollback.map(|it| it.outage_at_most.or(it.outage_at_least).map(|it| it.0));
+    let longest = limits.map(|limit| limit.unwrap_or(drill.workload.timeout.0) + HOLD_MARGIN).max();
+    longest.unwrap_or_default().min(drill.abort_after.0 / 2)
+}
+
 impl DrillMachine {
     pub fn new(drill: &Drill) -> Self {
         let wait =
@@ -127,6 +151,7 @@ impl DrillMachine {
         Self {
             plan: drill.steps.iter().map(step).collect(),
             warm_up: drill.workload.warm_up.0,
+            hold: hold(drill),
             abort_after: drill.abort_after.0,
             phase: DrillPhase::Preflight,
             ended: Ended::Completed,
@@ -211,7 +236,8 @@ impl DrillMachine {
     /// Continues with the next step, or with the rollback.
     fn go_on(&mut self, now: Duration) -> Vec<DrillEffect> {
         match self.plan.get(self.next_step()) {
-            None => self.roll_back(now),
+            None if self.hold.is_zero() => self.roll_back(now),
+            None => vec![DrillEffect::WakeAt(now + self.hold)],
             Some((wait, _)) if wait.is_zero() => self.perform(now),
             Some((wait, _)) => vec![DrillEffect::WakeAt(now + *wait)],
         }
@@ -222,6 +248,9 @@ impl DrillMachine {
             return Vec::new();
         }
         let step = self.next_step();
+        if step == self.plan.len() {
+            return self.roll_back(now);
+        }
         self.current = Some((step, now));
         vec![DrillEffect::Perform(step)]
     }
@@ -322,6 +351,26 @@ do = "start all"
             (machine.records[1].started, machine.records[1].finished),
             (seconds(4), seconds(5))
         );
+    }
+
+    #[test]
+    fn a_fault_that_is_the_last_step_stays_longer_than_the_limit_of_its_outage() {
+        let after = |action: &str| {
+            let text = format!(
+                "id = 'x'\ntitle = 'X'\nlevel = 'basic'\nhypothesis = 'h'\nteaches = 't'\n\
+                 [[step]]\ndo = '{action}'\n[[expect]]\nlane = 'put'\noutage_at_most = '2s'\nsays = 's'"
+            );
+            let mut machine = DrillMachine::new(&Drill::parse("x", &text).unwrap());
+            machine.on(DrillEvent::Ready(Ok(())), seconds(0));
+            machine.on(DrillEvent::Woke, seconds(1));
+            [machine.on(answer(true), seconds(2)), machine.on(DrillEvent::Woke, seconds(5))]
+                .concat()
+        };
+        assert_eq!(
+            after("kill majority"),
+            [DrillEffect::WakeAt(seconds(5)), DrillEffect::RollBack]
+        );
+        assert_eq!(after("start all"), [DrillEffect::RollBack]);
     }
 
     #[test]

@@ -116,6 +116,12 @@ impl FromStr for Condition {
             ["value", key, value] => {
                 Self::Value { key: (*key).into(), value: Some((*value).into()) }
             }
+            // A value with blanks, or an empty one: all after the blank behind the key.
+            ["value", key, ..] => {
+                let rest = text.trim_start().strip_prefix("value").map(str::trim_start);
+                let value = rest.and_then(|it| it.strip_prefix(key)?.strip_prefix(' '));
+                Self::Value { key: (*key).into(), value: Some(value.ok_or_else(unknown)?.into()) }
+            }
             ["no", "value", key] => Self::Value { key: (*key).into(), value: None },
             ["caught-up", nodes] => Self::CaughtUp((*nodes).into()),
             ["logged", nodes, text @ ..] if !text.is_empty() => {
@@ -187,5 +193,19 @@ impl fmt::Display for Condition {
                 write!(f, "application {fact} {}{count}", either(*at_least, "at-least ", ""))
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_may_have_blanks_or_be_empty() {
+        for value in ["v", "{\"a\":  1}", ""] {
+            let condition = Condition::Value { key: "k".into(), value: Some(value.into()) };
+            assert_eq!(condition.to_string().parse(), Ok(condition));
+        }
+        assert!("value k".parse::<Condition>().is_err());
     }
 }

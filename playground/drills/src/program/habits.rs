@@ -74,7 +74,7 @@ impl Program {
                 (works, !habits.is_empty(), lasts.iter().any(is_due), failing)
             };
             if works && !waits && failing.is_none() {
-                return Ok("its calls work".to_owned());
+                return Ok(self.calls_work());
             }
             if !self.goes_on(&mut wait, if has_habits { limit } else { limit / 2 }).await? {
                 return Err(match (self.common_cause(), failing) {
@@ -101,6 +101,16 @@ impl Program {
                     _ => Objection::Skip("the program makes no regular calls".to_owned()),
                 });
             }
+        }
+    }
+
+    /// A call that was never permitted is no habit, so the drill has tested nothing about it.
+    fn calls_work(&self) -> String {
+        let traffic = self.traffic.lock();
+        let is_denied = |call: &&Call| traffic::failure(call) == Some(FailureKind::Denied);
+        match traffic.before().iter().find(is_denied) {
+            Some(call) => format!("its calls work, but before any fault: {}", call.summary()),
+            None => "its calls work".to_owned(),
         }
     }
 
