@@ -103,6 +103,8 @@ pub struct MembershipChange {
     /// When the current step was first attempted.
     since: Option<Duration>,
     noted: Option<u64>,
+    /// What to do about voters that did not serve at the start.
+    repair: Option<String>,
 }
 
 impl MembershipChange {
@@ -126,6 +128,12 @@ impl MembershipChange {
             return Err(format!(
                 "replacing {node} needs {} other serving voters, and there are {others}: {fix}",
                 quorum(view.voters)
+            ));
+        }
+        if is_isolated(view, node) {
+            return Err(format!(
+                "{node} is cut off, and its new member would be, too: {} first",
+                advice::heal(&view.cluster)
             ));
         }
         let node = || node.to_owned();
@@ -170,14 +178,16 @@ impl MembershipChange {
         }
         steps.push(Step::Verify);
         let total = view.nodes.len() + nodes.len();
-        Ok(Self::new(
+        let growing = Self::new(
             format!("growing to {}", ClusterSpec::count(total)),
             format!(
                 "the cluster has {}, all members have the same data",
                 ClusterSpec::count(total)
             ),
             steps,
-        ))
+        );
+        // Not refused: the member may be on its way back, and etcd's check can be turned off.
+        Ok(Self { repair: (view.serving < view.voters).then(|| repair(view)), ..growing })
     }
 
     /// Removes nodes, the last one first, until `total` are left.
@@ -216,7 +226,7 @@ impl MembershipChange {
 
     fn new(title: String, done: String, steps: impl IntoIterator<Item = Step>) -> Self {
         let steps = steps.into_iter().collect();
-        Self { title, done, steps, since: None, noted: None }
+        Self { title, done, steps, since: None, noted: None, repair: None }
     }
 
     /// The change and its current step, for clients.
@@ -261,6 +271,13 @@ impl MembershipChange {
                 self.resume(now)
             }
             StepResult::Failed(why) => self.fail(&why),
+            StepResult::Refused(it)
+                if it.kind == FailureKind::Unhealthy && self.repair.is_some() =>
+            {
+                let why =
+                    format!("not all voters serve: {}", self.repair.as_deref().unwrap_or_default());
+                self.wait(&why, HEALTH_TIMEOUT, now)
+            }
             StepResult::Refused(failure) => match retry_limit(failure.kind) {
                 Some(retry_limit) if self.waited(now) < retry_limit => {
                     self.wait(cause(&failure), retry_limit, now)
@@ -341,6 +358,17 @@ fn serves(view: &ClusterView, name: &str) -> bool {
     view.node(name).is_some_and(|node| {
         node.state == NodeState::Running && matches!(node.role, Role::Leader | Role::Follower)
     })
+}
+
+/// Whether faults of links leave a node no other that it can both call and hear.
+pub fn is_isolated(view: &ClusterView, name: &str) -> bool {
+    let is_cut = |other: &str| {
+        let mut cut =
+            view.links.iter().filter(|it| matches!(it.fault, LinkFault::Freeze | LinkFault::Reset));
+        cut.any(|it| [(name, other), (other, name)].contains(&(it.from.as_str(), it.to.as_str())))
+    };
+    let mut others = view.nodes.iter().filter(|node| node.name != name).peekable();
+    others.peek().is_some() && others.all(|node| is_cut(&node.name))
 }
 
 /// The commands that make more voters serve.
@@ -424,6 +452,28 @@ mod tests {
 
     fn seconds(seconds: u64) -> Duration {
         Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn an_isolated_node_is_not_replaced() {
+        let mut view = view(3, 3);
+        let frozen = |to: &str| protocol::LinkView {
+            from: "n3".into(),
+            to: to.into(),
+            fault: LinkFault::Freeze,
+            ..Default::default()
+        };
+        view.links.push(frozen("n1"));
+        assert!(MembershipChange::replace(&view, "n3").is_ok());
+        view.links.push(frozen("n2"));
+        assert!(MembershipChange::replace(&view, "n3").unwrap_err().contains("etcd-tui heal c"));
+    }
+
+    #[test]
+    fn growing_names_the_node_that_is_down() {
+        let mut growing = MembershipChange::grow(&view(3, 2), &["n4".into()]).unwrap();
+        let next = growing.answer(refused_with("etcdserver: unhealthy cluster"), seconds(0));
+        assert!(format!("{next:?}").contains("etcd-tui start n3"), "{next:?}");
     }
 
     /// Answers every step with `Done` and lists the steps.

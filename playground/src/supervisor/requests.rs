@@ -287,6 +287,13 @@ impl Supervisor {
     }
 
     fn not_ready(&self, node: &str) -> String {
+        let view = self.view();
+        if crate::membership::is_isolated(&view, node) {
+            return format!(
+                "{node} runs, but is cut off: {} ends that",
+                advice::heal(&view.cluster)
+            );
+        }
         let tail = logs::tail(&self.dirs.log(node), 0, 20).unwrap_or_default();
         let last =
             exit_reason::last_message(&tail).unwrap_or_else(|| "its log is empty".to_owned());
