@@ -61,8 +61,15 @@ fn check_name(name: &str) -> Result<(), String> {
 fn permission(text: &str) -> Result<Permission, String> {
     let usage = "write read, write or readwrite, and a key or a prefix such as /app/*";
     let (word, keys) = text.trim().split_once(' ').ok_or(usage)?;
-    let kind = PermissionKind::ALL.into_iter().find(|kind| kind.as_str() == word).ok_or(usage)?;
-    Ok(Permission::new(kind, &KeyRange::parse(keys)?))
+    let kind_of = |word: &str| PermissionKind::ALL.into_iter().find(|kind| kind.as_str() == word);
+    let kind = kind_of(word).ok_or(usage)?;
+    // The prompt begins with a kind, and users type theirs behind it.
+    match keys.split_once(' ') {
+        Some((word, rest)) if kind_of(word).is_some() && !rest.starts_with("to ") => {
+            permission(keys)
+        }
+        _ => Ok(Permission::new(kind, &KeyRange::parse(keys)?)),
+    }
 }
 
 impl AccessScreen {
@@ -229,6 +236,8 @@ mod tests {
             (PermissionKind::ReadWrite, vec![0], vec![0])
         );
         assert_eq!(permission("write /a").expect("a permission").range_end, b"");
+        assert_eq!(permission("readwrite read /app/*"), Ok(read));
+        assert_eq!(permission("read read to write").expect("a range").key, b"read");
         for text in ["", "read", "grant /a", "read "] {
             assert!(permission(text).is_err(), "{text}");
         }
