@@ -101,7 +101,14 @@ impl Space {
     /// The size of a member's database, before and now.
     fn size(&self, row: &MemberRow) -> (Level, String) {
         let Some(status) = row.status.as_ref().filter(|_| row.healthy()) else {
-            return (Level::Dim, format!("{}: size unknown, it does not answer", row.name));
+            let unknown = format!("{}: size unknown, it does not answer", row.name);
+            return match self.was_short {
+                true => (
+                    Level::Warn,
+                    format!("{unknown}; it may stop writes when it returns: free its space then"),
+                ),
+                false => (Level::Dim, unknown),
+            };
         };
         let now = text::size(status.db_size);
         let before = self.before.iter().find(|(id, _)| row.id == Some(*id));
