@@ -99,6 +99,9 @@ pub struct ClientArguments {
     pub route: Option<Arc<dyn net::Route>>,
     #[arg(skip)]
     pub in_memory: tls::InMemory,
+    /// Whether this is for a second cluster, to which the flags of the command line do not apply.
+    #[arg(skip)]
+    pub is_second: bool,
 }
 
 /// Parses a boolean flag; an empty variable means `DEFAULT`.
@@ -123,6 +126,11 @@ fn text(value: &Option<String>) -> Option<&str> {
 }
 
 impl ClientArguments {
+    /// Whether the command line has this flag for this cluster.
+    pub fn has_typed(&self, flag: &str) -> bool {
+        !self.is_second && is_typed(flag)
+    }
+
     /// Only endpoints: neither flags nor variables are set.
     pub fn of_endpoints(endpoints: Vec<String>) -> Self {
         Self { endpoints, insecure_transport: true, insecure_discovery: true, ..Self::default() }

@@ -278,7 +278,9 @@ fn a_shell_that_env_has_pointed_at_another_cluster_is_put_right() {
     let unset = |own| in_that_shell(&["env"], own).matches("unset ").count();
     assert_eq!(unset(&[]), 5, "the API, three files and the user");
     assert_eq!(unset(&[("ETCDCTL_USER", "me:pw"), ("ETCDCTL_CACERT", "/etc/tls/ca.crt")]), 3);
-    assert!(in_that_shell(&["pause", "n1"], &[]).contains("add --cluster safe"));
+    for command in [&["heal"][..], &["rolling-restart", "--dry-run"], &["pause", "n1"]] {
+        assert!(in_that_shell(command, &[]).contains("add --cluster safe"), "{command:?}");
+    }
     assert!(!in_that_shell(&["resume", "n1", "--cluster", "default"], &[]).contains("warning"));
     // The nodes' certificates are read with the cluster's own.
     assert!(machine.run(&["check", "safe"]).1.contains("the first expires"));

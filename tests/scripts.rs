@@ -143,6 +143,7 @@ fn changes_of_one_key_are_undone_one_after_the_other(engine: Engine) {
     undo();
     site.cluster.client(0).put("k", "a").unwrap();
     assert_eq!(undo(), (3, Some("a".into())));
+    assert!(site.machine.fails(3, &["undo", "--write", "--context", "prod"]).contains("--list"));
     let said = site.machine.fails(1, &["undo", "999", "--write", "--context", "prod"]);
     assert!(said.contains("no entry 999"), "{said}");
 }
@@ -280,6 +281,20 @@ fn a_user_with_some_rights_is_told_what_is_missing(engine: Engine) {
     let (code, document) = site.json(&["diff", "--snapshot", &snapshot, "--user", "ann:pw"]);
     assert_eq!((code, &document["keys"], &document["same"]), (2, &json!([]), &json!(1)));
     let url = &site.cluster.endpoints()[0];
+    site.machine.ok(&["context", "add", "ann", url, "--user=ann", "--password-from=env:PW"]);
+    let mut diff =
+        site.machine.command(&["diff", "--with=ann", "--endpoints", url, "--user=root:pw"]);
+    let said = String::from_utf8(diff.env("PW", "pw").output().unwrap().stdout).unwrap();
+    assert_eq!(said, "0 only here, 0 only there, 0 changed, 1 the same\n");
+    let import = |key: &str| {
+        std::fs::write(site.file("k.yaml"), format!("{key}: new")).unwrap();
+        site.machine.fails(
+            1,
+            &["import", &site.file("k.yaml"), "--write", "--context=prod", "--user=ann:pw"],
+        )
+    };
+    assert!(import("other").contains("may not read other"));
+    assert!(import("app/a").contains("nothing to undo"));
     let said = site.machine.fails(2, &["diff", "--with", url, "--context=prod", "--user=root:pw"]);
     assert!(said.contains("give --with a context"), "{said}");
     let du = ["du", "--endpoints", url, "--user", "root"];
@@ -314,6 +329,17 @@ fn a_local_cluster_is_checked_by_its_members() {
     // Its supervisor says "no leader" at this moment, and the members elect one during the check.
     let (code, said) = machine.run(&CHECK);
     assert!(code == 1 && !said.contains("--endpoints"), "{said}");
+}
+
+#[test]
+fn a_backup_of_a_local_cluster_without_a_quorum_gets_a_warning() {
+    let machine = Machine::new();
+    machine.ok(&["up", "-d"]);
+    machine.ok(&["kill", "n1,n2"]);
+    let output = machine.command(&["backup"]).output().unwrap();
+    assert!(output.stdout.starts_with(b"saved a snapshot of n3"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("may lack recent writes"));
+    assert!(machine.fails(1, &["recover"]).contains("etcd-tui backup default"));
 }
 
 #[test]

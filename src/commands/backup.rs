@@ -27,7 +27,11 @@ pub struct Restore {
 }
 
 pub async fn backup(home: &Home, cluster: &ClusterName) -> anyhow::Result<ExitCode> {
-    perform(home, cluster.name(), Request::Backup).await
+    let lines = super::answer(home, cluster.name(), Request::Backup).await?;
+    let (warnings, saved) = lines.split_at(lines.len().saturating_sub(1));
+    crate::output::print_lines(saved)?;
+    warnings.iter().for_each(|line| crate::output::print_error(line));
+    Ok(ExitCode::SUCCESS)
 }
 
 pub async fn restore(home: &Home, arguments: Restore) -> anyhow::Result<ExitCode> {

@@ -65,6 +65,7 @@ async fn compare_with_other(arguments: &Diff) -> anyhow::Result<ExitCode> {
         (None, Some(name)) => {
             let client = ClientArguments::of_endpoints(Vec::new())
                 .with_timeouts_of(&arguments.target.client);
+            let client = ClientArguments { is_second: true, ..client };
             let there = Target { cluster: None, context: None, client, route: Default::default() }
                 .find(Some(name))
                 .await?;
@@ -84,7 +85,6 @@ async fn compare(
     let prefix = text::escape(&here);
     let (cluster, others) = other.map(|it| (it.title.clone(), it.as_other())).unzip();
     let comparison = Comparison { here, there, cluster, revision: arguments.revision.unwrap_or(0) };
-    let has_user = context.pool.user_name().is_some();
     let (sender, mut news) = mpsc::channel::<Compared>(1);
     let collect = async {
         let (mut meter, mut all) = (Meter::default(), Compared::default());
@@ -104,10 +104,10 @@ async fn compare(
         () = stop_signal() => return Err(Interrupted("the comparison is not complete".to_owned()).into()),
     };
     if let Some(failure) = compared.failure {
-        if let (FailureKind::Anonymous, true, Some(other)) =
-            (failure.kind, has_user, &arguments.with)
-        {
-            anyhow::bail!("{other} needs a user: give --with a context that has one");
+        if failure.kind == FailureKind::Anonymous && arguments.with.is_some() {
+            anyhow::bail!(
+                "a cluster needs a user: give this one --user, or give --with a context that has one"
+            );
         }
         return Err(failure.into());
     }

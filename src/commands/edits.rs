@@ -232,7 +232,7 @@ async fn carry_out(
     dry_run: bool,
     as_json: bool,
 ) -> anyhow::Result<ExitCode> {
-    let title = request.title.clone();
+    let (title, is_last_undo) = (request.title.clone(), request.source == EditSource::Undo(None));
     let (sender, mut updates) = mpsc::channel(1);
     let (planned, task) = context.plan_and_make(request, None, sender);
     let mut running = JoinSet::new();
@@ -283,9 +283,20 @@ async fn carry_out(
         )?,
         false => output::print_lines(&lines(&preview, outcome.as_ref()))?,
     }
-    let outcome = outcome.unwrap_or_default();
+    if is_last_undo && preview.total() == 0 {
+        output::print_error("to get past this change, name an earlier one: --list shows their IDs");
+    }
+    exit_code(&preview, outcome.unwrap_or_default())
+}
+
+fn exit_code(preview: &EditPreview, outcome: EditOutcome) -> anyhow::Result<ExitCode> {
     let is_partial = preview.partial || preview.refused.count + outcome.changed.count > 0;
     match outcome.failure {
+        Some(failure) if outcome.done + outcome.unknown == 0 => {
+            anyhow::bail!(
+                "it ended early: {failure}; nothing was changed, so there is nothing to undo"
+            )
+        }
         Some(failure) => anyhow::bail!("it ended early: {failure}"),
         None if outcome.stopped => {
             Err(Interrupted("what was done can be undone".to_owned()).into())

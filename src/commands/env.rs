@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use playground::launch::default_name;
 use playground::{Home, PlaygroundError, spec::ClusterSpec, user_program::variables};
 use serde_json::json;
 use text::shell::quote;
@@ -67,7 +68,7 @@ fn left_over(home: &Home) -> impl Iterator<Item = &'static str> {
 /// another.
 pub fn warn_of_other_cluster(home: &Home, cluster: &str) {
     let Ok(endpoints) = std::env::var("ETCDCTL_ENDPOINTS") else { return };
-    if ["cluster", "name", "by_option"].into_iter().any(is_typed) {
+    if cluster != default_name() || ["cluster", "name", "by_option"].into_iter().any(is_typed) {
         return;
     }
     let is_meant = |spec: &ClusterSpec| {

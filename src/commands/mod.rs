@@ -59,17 +59,26 @@ use crate::output;
 
 /// Connects to the supervisor of a cluster.
 async fn supervisor(home: &Home, cluster: &str) -> anyhow::Result<Client> {
+    env::warn_of_other_cluster(home, cluster);
+    unwarned_supervisor(home, cluster).await
+}
+
+/// The same for a command that follows `ETCDCTL_ENDPOINTS` if it names no cluster.
+async fn unwarned_supervisor(home: &Home, cluster: &str) -> anyhow::Result<Client> {
     ClusterSpec::check_name(cluster)?;
     Ok(Client::connect(home, cluster).await?)
 }
 
 /// Sends a request to the supervisor of a cluster and prints the answer.
 async fn perform(home: &Home, cluster: &str, request: Request) -> anyhow::Result<ExitCode> {
-    env::warn_of_other_cluster(home, cluster);
+    output::print_lines(&answer(home, cluster, request).await?)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The answer of a cluster's supervisor to a request.
+async fn answer(home: &Home, cluster: &str, request: Request) -> anyhow::Result<Vec<String>> {
     let client = supervisor(home, cluster).await?;
     let continues =
         || format!("cluster {cluster} continues with it; {} shows its state", advice::ps(cluster));
-    let answer = interrupt::or_interrupted(client.perform(request), continues).await?;
-    output::print_lines(&answer)?;
-    Ok(ExitCode::SUCCESS)
+    interrupt::or_interrupted(client.perform(request), continues).await
 }

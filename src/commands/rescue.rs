@@ -53,7 +53,10 @@ pub struct Recover {
 impl Rolling {
     async fn find(&self) -> anyhow::Result<Found> {
         let found = match self.target.local_name(self.name.as_deref())? {
-            Some(name) => self.target.local(name).await?,
+            Some(name) => {
+                super::env::warn_of_other_cluster(&crate::state_dir::open()?, name);
+                self.target.local(name).await?
+            }
             None => self.target.find(self.name.as_deref()).await?,
         };
         found.permits(self.flags.permission)?;
@@ -88,8 +91,10 @@ pub async fn recover(arguments: &Recover) -> anyhow::Result<ExitCode> {
     if found.view.is_some() {
         let name = &found.title;
         bail!(
-            "{name} is a local cluster: {} starts its nodes, and {} takes its backup",
+            "{name} is a local cluster: {} starts its nodes; if most have lost their data, {} \
+             saves that of a running one, and {} begins again with it",
             advice::start("all", name),
+            advice::backup(name),
             advice::restore(name)
         );
     }

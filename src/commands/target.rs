@@ -20,7 +20,7 @@ use playground::spec::ClusterSpec;
 use playground::{Home, PlaygroundError, owner_session};
 use protocol::ClusterView;
 
-use crate::client_arguments::{ClientArguments, is_typed};
+use crate::client_arguments::ClientArguments;
 use crate::contexts::{self, Connection, Contexts};
 use crate::state_dir;
 
@@ -98,7 +98,7 @@ impl Target {
         };
         let is_remote = self.context.is_some()
             || self.route.is_set()
-            || is_typed("endpoints")
+            || self.client.has_typed("endpoints")
             || name.is_some_and(|name| !is_local(name) && (name.contains("://") || is_saved(name)));
         Ok((!is_remote).then(|| name.unwrap_or(launch::default_name())))
     }
@@ -138,7 +138,7 @@ impl Target {
     /// The local cluster of a command that names none. Inside `run` the variable with the endpoints
     /// names that cluster, too, unless the command has changed it.
     fn unnamed_local(&self) -> Option<&'static str> {
-        if self.route.is_set() || is_typed("endpoints") {
+        if self.route.is_set() || self.client.has_typed("endpoints") {
             return None;
         }
         if !self.client.names_members() {
@@ -160,14 +160,15 @@ impl Target {
 
     /// As the user of the command line, or else with the rights of the cluster's owner.
     pub async fn local(&self, name: &str) -> anyhow::Result<Found> {
-        if is_typed("endpoints") || self.route.is_set() {
+        if self.client.has_typed("endpoints") || self.route.is_set() {
             return Err(usage(format!(
                 "--endpoints and routes do not apply to the local cluster {name}"
             )));
         }
         let home = state_dir::open()?;
-        let mut found = Found::as_owner(&home, super::supervisor(&home, name).await?.view().await?);
-        if is_typed("user") {
+        let mut found =
+            Found::as_owner(&home, super::unwarned_supervisor(&home, name).await?.view().await?);
+        if self.client.has_typed("user") {
             found.credentials.session = self.client.session()?;
         }
         found.credentials.request_timeout = self.client.command_timeout()?;

@@ -1,7 +1,6 @@
 //! What the terminal UI and the commands need to reach a remote cluster.
 
 use super::route::Opening;
-use crate::client_arguments::is_typed;
 use crate::{download, output, state_dir};
 use operations::edits::{EditContext, Means};
 use operations::journal::Journal;
@@ -61,7 +60,7 @@ impl Connection {
 
     /// The same with the user and the timeouts of the command line. Variables name no other user.
     pub async fn of_context_with(name: &str, given: &ClientArguments) -> anyhow::Result<Self> {
-        if let Some(flag) = OF_CONTEXTS.into_iter().find(|flag| is_typed(flag)) {
+        if let Some(flag) = OF_CONTEXTS.into_iter().find(|flag| given.has_typed(flag)) {
             let (flag, change) = (flag.replace('_', "-"), advice::context_add(name));
             let text =
                 format!("--{flag} does not apply to the saved context {name}: {change} changes it");
@@ -69,12 +68,12 @@ impl Connection {
         }
         let mut context = Contexts::open()?.load(name)?;
         let mut client = context.arguments().with_timeouts_of(given);
-        context.read_key |= is_typed("read_key");
-        if is_typed("user") {
+        context.read_key |= given.has_typed("read_key");
+        if given.has_typed("user") {
             client.user.clone_from(&given.user);
             context.password_from = Default::default();
         }
-        if is_typed("password") {
+        if given.has_typed("password") {
             client.password.clone_from(&given.password);
         }
         Self::open(Some(name), client, &context).await

@@ -2,6 +2,8 @@
 
 use crate::pool::{MESSAGE_BYTES_MOST, no_endpoint};
 use crate::{Failure, FailureKind, Pool, Wire};
+use futures::StreamExt as _;
+use futures::stream::FuturesOrdered;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::request_op::Request;
@@ -109,12 +111,34 @@ pub async fn read_all(pool: &Pool, reads: &[RangeRequest]) -> Result<Vec<RangeRe
 /// The present versions of some keys, in their order.
 pub async fn versions(pool: &Pool, keys: Vec<&[u8]>) -> Result<Vec<Option<KeyValue>>, Failure> {
     let read = |key: &[u8]| RangeRequest { key: key.to_vec().into(), ..RangeRequest::default() };
-    let reads: Vec<RangeRequest> = keys.into_iter().map(read).collect();
-    Ok(read_all(pool, &reads)
-        .await?
-        .into_iter()
-        .map(|answer| answer.kvs.into_iter().next())
-        .collect())
+    let reads: Vec<RangeRequest> = keys.iter().copied().map(read).collect();
+    let answers = read_all(pool, &reads).await.map_err(|mut failure| {
+        let hidden = keys.iter().find(|key| !pool.may_read(key));
+        if let (FailureKind::Denied, Some(key)) = (failure.kind, hidden) {
+            failure.text = format!("this user may not read {}", text::escape(key));
+        }
+        failure
+    })?;
+    Ok(answers.into_iter().map(|answer| answer.kvs.into_iter().next()).collect())
+}
+
+/// The position of the first member that answers a linearizable read, and so has all acknowledged
+/// writes. All are asked at once.
+pub async fn first_current(members: Vec<Wire>) -> Option<usize> {
+    let ask = |(at, wire): (usize, Wire)| async move {
+        let read = RangeRequest { key: PROBE_KEY.into(), count_only: true, ..Default::default() };
+        crate::within(ANSWER_WITHIN, kv(wire).range(read)).await.ok().map(|_| at)
+    };
+    let answers: FuturesOrdered<_> = members.into_iter().enumerate().map(ask).collect();
+    answers.filter_map(std::future::ready).next().await
+}
+
+/// The warning about a snapshot of a member that is not current.
+pub fn old_snapshot_warning(member: &str) -> String {
+    format!(
+        "warning: the snapshot may lack recent writes, because {member} answers no linearizable \
+         read; save another from a voter that has a leader"
+    )
 }
 
 /// What the reads of a transaction have found.

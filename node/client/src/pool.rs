@@ -176,6 +176,11 @@ impl Pool {
         *self.readable.lock() = ranges;
     }
 
+    /// Whether the user may read a key, as far as is known.
+    pub fn may_read(&self, key: &[u8]) -> bool {
+        self.readable_part(key, &[key, &[0]].concat()).is_some()
+    }
+
     /// The first part of a range that may be read in one request.
     pub fn readable_part(&self, from: &[u8], end: &[u8]) -> Option<KeyRange> {
         match self.readable() {

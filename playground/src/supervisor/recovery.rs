@@ -8,7 +8,9 @@
 //! No data directory is changed while a node runs, and the plan changes only together with all of
 //! them.
 
+use client::keys::{first_current, old_snapshot_warning};
 use client::{Failure, FailureKind};
+use std::cmp::Reverse;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -20,6 +22,7 @@ use jiff::{SignedDuration, Timestamp};
 use proto::etcdserverpb::SnapshotRequest;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use protocol::{ClusterView, InitialClusterState, Refusal, Reply};
+use text::order::Order as _;
 use tokio::process::Command;
 
 use super::requests::refuse;
@@ -41,6 +44,8 @@ const WORDS_MAX: usize = 300;
 /// The result of a backup.
 pub(crate) struct Saved {
     node: String,
+    /// Whether the node had all acknowledged writes.
+    is_current: bool,
     result: Result<PathBuf, Failure>,
     answered: Answered,
 }
@@ -63,31 +68,40 @@ struct RestoreJob {
 impl Supervisor {
     /// Saves a snapshot of the leader, or of another running member.
     pub(super) fn backup(&self, answered: Answered) {
-        let names = self.nodes.leader_name().into_iter().chain(self.nodes.names());
-        let mut serving = names.filter(|name| self.is_running(name));
-        let source = serving.find_map(|name| Some((self.channels.get(&name)?.clone(), name)));
-        let Some((channel, name)) = source else {
+        // The leader, then the others from the newest data to the oldest.
+        let (mut nodes, leader) = (self.view().nodes, self.nodes.leader_name());
+        nodes.order_by_key(|it| Reverse((Some(&it.name) == leader.as_ref(), it.revision)));
+        let serving = nodes.into_iter().filter(|it| self.is_running(&it.name));
+        let (channels, names): (Vec<Wire>, Vec<String>) =
+            serving.filter_map(|it| Some((self.channels.get(&it.name)?.clone(), it.name))).unzip();
+        if names.is_empty() {
             let why = "no node is running to take a snapshot from";
             return drop(answered.send(Err(refuse(why))));
-        };
+        }
         let (directory, inbox) = (self.dirs.backups(), self.inbox.clone());
         tokio::spawn(async move {
-            let result = save(channel, &directory).await;
+            let current = first_current(channels.clone()).await;
+            let at = current.unwrap_or(0);
+            let result = save(channels[at].clone(), &directory).await;
+            let saved =
+                Saved { node: names[at].clone(), is_current: current.is_some(), result, answered };
             // The supervisor may have ended.
-            let _ = inbox.send(Input::Saved(Saved { node: name, result, answered })).await;
+            let _ = inbox.send(Input::Saved(saved)).await;
         });
     }
 
     pub(super) fn on_saved(&mut self, saved: Saved) {
-        let Saved { node, result, answered } = saved;
+        let Saved { node, is_current, result, answered } = saved;
         let answer = result.map(|path| {
             let said = format!("saved a snapshot of {node} in {}", path.display());
+            // `backup` prints the last line to standard output, and the others to standard error.
+            let warning = (!is_current).then(|| old_snapshot_warning(&node));
             self.events.record(
                 protocol::EventKind::Backup,
                 Some(node),
                 format!("saved a snapshot in {}", path.display()),
             );
-            Reply::Done(vec![said])
+            Reply::Done(warning.into_iter().chain([said]).collect())
         });
         // Authentication may have been enabled since the last probe.
         let explain = |failure: Failure| {

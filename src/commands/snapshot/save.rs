@@ -8,12 +8,9 @@ use crate::commands::target::{Found, Target};
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use client::keys::{ANSWER_WITHIN, PROBE_KEY, kv};
+use client::keys::{first_current, old_snapshot_warning};
 use client::{FailureKind, Wire};
-use futures::StreamExt as _;
-use futures::stream::FuturesOrdered;
 use node::backup::{self, Progress};
-use proto::etcdserverpb::RangeRequest;
 
 use super::arguments::Save;
 use crate::download::{Part, fetch, sync_directory};
@@ -25,14 +22,6 @@ struct Source {
     wire: Wire,
     /// Whether it has all writes that the cluster has acknowledged.
     is_current: bool,
-}
-
-impl Source {
-    async fn ask((url, wire): (String, Wire)) -> Self {
-        let read = RangeRequest { key: PROBE_KEY.into(), count_only: true, ..Default::default() };
-        let is_current = client::within(ANSWER_WITHIN, kv(wire.clone()).range(read)).await.is_ok();
-        Self { url, wire, is_current }
-    }
 }
 
 /// Saves a snapshot of one member.
@@ -59,10 +48,7 @@ pub async fn save(arguments: &Save) -> anyhow::Result<()> {
         output::print(&format!("Server version {version}\n"))?;
     }
     if !is_current {
-        output::print_error(&format!(
-            "warning: the snapshot may lack recent writes, because {url} answers no linearizable \
-             read; save another when the member has a leader"
-        ));
+        output::print_error(&old_snapshot_warning(&url));
     }
     Ok(())
 }
@@ -75,20 +61,16 @@ async fn best_member(found: &Found) -> anyhow::Result<Source> {
     if let Some(failure) = unreachable.filter(|it| it.kind != FailureKind::Denied) {
         bail!("cannot reach {}: {failure}", found.title);
     }
-    let mut asked: FuturesOrdered<_> = observer.pool.best().into_iter().map(Source::ask).collect();
-    let mut others = Vec::new();
-    while let Some(source) = asked.next().await {
-        if source.is_current {
-            return Ok(source);
-        }
-        others.push(source);
-    }
-    let rows = observer.cluster.rows();
-    let revision = |source: &Source| {
-        let row = rows.iter().find(|row| row.endpoint.as_ref() == Some(&source.url))?;
+    let (members, rows) = (observer.pool.best(), observer.cluster.rows());
+    let current = first_current(members.iter().map(|(_, wire)| wire.clone()).collect()).await;
+    let revision = |(url, _): &&(String, Wire)| {
+        let row = rows.iter().find(|row| row.endpoint.as_ref() == Some(url))?;
         Some((row.voter, row.status.as_ref().filter(|_| row.healthy())?.revision))
     };
-    Ok(others.into_iter().rev().max_by_key(revision).ok_or_else(client::pool::no_endpoint)?)
+    let chosen =
+        current.map(|at| &members[at]).or_else(|| members.iter().rev().max_by_key(revision));
+    let (url, wire) = chosen.ok_or_else(client::pool::no_endpoint)?.clone();
+    Ok(Source { url, wire, is_current: current.is_some() })
 }
 
 /// A member of a named cluster, or else the endpoint, of which there must be exactly one.
@@ -108,5 +90,7 @@ async fn source(target: &Target) -> anyhow::Result<Source> {
     let session = client.session()?;
     let channel = client.connector()?.channel(url);
     let channel = channel.with_context(|| format!("cannot connect to {url}"))?;
-    Ok(Source::ask((url.clone(), Wire::new(channel, session))).await)
+    let wire = Wire::new(channel, session);
+    let is_current = first_current(vec![wire.clone()]).await.is_some();
+    Ok(Source { url: url.clone(), wire, is_current })
 }

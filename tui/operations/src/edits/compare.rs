@@ -48,8 +48,7 @@ impl<'a> Side<'a> {
 
     /// Whether the user may not read the key of this name, so that its absence says nothing.
     fn hides(&self, name: Option<&[u8]>) -> bool {
-        let key = [self.prefix, name.unwrap_or_default()].concat();
-        self.pool.readable_part(&key, &[&key[..], &[0]].concat()).is_none()
+        !self.pool.may_read(&[self.prefix, name.unwrap_or_default()].concat())
     }
 }
 

@@ -216,6 +216,7 @@ impl EditContext {
                 break;
             }
         }
+        pool.set_readable(client::rights::readable(&pool).await);
         Ok(Self { pool, cluster: cluster.to_owned(), ..self.clone() })
     }
 

@@ -34,7 +34,7 @@ impl Planner<'_> {
             progress.report(seen, pages.total).await;
         }
         self.preview.partial |= pages.partial;
-        self.preview.found_none = seen == 0;
+        self.preview.found_none = seen == 0 && !pages.partial;
         match extent {
             // A mistyped prefix or the wrong file would delete all.
             Extent::Exact if seen == 0 => {
