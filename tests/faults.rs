@@ -453,6 +453,9 @@ fn a_lone_follower(election_ms: u32) -> (Cluster, usize) {
         cluster.nodes[2].stop();
         cluster.restart(2);
     }
+    // With an entry on its way, the leader could return with a shorter log, and lose the election.
+    cluster.wait_for_version();
+    cluster.catch_up();
     let leader = cluster.leader();
     cluster.nodes[1 - leader].kill();
     cluster.nodes[leader].kill();
