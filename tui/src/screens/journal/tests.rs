@@ -1,7 +1,7 @@
 //! Tests of the page Journal.
 
 use crate::messages::effect::Effect;
-use crate::messages::msg::Reply;
+use crate::messages::msg::{Reply, RequestId};
 use crate::testing::*;
 use operations::edits::{EditOutcome, EditSource};
 use operations::journal::JournalEntry;
@@ -28,12 +28,25 @@ pub fn journal() -> Scene {
         JournalEntry { outcome: None, ..entry(7, "import /tmp/app.yaml", "etcdctl put …", 312) },
         entry(5, "put /app/config", "etcdctl put -- /app/config 'it'\\''s'", 1),
     ];
-    let read = |effect: &Effect| match effect {
-        Effect::ReadJournal(id) => Some(*id),
-        _ => None,
-    };
     scene.answer(read, Ok(Reply::Journal(entries)));
     scene
+}
+
+fn read(effect: &Effect) -> Option<RequestId> {
+    match effect {
+        Effect::ReadJournal(id) => Some(*id),
+        _ => None,
+    }
+}
+
+#[test]
+fn a_command_with_a_secret_is_masked() {
+    let mut scene = Scene::remote(3, false);
+    scene.press(&[":"]).write("journal").press(&["enter"]);
+    let command = "etcdctl put -- secrets/token hunter2".into();
+    let entry = JournalEntry { id: "1".into(), command, ..JournalEntry::default() };
+    assert!(!scene.answer(read, Ok(Reply::Journal(vec![entry]))).text().contains("hunter2"));
+    assert!(scene.press(&["V"]).text().contains("hunter2"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::JournalScreen;
 use super::line::Line;
-use crate::cluster::shared::Shared;
+use crate::cluster::shared::{MASKED, Shared};
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::table::Look;
@@ -29,18 +29,22 @@ pub fn draw(screen: &JournalScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     screen.table.draw(canvas, list, &look, shared.now);
     let inner = canvas.frame(below, &[(Tone::Title, "The same as a command".to_owned())], false);
     if let Some(Line { entry, .. }) = screen.table.current() {
-        draw_entry(entry, canvas, inner);
+        draw_entry(entry, shared, canvas, inner);
     }
 }
 
-fn draw_entry(entry: &JournalEntry, canvas: &mut Canvas<'_>, area: Rect) {
+fn draw_entry(entry: &JournalEntry, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
     let width = area.width.saturating_sub(2);
     let mut lines: Vec<Piece> = Vec::new();
     let mut add = |tone, text: &str| {
         let wrapped = text.lines().flat_map(|line| text::chop(line, usize::from(width.max(1))));
         lines.extend(wrapped.map(|line| (tone, text::printable(line))));
     };
-    add(Tone::Key, &entry.command);
+    // An entry has no list of its keys, so a command is masked whole if it names such a directory.
+    match !shared.shows_secrets && entry.command.to_ascii_lowercase().contains("secrets/") {
+        true => add(Tone::Dim, MASKED),
+        false => add(Tone::Key, &entry.command),
+    }
     let outcome = entry.outcome.as_ref();
     if let Some(failure) = outcome.and_then(|outcome| outcome.failure.as_ref()) {
         add(Tone::Bad, failure);
