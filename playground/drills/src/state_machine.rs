@@ -7,7 +7,7 @@
 //! - As soon as the cluster may have been changed, there is exactly one rollback, also after a failed
 //!   step, a time limit or an interruption.
 //! - Steps run one after the other.
-//! - A fault that is the last step stays until an outage could have exceeded its limit.
+//! - If no step waits after the last fault, that fault stays until an outage could have exceeded its limit.
 
 use std::time::Duration;
 
@@ -127,11 +127,13 @@ pub struct DrillMachine {
     deadline: Option<Duration>,
 }
 
-/// How long a fault stays that no step observes. Without that time the rollback would end it at once,
-/// and every limit would be met.
+/// How long the last fault stays if no step waits after it. Otherwise the rollback would end it at
+/// once, and every limit would be met.
 fn hold(drill: &Drill) -> Duration {
     let mut actions = drill.steps.iter().map(|step| &step.action);
-    let is_open = match actions.rfind(|it| !matches!(it, Action::Say(_) | Action::Pick(_))) {
+    let takes_no_time =
+        |it: &Action| matches!(it, Action::Say(_) | Action::Pick(_) | Action::Check(_));
+    let is_open = match actions.rfind(|it| !takes_no_time(it)) {
         Some(Action::Heal | Action::Act { action: NodeAction::Start | NodeAction::Resume, .. }) => {
             false
         }
@@ -355,12 +357,15 @@ do = "start all"
 
     #[test]
     fn a_fault_that_is_the_last_step_stays_longer_than_the_limit_of_its_outage() {
-        let after = |action: &str| {
+        let drill_with = |action: &str| {
             let text = format!(
                 "id = 'x'\ntitle = 'X'\nlevel = 'basic'\nhypothesis = 'h'\nteaches = 't'\n\
                  [[step]]\ndo = '{action}'\n[[expect]]\nlane = 'put'\noutage_at_most = '2s'\nsays = 's'"
             );
-            let mut machine = DrillMachine::new(&Drill::parse("x", &text).unwrap());
+            Drill::parse("x", &text).unwrap()
+        };
+        let after = |action: &str| {
+            let mut machine = DrillMachine::new(&drill_with(action));
             machine.on(DrillEvent::Ready(Ok(())), seconds(0));
             machine.on(DrillEvent::Woke, seconds(1));
             [machine.on(answer(true), seconds(2)), machine.on(DrillEvent::Woke, seconds(5))]
@@ -371,6 +376,8 @@ do = "start all"
             [DrillEffect::WakeAt(seconds(5)), DrillEffect::RollBack]
         );
         assert_eq!(after("start all"), [DrillEffect::RollBack]);
+        let checked = drill_with("kill majority'\n[[step]]\ndo = 'check voters 3");
+        assert_eq!(hold(&checked), seconds(3));
     }
 
     #[test]
