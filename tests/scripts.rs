@@ -176,7 +176,7 @@ fn a_snapshot_without_a_quorum_is_the_newest_and_gets_a_warning() {
     client.catch_up();
     (1..4).for_each(|index| site.cluster.nodes[index].kill());
     let lagging = site.cluster.client(0);
-    // It cannot catch up from a follower, and two of five elect nobody.
+    // The returning member stays behind: only a leader sends entries, and two of five are no quorum.
     support::eventually("no leader", || {
         (client.leader()?.1 == 0).then_some(()).ok_or_else(String::new)
     });
