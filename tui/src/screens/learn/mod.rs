@@ -176,31 +176,7 @@ impl LearnScreen {
         if self.step != 0 {
             return None;
         }
-        let act = |action| Request::Act { action, selector: "all".to_owned() };
-        let prepare = |request, text: &str| Some(NotNow::Preparing(vec![request], text.to_owned()));
-        if cluster.nodes().iter().any(|node| node.state == NodeState::Paused) {
-            return prepare(
-                act(NodeAction::Resume),
-                "resuming the paused members first; then n again",
-            );
-        }
-        if cluster.view.links.iter().any(|link| link.fault.is_cut()) {
-            let text = "healing the links first; when all members are healthy, n again";
-            return prepare(Request::Heal, text);
-        }
-        let voters = cluster.voters();
-        if voters.healthy < voters.total {
-            let text = "starting all members first; when they are healthy, n again";
-            return prepare(act(NodeAction::Start), text);
-        }
-        let nodes = Some(MEMBERS_AT_FIRST);
-        let request = match voters.total {
-            0 | MEMBERS_AT_FIRST => return None,
-            total if total > MEMBERS_AT_FIRST => Request::Shrink { nodes },
-            _ => Request::Grow { nodes },
-        };
-        let text = format!("the page needs {MEMBERS_AT_FIRST} members: changing the cluster");
-        prepare(request, &text)
+        preparation(shared).map(|(request, text)| NotNow::Preparing(vec![request], text))
     }
 
     fn carry_out(&mut self, shared: &Shared, out: &mut Outbox) {
@@ -253,11 +229,43 @@ impl LearnScreen {
         }
     }
 
+    /// Whether the text goes on below the screen.
+    fn has_more(&self, shared: &Shared) -> bool {
+        let (first, most) = view::scroll_range(self, shared);
+        self.scroll.unwrap_or(first) < most
+    }
+
     fn scroll(&mut self, shared: &Shared, lines: i64) {
         let (first, most) = view::scroll_range(self, shared);
         let at = self.scroll.unwrap_or(first).min(most) as i64 + lines;
         self.scroll = Some(at.clamp(0, most as i64) as usize);
     }
+}
+
+/// The next request that makes a healthy cluster of three, and its notice; `None` if it is one.
+fn preparation(shared: &Shared) -> Option<(Request, String)> {
+    let cluster = &shared.cluster;
+    let act = |action| Request::Act { action, selector: "all".to_owned() };
+    if cluster.nodes().iter().any(|node| node.state == NodeState::Paused) {
+        let text = "resuming the paused members first; then n again";
+        return Some((act(NodeAction::Resume), text.to_owned()));
+    }
+    if cluster.view.links.iter().any(|link| link.fault.is_cut()) {
+        let text = "healing the links first; when all members are healthy, n again";
+        return Some((Request::Heal, text.to_owned()));
+    }
+    let voters = cluster.voters();
+    if voters.healthy < voters.total {
+        let text = "starting all members first; when they are healthy, n again";
+        return Some((act(NodeAction::Start), text.to_owned()));
+    }
+    let nodes = Some(MEMBERS_AT_FIRST);
+    let request = match voters.total {
+        0 | MEMBERS_AT_FIRST => return None,
+        total if total > MEMBERS_AT_FIRST => Request::Shrink { nodes },
+        _ => Request::Grow { nodes },
+    };
+    Some((request, format!("the page needs {MEMBERS_AT_FIRST} members: changing the cluster")))
 }
 
 /// Starts a drill without a question; returns whether it was not refused.
@@ -323,6 +331,10 @@ impl Screen for LearnScreen {
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
         let asks = self.stage == Stage::Question;
         match action {
+            // Nobody chooses among answers that are not on the screen yet.
+            Action::Down | Action::Open if asks && self.has_more(shared) => {
+                self.scroll(shared, PAGE);
+            }
             Action::Up if asks => self.choose(-1),
             Action::Down if asks => self.choose(1),
             Action::Open if asks => self.answer(shared),
@@ -389,7 +401,10 @@ impl Screen for LearnScreen {
         let cluster = &shared.cluster;
         let leader = cluster.leader().map(|(id, term)| (cluster.member_name(id), term));
         self.record(cluster.nodes(), leader);
-        if self.stage == Stage::Action {
+        if self.unprepared && preparation(shared).is_none() {
+            self.unprepared = false;
+        }
+        if self.stage == Stage::Action && !self.unprepared {
             self.check_conditions(shared);
         }
     }

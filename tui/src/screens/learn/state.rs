@@ -34,6 +34,9 @@ pub struct LearnScreen {
     pub cursor: usize,
     /// The answer that was given.
     pub chosen: Option<usize>,
+    /// Whether the page has not yet had its healthy cluster of three. Until then a fault from an
+    /// earlier page would count as the effect of this one.
+    pub unprepared: bool,
     /// Whether the course has carried out the step's actions.
     pub acted: bool,
     /// The cluster when the stage [`Stage::Action`] began.
@@ -75,6 +78,7 @@ impl LearnScreen {
         self.step = step;
         self.cursor = 0;
         self.chosen = None;
+        self.unprepared = step == 0;
         self.acted = false;
         self.held_since = None;
         self.holding.clear();

@@ -3,6 +3,7 @@
 use super::live_requests::Service;
 use super::{LearnScreen, Stage, course};
 use crate::messages::effect::Effect;
+use crate::messages::msg::Msg;
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
 use crate::screens::drills::Pane;
 use crate::screens::drills::tests::card;
@@ -99,6 +100,31 @@ fn a_page_begins_on_a_healthy_cluster_of_three() {
     }
     scene.press(&["enter", "n"]);
     assert_eq!(scene.requests(), [Request::Shrink { nodes: Some(3) }]);
+}
+
+#[test]
+fn a_fault_from_an_earlier_page_does_not_count_for_the_next() {
+    let mut scene = Scene::course();
+    scene.press(&["right"]).nodes(&[UP, UP, DEAD]).report(3, Err(refused()));
+    scene.press(&["left", "enter"]).served(60, [true; 3]);
+    assert_eq!(learn(&scene).stage, Stage::Action);
+    assert!(scene.text().contains("This page begins with three healthy members"));
+    scene.nodes(&[UP; 3]).up(3, 1, 3).served(5, [true; 3]);
+    assert!(scene.text().contains("does it for you"));
+    scene.nodes(&[UP, UP, DEAD]).report(3, Err(refused())).served(60, [true; 3]);
+    assert_eq!(learn(&scene).stage, Stage::Explanation);
+}
+
+#[test]
+fn answers_below_the_screen_are_shown_before_one_is_chosen() {
+    for key in ["down", "enter"] {
+        let mut scene = Scene::course();
+        scene.send(Msg::Resize(80, 24));
+        assert!(!scene.text().contains("until the follower is back"));
+        scene.press(&[key]);
+        assert!(scene.text().contains("until the follower is back"));
+        assert_eq!((learn(&scene).stage, learn(&scene).cursor), (Stage::Question, 0));
+    }
 }
 
 /// The course at this page, its question answered.

@@ -211,6 +211,10 @@ fn actions(learn: &LearnScreen, shared: &Shared, lines: &mut Vec<Line>, width: u
         prose(lines, &text, width, Tone::Accent);
         return;
     }
+    if learn.unprepared {
+        prose(lines, "This page begins with three healthy members.", width, Tone::Warn);
+        return hanging(lines, (Tone::Key, "n"), "repairs the cluster", width, Tone::Text, None);
+    }
     let hint = step.hint.replace("{cluster}", &shared.session.title);
     hanging(lines, (Tone::Key, "n"), "does it for you", width, Tone::Text, None);
     hanging(lines, (Tone::Dim, "·"), &format!("or yourself: {hint}"), width, Tone::Dim, None);
