@@ -22,4 +22,4 @@ mod rules;
 mod streams;
 mod watch_stream;
 
-pub use proxies::{Members, Proxies};
+pub use proxies::{Members, Proxies, check_method};

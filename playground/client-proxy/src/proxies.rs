@@ -57,6 +57,20 @@ fn refused(error: impl std::fmt::Display) -> PlaygroundError {
     PlaygroundError::Refused(format!("the proxy for clients cannot start: {error}"))
 }
 
+/// Checks the name of a method, in any case.
+///
+/// # Errors
+/// If etcd's API has no such method.
+pub fn check_method(name: &str) -> Result<(), PlaygroundError> {
+    if METHODS.iter().any(|it| it.name.eq_ignore_ascii_case(name)) {
+        return Ok(());
+    }
+    Err(PlaygroundError::Usage(format!(
+        "etcd has no method {name:?}: use Range, Put, DeleteRange, Txn, Watch, LeaseGrant, \
+         LeaseKeepAlive or another name of its API"
+    )))
+}
+
 impl Proxies {
     /// For the nodes of a local cluster. With certificates, clients need TLS.
     pub fn local(
@@ -116,13 +130,7 @@ impl Proxies {
     }
 
     fn add(&self, rule: &CallRule) -> Result<usize, PlaygroundError> {
-        let is_known = |name: &String| METHODS.iter().any(|it| it.name.eq_ignore_ascii_case(name));
-        if let Some(name) = rule.method.as_ref().filter(|name| !is_known(name)) {
-            return Err(PlaygroundError::Usage(format!(
-                "etcd has no method {name:?}: use Range, Put, DeleteRange, Txn, Watch, LeaseGrant, \
-                 LeaseKeepAlive or another name of its API"
-            )));
-        }
+        rule.method.as_deref().map_or(Ok(()), check_method)?;
         let mut rules = self.hub.rules.lock();
         if rules.0.len() >= RULES_MAX {
             let why = format!("{RULES_MAX} faults of calls are in force: heal removes them");

@@ -43,6 +43,10 @@ pub struct Trace {
 }
 
 pub async fn run(home: &Home, arguments: &Trace) -> anyhow::Result<ExitCode> {
+    // Only a warning: requests outside the API have their path as the name.
+    if let Some(Err(why)) = arguments.selection.method.as_deref().map(client_proxy::check_method) {
+        output::print_error(&format!("etcd-tui: {why}"));
+    }
     let (target, name) = (&arguments.target, arguments.name.as_deref());
     let found = match (&arguments.to, target.local_name(name)?) {
         (None, Some(name)) => return local(home, name, arguments).await,
