@@ -78,11 +78,14 @@ pub enum Condition {
 
 const CONDITIONS: &str = "healthy, health WORD, leader, leader other than NODES, leader same, \
                           leader changed, term same, term up, voters N, node NODES STATE, \
-                          alarm NAME, no alarm, put|get|serializable-get works|fails [at NODES], \
+                          alarm NOSPACE|CORRUPT, no alarm, \
+                          put|get|serializable-get works|fails [at NODES], \
                           value KEY VALUE, no value KEY, caught-up NODES, logged NODES TEXT, \
                           cluster-id|member-id same|other [at NODES], revision back|onward, \
                           application FACT [at-least] N, program has-keys|has-changes|has-listed|\
                           watches|calls|writes-once|stops-leading|is-calm";
+
+const ALARMS: [&str; 2] = ["NOSPACE", "CORRUPT"];
 
 const STATES: [&str; 7] =
     ["starting", "running", "paused", "stopping", "stopped", "exited", "removed"];
@@ -111,7 +114,9 @@ impl FromStr for Condition {
             ["node", nodes, state] if STATES.contains(state) => {
                 Self::State { nodes: (*nodes).into(), state: (*state).into() }
             }
-            ["alarm", name] => Self::Alarm(Some((*name).into())),
+            ["alarm", name] if ALARMS.contains(&name.to_uppercase().as_str()) => {
+                Self::Alarm(Some(name.to_uppercase()))
+            }
             ["no", "alarm"] => Self::Alarm(None),
             ["value", key, value] => {
                 Self::Value { key: (*key).into(), value: Some((*value).into()) }
@@ -199,6 +204,12 @@ impl fmt::Display for Condition {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_alarm_is_one_that_etcd_can_raise() {
+        assert_eq!("alarm nospace".parse(), Ok(Condition::Alarm(Some("NOSPACE".into()))));
+        assert!("alarm FULL".parse::<Condition>().unwrap_err().contains("NOSPACE|CORRUPT"));
+    }
 
     #[test]
     fn a_value_may_have_blanks_or_be_empty() {

@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const LOOK_MAX: Duration = Duration::from_secs(10);
 
 const CONDITIONS: &str = "healthy, health WORD, leader, leader other than NODES, voters N, \
-                          node NODES STATE, alarm NAME, no alarm, \
+                          node NODES STATE, alarm NOSPACE|CORRUPT, no alarm, \
                           put|get|serializable-get works|fails [at NODES], value KEY VALUE, \
                           no value KEY, caught-up NODES, logged NODES TEXT";
 
