@@ -115,11 +115,15 @@ impl Evidence<'_> {
             |millis: u64| it.outage_at_least.is_none_or(|limit| millis >= limit.millis());
         let served = places.iter().all(|kinds| self.timeline.asked(kinds, from, to) > 0)
             || it.request == ExpectedRequest::Watch;
+        // The words of an expectation may promise more than its limit checks.
+        let limit = it.outage_at_most.map_or_else(String::new, |it| format!(" (limit {it})"));
         let observed = match (served, worst) {
             (false, _) => "no requests were sent".into(),
             (true, 0) => "no outage".into(),
-            (true, ms) if at_most(ms) || ms == counted => format!("longest outage {ms} ms"),
-            (true, ms) => format!("longest outage {ms} ms, {counted} ms while the machine ran"),
+            (true, ms) if at_most(ms) || ms == counted => format!("longest outage {ms} ms{limit}"),
+            (true, ms) => {
+                format!("longest outage {ms} ms, {counted} ms while the machine ran{limit}")
+            }
         };
         let ok = served && at_most(counted) && at_least(surely.0);
         let is_refuted = match served {

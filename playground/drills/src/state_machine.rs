@@ -7,17 +7,18 @@
 //! - As soon as the cluster may have been changed, there is exactly one rollback, also after a failed
 //!   step, a time limit or an interruption.
 //! - Steps run one after the other.
-//! - If no step waits after the last fault, that fault stays until an outage could have exceeded its limit.
+//! - If no step waits between a fault and the end of an expectation, that fault stays until an outage
+//!   could have exceeded its limit.
 
 use std::time::Duration;
 
 use protocol::NodeAction;
 use protocol::drill::DrillPhase;
 
-use crate::format::Drill;
 use crate::format::action::Action;
+use crate::format::{Drill, Expectation, Step};
 
-/// How much longer than the limit of an outage a last fault stays.
+/// How much longer than the limit of an outage a fault stays.
 const HOLD_MARGIN: Duration = Duration::from_secs(1);
 
 /// Result of a step.
@@ -127,33 +128,42 @@ pub struct DrillMachine {
     deadline: Option<Duration>,
 }
 
-/// How long the last fault stays if no step waits after it. Otherwise the rollback would end it at
-/// once, and every limit would be met.
-fn hold(drill: &Drill) -> Duration {
-    let mut actions = drill.steps.iter().map(|step| &step.action);
+/// How long a fault stays if no step waits between it and step `end`, or the rollback for `None`.
+/// Otherwise an expectation that ends there would see nothing, and meet every limit.
+fn hold(drill: &Drill, end: Option<usize>) -> Duration {
+    let before = &drill.steps[..end.unwrap_or(drill.steps.len())];
     let takes_no_time =
         |it: &Action| matches!(it, Action::Say(_) | Action::Pick(_) | Action::Check(_));
-    let is_open = match actions.rfind(|it| !takes_no_time(it)) {
-        Some(Action::Heal | Action::Act { action: NodeAction::Start | NodeAction::Resume, .. }) => {
-            false
-        }
-        last => last.is_some_and(Action::is_fault),
+    let Some(last) = before.iter().rposition(|step| !takes_no_time(&step.action)) else {
+        return Duration::ZERO;
     };
-    let until_rollback = drill.expectations.iter().filter(|it| is_open && it.to.is_none());
-    let limits = until_rollback.map(|it| it.outage_at_most.or(it.outage_at_least).map(|it| it.0));
+    let is_open = match &before[last].action {
+        Action::Heal | Action::Act { action: NodeAction::Start | NodeAction::Resume, .. } => false,
+        action => action.is_fault(),
+    };
+    let named = |name: &String| drill.steps.iter().position(|it| it.name.as_ref() == Some(name));
+    let first_fault = || drill.steps.iter().position(|it| it.action.is_fault());
+    // A later step may be a repair, after which requests are served.
+    let begins_there =
+        |it: &Expectation| it.from.as_ref().map_or_else(first_fault, named) >= Some(last);
+    let ending = drill.expectations.iter().filter(|it| {
+        is_open && it.to.as_ref().and_then(named) == end && (!it.never_served || begins_there(it))
+    });
+    let limits = ending.map(|it| it.outage_at_most.or(it.outage_at_least).map(|it| it.0));
     let longest = limits.map(|limit| limit.unwrap_or(drill.workload.timeout.0) + HOLD_MARGIN).max();
     longest.unwrap_or_default().min(drill.abort_after.0 / 2)
 }
 
 impl DrillMachine {
     pub fn new(drill: &Drill) -> Self {
-        let wait =
-            |span: Option<crate::format::action::Span>| span.map_or(Duration::ZERO, |span| span.0);
-        let step = |step: &crate::format::Step| (wait(step.after), step.action.is_fault());
+        let step = |(index, step): (usize, &Step)| {
+            let wait = step.after.map_or_else(|| hold(drill, Some(index)), |span| span.0);
+            (wait, step.action.is_fault())
+        };
         Self {
-            plan: drill.steps.iter().map(step).collect(),
+            plan: drill.steps.iter().enumerate().map(step).collect(),
             warm_up: drill.workload.warm_up.0,
-            hold: hold(drill),
+            hold: hold(drill, None),
             abort_after: drill.abort_after.0,
             phase: DrillPhase::Preflight,
             ended: Ended::Completed,
@@ -377,7 +387,37 @@ do = "start all"
         );
         assert_eq!(after("start all"), [DrillEffect::RollBack]);
         let checked = drill_with("kill majority'\n[[step]]\ndo = 'check voters 3");
-        assert_eq!(hold(&checked), seconds(3));
+        assert_eq!(hold(&checked, None), seconds(3));
+    }
+
+    #[test]
+    fn the_step_that_ends_an_expectation_waits_for_the_limit_unless_it_has_its_own_wait() {
+        let second_step_at = |between: &str, own: &str| {
+            let text = format!(
+                "id = 'x'\ntitle = 'X'\nlevel = 'basic'\nhypothesis = 'h'\nteaches = 't'\n\
+                 [[step]]\ndo = 'kill majority'\n{between}\n\
+                 [[step]]\ndo = 'start all'\nname = 'back'\n{own}\n\
+                 [[expect]]\nlane = 'put'\nto = 'back'\noutage_at_most = '2s'\nsays = 's'"
+            );
+            DrillMachine::new(&Drill::parse("x", &text).unwrap()).plan.last().unwrap().0
+        };
+        assert_eq!(second_step_at("", ""), seconds(3));
+        assert_eq!(second_step_at("", "after = '5s'"), seconds(5));
+        assert_eq!(second_step_at("[[step]]\ndo = 'wait 4s'", ""), Duration::ZERO);
+    }
+
+    #[test]
+    fn nothing_waits_after_a_repair_for_requests_that_must_not_be_served() {
+        let hold_after = |steps: &str| {
+            let text = format!(
+                "id = 'x'\ntitle = 'X'\nlevel = 'basic'\nhypothesis = 'h'\nteaches = 't'\n\
+                 [[step]]\ndo = 'kill all'\n{steps}\n\
+                 [[expect]]\nlane = 'put'\nnever_served = true\nsays = 's'"
+            );
+            hold(&Drill::parse("x", &text).unwrap(), None)
+        };
+        assert_eq!(hold_after(""), seconds(2));
+        assert_eq!(hold_after("[[step]]\ndo = 'restart all'\nafter = '3s'"), Duration::ZERO);
     }
 
     #[test]

@@ -394,8 +394,10 @@ fn check_expectation(
     for step in [&it.from, &it.to].into_iter().flatten() {
         if !names.contains(step.as_str()) {
             let known: Vec<&str> = names.iter().copied().collect();
-            let known = known.join(", ");
-            let reason = format!("no step has the name {step:?}; named steps are: {known}");
+            let reason = match known.join(", ").as_str() {
+                "" => format!("no step has the name {step:?}: give one `name = {step:?}`"),
+                known => format!("no step has the name {step:?}; named steps are: {known}"),
+            };
             return Err((format!("\"{step}\""), reason));
         }
     }
