@@ -4,7 +4,7 @@ use crate::contexts;
 use std::process::ExitCode;
 
 use clap::Args;
-use playground::{Engine, Home, launch};
+use playground::{Client, Engine, Home, launch};
 use protocol::{ClusterView, LinkFault, LinkView, NodeState, NodeView, Role};
 use serde::Serialize;
 
@@ -31,6 +31,9 @@ struct PsDocument<'a> {
     reason: &'a str,
     nodes: Vec<PsNode<'a>>,
     links: &'a [LinkView],
+    /// Only while there are some.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    call_faults: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -79,21 +82,30 @@ impl<'a> PsDocument<'a> {
             reason: &view.reason,
             nodes: view.nodes.iter().map(node).collect(),
             links: &view.links,
+            call_faults: Vec::new(),
         }
     }
 }
 
 pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
     let (name, target) = (arguments.name.as_deref(), &arguments.target);
+    let mut call_faults = Vec::new();
     let (view, is_lost) = match target.local_name(name)? {
-        Some(name) => (launch::view(home, name).await?, false),
+        Some(name) => {
+            let view = launch::view(home, name).await?;
+            if view.clients.is_some() {
+                let rules = Client::connect(home, name).await?.clients().await?.faults;
+                call_faults.extend(rules.iter().map(ToString::to_string));
+            }
+            (view, false)
+        }
         None => {
             let cluster = target.find(name).await?.controlled(POLL_EVERY).await?.cluster();
             (cluster.judged_view(), cluster.has_lost_quorum())
         }
     };
     if arguments.json {
-        output::print_json(&PsDocument::of(&view))?;
+        output::print_json(&PsDocument { call_faults, ..PsDocument::of(&view) })?;
     } else {
         let operation = view.operation.as_ref().map(|text| format!("in progress: {text}\n"));
         output::print(&format!(
@@ -104,6 +116,9 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
             operation.unwrap_or_default(),
             nodes_table(&view)
         ))?;
+        for rule in call_faults {
+            output::print(&format!("fault of calls: {rule}\n"))?;
+        }
         if is_lost {
             let command = match contexts::is_name(&view.cluster) {
                 true => advice::recover(&view.cluster),

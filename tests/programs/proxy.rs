@@ -64,6 +64,7 @@ fn faults_hit_grpc_and_the_gateway(engine: Engine) {
         etcd-tui wait value /a/2 applied --timeout 0
         until_ok grep applied grpc.log; until_ok grep events json.log
         etcd-tui client no-space --method Put --times 1
+        etcd-tui ps | grep 'fault of calls: no-space --method Put'
         if etcdctl put /refused x; then exit 1; fi
         etcd-tui wait no value /refused --timeout 0
         etcd-tui client silence-watch
