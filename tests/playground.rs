@@ -178,6 +178,11 @@ fn without_a_majority_only_serializable_reads_work_and_the_cluster_heals() {
     assert!(said.contains("n2 is ready") && said.contains("n3 is ready"), "{said}");
     machine.await_health("default", "healthy");
     assert_eq!(on_runtime(get(&url, "k", false)).unwrap().unwrap(), b"x");
+
+    machine.ok(&["isolate", "n2"]);
+    machine.ok(&["kill", "n2"]);
+    let said = machine.ok(&["start", "all"]);
+    assert!(said.contains("n2 is started, but cut off: it will serve after"), "{said}");
 }
 
 /// Turns authentication on, with the user root:secret.

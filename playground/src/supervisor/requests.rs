@@ -242,6 +242,9 @@ impl Supervisor {
                     };
                     return Some(Ok(nodes().map(waits).collect()));
                 }
+                if let Some(lines) = self.started_but_cut_off(request) {
+                    return Some(Ok(lines));
+                }
                 nodes().all(|node| self.is_running(node))
             }
         };
@@ -257,6 +260,22 @@ impl Supervisor {
             .map(|node| self.not_ready(node))
             .collect();
         Some(Err(late.join("; ")))
+    }
+
+    /// The answer to a start whose nodes all serve, except isolated ones: they cannot become ready.
+    fn started_but_cut_off(&self, request: &Pending) -> Option<Vec<String>> {
+        let mut waiting = request.nodes.iter().filter(|node| !self.is_running(node)).peekable();
+        if request.goal != AwaitedState::Ready || waiting.peek().is_none() {
+            return None;
+        }
+        let view = self.view();
+        let heal = advice::heal(&view.cluster);
+        let line = |node: &String| match self.is_running(node) {
+            true => format!("{node} is ready"),
+            false => format!("{node} is started, but cut off: it will serve after {heal}"),
+        };
+        let are_cut_off = waiting.all(|node| crate::membership::is_isolated(&view, node));
+        are_cut_off.then(|| request.nodes.iter().map(line).collect())
     }
 
     /// The size of a quorum, if fewer nodes are running: then none can become ready.
