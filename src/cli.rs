@@ -87,7 +87,7 @@ pub enum Command {
     Down(Down),
     /// Save a snapshot of a cluster beside its data
     Backup(ClusterName),
-    /// Restore all nodes of a stopped cluster from a snapshot
+    /// Restore a cluster whose nodes are all stopped from a snapshot
     Restore(Restore),
     /// Give the supervisor a user, for an etcd with authentication on
     Login(Login),

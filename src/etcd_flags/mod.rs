@@ -51,7 +51,7 @@ pub enum FlagError {
     Unknown { flag: String },
     #[error("flag needs an argument: -{flag}")]
     MissingValue { flag: String },
-    #[error("there is no \"start\"; {program} start --help lists the flags")]
+    #[error("the word \"start\" is missing; {program} start --help lists the flags")]
     NoCommand { program: &'static str },
     #[error(
         "{word:?} is not a valid flag; flags start with --, and the value of a boolean follows ="

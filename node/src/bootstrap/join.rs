@@ -118,7 +118,8 @@ pub(super) async fn ask_members(
             let channel =
                 dial::connect(dialer, std::slice::from_ref(&url), timeout, timeout).await?;
             let answer = dial::client(channel).members(MembersRequest {}).await;
-            answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_owned())
+            let failed = |status: tonic::Status| format!("{url}: {}", status.message());
+            answer.map(tonic::Response::into_inner).map_err(failed)
         };
         let answer = tokio::time::timeout(PROBE_TIMEOUT, answer)
             .await

@@ -81,7 +81,7 @@ fn run_node(options: NodeOptions) -> ExitCode {
     match start::start(options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!(target: logging::FATAL, "{error:#}");
+            tracing::error!(target: logging::FATAL, "{}", output::sentence(&error));
             ExitCode::FAILURE
         }
     }

@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn unreadable_values_are_reported() {
         for (words, expected) in [
-            (&["--endpoints=a:1"][..], "there is no \"start\""),
+            (&["--endpoints=a:1"][..], "the word \"start\" is missing"),
             (&["stop"], "\"stop\""),
             (&["start", "start"], "\"start\""),
             (&["start", "--name=a"], "-name"),

@@ -21,14 +21,17 @@ pub const PROTOCOL_MAX: u32 = 3;
 /// From this version on, the sender names its peer URLs when its [`Hello`] is accepted.
 pub const INTRODUCTION_PROTOCOL: u32 = 3;
 
-/// Why a peer is refused. The text goes to that peer.
+/// Why a peer is refused. The text goes to that peer, and both log it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    #[error("cluster ID mismatch: this is {own:x}, the peer belongs to {peer:x}")]
+    #[error(
+        "cluster ID mismatch: the receiver is in cluster {own:x}, the sender in {peer:x}; a member \
+         that joins a running cluster needs --initial-cluster-state existing and an empty data directory"
+    )]
     OtherCluster { own: u64, peer: u64 },
     #[error("peer protocol {0} is not {PROTOCOL}")]
     OtherProtocol(u32),
-    #[error("this is member {own:x}, not {wanted:x}")]
+    #[error("the receiver is member {own:x}, not {wanted:x}")]
     OtherReceiver { own: u64, wanted: u64 },
     #[error("{REMOVED_TEXT}")]
     Removed,
