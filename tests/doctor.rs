@@ -313,6 +313,59 @@ fn damage_of_etcd_is_named_and_etcd_agrees() {
 }
 
 #[test]
+fn a_start_on_the_directory_of_the_other_program_leaves_it_as_good_as_it_was() {
+    if !is_there(Engine::Etcd35) {
+        return;
+    }
+    let machine = Machine::new();
+    let (_etcd, etcds) = killed(Engine::Etcd35);
+    let (_own, ours) = killed(Engine::Ours);
+    let file = machine.home.path().join("exported.db");
+    let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
+    stamps(&etcds, &mut before);
+    for command in [
+        &[
+            "node",
+            "--listen-client-urls=http://127.0.0.1:0",
+            "--advertise-client-urls=http://127.0.0.1:0",
+        ][..],
+        &["snapshot", "export", text(&file)],
+    ] {
+        let said = machine.fails(1, &[command, &["--data-dir", text(&etcds)]].concat());
+        assert!(said.contains("is a data directory of etcd"), "{said}");
+    }
+    stamps(&etcds, &mut after);
+    assert_eq!(before, after);
+
+    // etcd creates its database before it looks at the log.
+    fs::copy(etcds.join("member/snap/db"), ours.join("member/snap/db")).unwrap();
+    assert_eq!(doctor(&machine, 0, &[&ours])[0]["engine"], "builtin");
+    assert!(machine.fails(1, &["du", text(&ours)]).contains("belongs to an etcd-tui member"));
+    fs::remove_dir_all(ours.join("member/state")).unwrap();
+    let said = machine.ok(&["snapshot", "export", text(&file), "--data-dir", text(&ours)]);
+    assert!(said.contains("revision 13"), "{said}");
+
+    // What a member leaves that could not join.
+    for part in ["wal", "snap", "state"].map(|name| ours.join("member").join(name)) {
+        fs::read_dir(&part).unwrap().map(|it| it.unwrap().path()).for_each(|path| {
+            fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).unwrap();
+        });
+    }
+    assert_eq!(finds(&machine, &ours, 0, "empty", Some(true))["best"], false);
+}
+
+#[test]
+fn an_export_says_that_it_lacks_the_end_of_the_log() {
+    let machine = Machine::new();
+    let mut cluster = Cluster::start(Engine::Ours, 3, &[]);
+    let [.., leader] = lose_all(&mut cluster);
+    let (file, directory) = (machine.home.path().join("a.db"), &cluster.nodes[leader].directory);
+    let (code, said) =
+        machine.run(&["snapshot", "export", text(&file), "--data-dir", text(directory)]);
+    assert!(code == 0 && said.contains("may hold acknowledged writes"), "{said}");
+}
+
+#[test]
 fn our_directory_is_examined_without_a_change() {
     let machine = Machine::new();
     let (mut cluster, directory) = killed(Engine::Ours);

@@ -75,6 +75,8 @@ pub enum Error {
     BumpTooLarge { revision: i64, by: u64 },
     #[error("{} contains no data of a member", .0.display())]
     NoMember(PathBuf),
+    #[error("there is no log in {}: name the member's --wal-dir if it has one", .0.display())]
+    NoLog(PathBuf),
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
     #[error(transparent)]

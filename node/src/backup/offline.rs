@@ -15,6 +15,7 @@ use std::path::Path;
 use sha2::{Digest, Sha256};
 
 use super::{Error, TemporaryDirectory, export as database};
+use crate::bootstrap;
 use crate::bootstrap::recover::{self, Recovery, StateAhead};
 use crate::consensus::wal::{Wal, WalOptions};
 use crate::context::Directories;
@@ -28,6 +29,8 @@ pub struct Exported {
     pub revision: i64,
     pub index: u64,
     pub size: u64,
+    /// Whether the log ends with commands that this member does not know to be committed.
+    pub left_out: bool,
 }
 
 /// Locks the data directory of a stopped member.
@@ -35,6 +38,7 @@ fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<DataDir, Error> {
     if !data_dir.join("member").is_dir() {
         return Err(Error::NoMember(data_dir.to_owned()));
     }
+    bootstrap::foreign::refuse_etcds(data_dir, wal_dir)?;
     Ok(DataDir::open(data_dir, wal_dir)?)
 }
 
@@ -49,13 +53,15 @@ pub fn defragment(data_dir: &Path) -> Result<(), Error> {
 pub fn export(data_dir: &Path, wal_dir: Option<&Path>, to: &Path) -> Result<Exported, Error> {
     let directory = open(data_dir, wal_dir)?;
     if !Wal::exists(&directory.wal())? {
-        return Err(Error::NoMember(data_dir.to_owned()));
+        return Err(Error::NoLog(directory.wal()));
     }
     let (mut wal, mut log) = Wal::open(&directory.wal(), WalOptions::default())?;
     let (directories, options) = (Directories::of(&directory), StoreOptions::default());
     let Recovery { store, mut state, .. } =
         recover::recover(&mut wal, &mut log, &directories, options, StateAhead::Accept)?;
     recover::replay_if_alone(&wal, &store, &mut state, &log)?;
+    let left_out = recover::is_continued(&state, &log)
+        && wal.read(state.applied.index + 1, u64::MAX)?.iter().any(|it| !it.data.is_empty());
     let beside = to.with_extension(format!("{:016x}.tmp", rand::random::<u64>()));
     let work = TemporaryDirectory(beside);
     files::create_directory(&work.0).map_err(Error::io("create", &work.0))?;
@@ -67,7 +73,8 @@ pub fn export(data_dir: &Path, wal_dir: Option<&Path>, to: &Path) -> Result<Expo
     // Unlike `rename`, `hard_link` never replaces an existing file.
     std::fs::hard_link(&part, to).map_err(Error::io("create", to))?;
     files::sync_parent(to).map_err(Error::io("sync the directory of", to))?;
-    Ok(Exported { revision: state.kv.revision(), index: state.applied.index, size })
+    let index = state.applied.index;
+    Ok(Exported { revision: state.kv.revision(), index, size, left_out })
 }
 
 /// Appends the SHA-256 of the file's contents and syncs the file.

@@ -9,10 +9,11 @@
 //! [`discovery`] finds the initial members if `--initial-cluster` does not list them, and
 //! [`initial_cluster`] validates that list. `force_new_cluster` turns a restarted member into a
 //! cluster of one. `recover` decides which files a restart uses, and `repair` gets a snapshot from
-//! other members if none is whole.
+//! other members if none is whole. [`foreign`] recognises a directory of etcd.
 
 pub mod discovery;
 mod force_new_cluster;
+pub mod foreign;
 pub mod initial_cluster;
 pub(crate) mod join;
 pub(crate) mod new_cluster;
@@ -51,6 +52,11 @@ pub enum Error {
     Load(#[from] snapshots::Error),
     #[error(transparent)]
     Directory(#[from] DataDirError),
+    #[error(
+        "{} is a data directory of etcd, which an etcd-tui member cannot use: save a snapshot with etcd, and restore it into a new directory with `snapshot restore`",
+        .0.display()
+    )]
+    OfEtcd(PathBuf),
     #[error(transparent)]
     InitialCluster(#[from] InitialClusterError),
     #[error(transparent)]
@@ -60,7 +66,7 @@ pub enum Error {
     )]
     AlreadyBootstrapped(u64),
     #[error(
-        "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs ({0})"
+        "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs ({0}); a member of the cluster must run there, and it must be an etcd-tui member, because etcd speaks another protocol"
     )]
     NoPeers(String),
     #[error(

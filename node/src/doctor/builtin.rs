@@ -12,7 +12,7 @@ use etcd_log::{TermStart, Tip};
 
 use super::{Problem, Report, Room, is_locked};
 use crate::bootstrap::recover::{self, Recovery, StateAhead};
-use crate::bootstrap::{self, Start};
+use crate::bootstrap::{self, Start, foreign};
 use crate::consensus::wal::{self, Recovered, WalError, WalOptions};
 use crate::context::Directories;
 use crate::storage::data_dir::{self, DataDir};
@@ -42,8 +42,10 @@ pub(super) fn examine(
         report.problems.extend(log.repaired.as_ref().map(|_| Problem::TornTail));
     }
     let is_whole = error.is_none();
+    let has_no_data = ["snap", "state"].iter().all(|name| foreign::is_empty(&member.join(name)));
     report.problems.extend(error.map(|error| match error {
         WalError::Io { path, source, .. } => Problem::Unreadable { path, source },
+        WalError::Missing { .. } if has_no_data => Problem::Empty,
         WalError::Missing { dir } => Problem::NoLog(dir),
         WalError::UnsupportedVersion { .. } => Problem::LaterFormat(error),
         error => Problem::Log(error),

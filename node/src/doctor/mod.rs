@@ -18,7 +18,7 @@ use proto::etcdserverpb::AlarmType;
 use text::order::Order as _;
 
 use crate::backup::tail;
-use crate::consensus::wal;
+use crate::bootstrap::foreign;
 use crate::state::apply::State;
 use crate::state::membership::Member;
 
@@ -113,9 +113,11 @@ fn engine(named: &Path, member: &Path, log: &Path) -> Result<Engine, Problem> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Problem::NoMember),
         listed => listed.map_err(Problem::unreadable(member))?,
     };
-    if member.join("snap/db").is_file() {
+    if foreign::has_our_data(member, log) {
+        Ok(Engine::Builtin)
+    } else if member.join("snap/db").is_file() {
         Ok(Engine::Etcd)
-    } else if member.join("state").is_dir() || wal::inspect(log).0.is_some() {
+    } else if member.join("state").is_dir() {
         Ok(Engine::Builtin)
     } else if tail::segments(log)?.is_empty() {
         Err(Problem::NoMember)

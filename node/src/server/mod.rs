@@ -96,6 +96,7 @@ impl Server {
     /// This future is compiled in the caller's crate, which is not optimised. So it leaves the
     /// start of all tasks to functions that are not async.
     pub async fn start(config: Config) -> Result<Self, Error> {
+        bootstrap::foreign::refuse_etcds(&config.data_dir, config.wal_dir.as_deref())?;
         let directory = DataDir::open(&config.data_dir, config.wal_dir.as_deref())?;
         for path in [directory.root(), &directory.wal()] {
             if let Some(why) = filesystem::durability_risk(path) {

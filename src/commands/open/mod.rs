@@ -19,6 +19,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use client::User;
 use node::backup::tail::Tail;
+use node::bootstrap::foreign;
 use node::doctor::member_directory;
 use playground::{Client, Home};
 use tokio::signal::unix::{SignalKind, signal};
@@ -251,9 +252,10 @@ pub fn database(named: &Path) -> anyhow::Result<PathBuf> {
     }
     let member = member_directory(named);
     let file = member.join("snap/db");
-    if !file.is_file() {
+    let is_ours = foreign::has_our_data(&member, &member.join("wal"));
+    if is_ours || !file.is_file() {
         let shown = named.display();
-        if member.join("state").is_dir() {
+        if is_ours || member.join("state").is_dir() {
             let root = member.parent().filter(|_| member == named).unwrap_or(named);
             let export = advice::export(&root.display().to_string());
             bail!("{shown} belongs to an etcd-tui member; stop it, and {export} makes a file");

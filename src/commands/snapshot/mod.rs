@@ -120,7 +120,10 @@ fn hash(file: &SnapshotFile, arguments: &Restore) -> anyhow::Result<Hash> {
 /// Creates a data directory.
 fn restore(arguments: &Restore) -> anyhow::Result<Made> {
     if (arguments.bump_revision > 0) != arguments.mark_compacted {
-        bail!("--mark-compacted required if --revision-bump > 0");
+        bail!(
+            "--mark-compacted required if --revision-bump > 0: give both --bump-revision N and \
+             --mark-compacted, or neither"
+        );
     }
     let etcdutl = chosen_etcdutl(arguments)?;
     let member = member(arguments)?;
@@ -229,5 +232,13 @@ fn export(arguments: &Export) -> anyhow::Result<()> {
         arguments.file.display(),
         exported.size,
     ))?;
+    if exported.left_out {
+        output::print_error(&format!(
+            "etcd-tui: the file lacks the end of the log after entry {}, which this member does not \
+             know to be committed, but which may hold acknowledged writes: to keep them, start and \
+             stop a copy of the directory with --force-new-cluster, and export that",
+            exported.index
+        ));
+    }
     Ok(())
 }

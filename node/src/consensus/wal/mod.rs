@@ -61,7 +61,7 @@ mod tail;
 mod tests;
 mod writer;
 
-pub(crate) use recover::inspect;
+pub(crate) use recover::{inspect, is_ours};
 pub use writer::Wal;
 
 /// Version of the file format written by this program, and the only one it reads.

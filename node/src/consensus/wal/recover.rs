@@ -51,6 +51,16 @@ pub(super) fn list(dir: &Path) -> Result<Vec<(Name, PathBuf)>, WalError> {
     Ok(segments)
 }
 
+/// Whether a segment in `dir` begins like one of ours. Those of etcd have the same names.
+pub(crate) fn is_ours(dir: &Path) -> bool {
+    list(dir).unwrap_or_default().iter().any(|(_, path)| {
+        let mut start = [0; segment::MAGIC.len()];
+        let read =
+            std::fs::File::open(path).and_then(|mut it| io::Read::read_exact(&mut it, &mut start));
+        read.is_ok() && start == *segment::MAGIC
+    })
+}
+
 /// Removes unfinished segments that a crash has left.
 pub(super) fn remove_temporary_files(dir: &Path) -> Result<(), WalError> {
     for path in file_paths(dir)? {

@@ -18,7 +18,7 @@ use super::{FORMAT_VERSION, Identity, SnapshotMarker, WalError, WalOptions};
 use crate::storage::codec::{CodecError, Decoder, put_number};
 use crate::storage::disk::{self, File};
 
-const MAGIC: &[u8; 8] = b"ETUI-WAL";
+pub(super) const MAGIC: &[u8; 8] = b"ETUI-WAL";
 /// Size of the preamble: magic, version, and a checksum of both.
 pub(super) const PREAMBLE_BYTES: usize = 16;
 /// Chain of the header record. The header contains the epoch for all other records.
