@@ -117,6 +117,34 @@ fn a_quorum_comes_back_by_a_start_or_from_the_survivor() {
 }
 
 #[test]
+fn an_abandoned_recovery_does_not_drop_the_writes_after_it() {
+    let staging = Staging::start(Machine::new(), Engine::Ours, &[]);
+    staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
+    let hide = |is_hidden: bool| {
+        for data in staging.cluster.nodes[..2].iter().map(|node| &node.directory) {
+            let [from, to] =
+                [is_hidden, !is_hidden].map(|it| data.join(if it { "member" } else { "away" }));
+            std::fs::rename(from, to).unwrap();
+        }
+    };
+    hide(true);
+    let words = ["recover", "staging", "--write", "--force"];
+    let mut plan = staging.machine.command(&words).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(plan.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.contains("✓ stop all members")));
+    plan.kill().unwrap();
+    plan.wait().unwrap();
+    hide(false);
+    staging.says(0, "start n1,n2 --write", "n2");
+    eventually("a write", || Ok(staging.cluster.client(0).put("newer", "1")?));
+    staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
+
+    staging.says(1, "recover --write --force", "it is given up");
+    staging.says(0, "recover --write", "the quorum is back");
+    assert_eq!(staging.cluster.client(0).get("newer", false), Ok(Some("1".into())));
+}
+
+#[test]
 fn a_quorum_comes_back_from_a_snapshot() {
     let mut staging = Staging::start(Machine::new(), Engine::Ours, &[]);
     let (file, cut) =
@@ -125,10 +153,11 @@ fn a_quorum_comes_back_from_a_snapshot() {
     staging.says(0, &format!("snapshot save {}", file.display()), "saved");
     std::fs::write(&cut, &std::fs::read(&file).unwrap()[..5000]).unwrap();
     staging.cluster.client(0).put("lost", "1").unwrap();
-    staging.lose_two();
     let recover = |file: &std::path::Path| {
         format!("recover --write --force --from n2 --snapshot {}", file.display())
     };
+    staging.says(3, &recover(&file), "the snapshot is not used");
+    staging.lose_two();
     staging.says(1, &recover(&cut), "✗ check the tools of n2");
     assert_eq!(staging.cluster.client(2).get("kept", true), Ok(Some("1".into())), "n3 still runs");
     staging.says(0, &recover(&file), "add n3 to it: it serves");

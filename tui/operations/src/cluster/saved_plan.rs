@@ -72,6 +72,9 @@ pub struct Recovery {
     pub source: Option<String>,
     /// What the comparison has found, a sentence for each member and one about the loss.
     pub findings: Vec<String>,
+    /// Term and index of the newest log at the comparison. Plans of earlier releases have none.
+    #[serde(default)]
+    pub newest: Option<(u64, u64)>,
     /// Whether the members were told to stop. From then on, the plan is needed whatever answers.
     pub has_begun: bool,
 }
@@ -84,6 +87,11 @@ impl Choices {
             Self::Roll(_) => Vec::new(),
             Self::Recover(recovery) => recovery.members.iter().map(|it| it.0.clone()).collect(),
         }
+    }
+
+    /// Whether a later session may go on with it. A recovery that was outdated is given up.
+    pub fn is_kept(&self) -> bool {
+        !matches!(self, Self::Recover(it) if !it.has_begun)
     }
 
     /// Whether both are about the same, so that the later one takes the place of the earlier one.
@@ -117,5 +125,5 @@ pub fn keep(plans: &mut Vec<SavedPlan>, plan: SavedPlan) {
     // A recovery outdates all others.
     let is_recovery = matches!(&plan.choices, Choices::Recover(it) if it.has_begun);
     plans.retain(|other| !other.choices.is_like(&plan.choices) && !is_recovery);
-    plans.extend(plan.steps.contains(&None).then_some(plan));
+    plans.extend((plan.steps.contains(&None) && plan.choices.is_kept()).then_some(plan));
 }

@@ -92,14 +92,14 @@ impl Runner {
         Self { rows, run: None }
     }
 
-    /// The steps of a plan. Those that an earlier session has ended stay so.
+    /// The steps of a plan. Those that an earlier session has ended stay so, unless they are to be repeated.
     pub fn of(plan: &dyn Plan, seen: &Situation<'_>) -> Self {
         let mut runner = Self::new(plan.steps(seen));
         let saved =
             seen.cluster.saved_plans.iter().find(|it| Some(&it.choices) == plan.choices().as_ref());
         for (row, ending) in runner.rows.iter_mut().zip(saved.iter().flat_map(|saved| &saved.steps))
         {
-            row.state = match ending.clone() {
+            row.state = match ending.clone().filter(|_| !row.step.is_repeated(seen)) {
                 Some(Ending::Done(text)) => State::Done(text),
                 Some(Ending::LeftOut(text)) => State::Skipped(text),
                 None => State::Waiting,
@@ -120,7 +120,7 @@ impl Runner {
         let is_news = match seen.cluster.saved_plans.iter().find(|it| it.choices.is_like(&choices))
         {
             Some(saved) => saved.choices != choices || saved.steps != steps,
-            None => steps.contains(&None),
+            None => steps.contains(&None) && choices.is_kept(),
         };
         let has_begun =
             self.rows.iter().any(|row| row.state != State::Waiting && row.step.writes());

@@ -137,6 +137,11 @@ pub trait Step: Debug + Send + Sync {
         false
     }
 
+    /// Whether a session that goes on with the plan does it again, because its result may be outdated.
+    fn is_repeated(&self, _seen: &Situation<'_>) -> bool {
+        false
+    }
+
     /// Whether it waits for the user to run these commands.
     fn needs_user(&self, _seen: &Situation<'_>) -> bool {
         false

@@ -5,6 +5,7 @@
 //! - Nothing is stopped before all that can fail harmlessly has been tried.
 //! - The new cluster is made only when no old member runs. It has another id, so one that comes back
 //!   later is refused.
+//! - An interrupted recovery is given up if the old cluster has got writes since.
 //! - Every member's old data stays on its host.
 
 mod new_cluster;
@@ -50,7 +51,11 @@ fn is_controlled(seen: &Situation<'_>, name: &str) -> bool {
 }
 
 #[derive(Debug)]
-pub struct Recover(Shared);
+pub struct Recover {
+    shared: Shared,
+    /// Whether an earlier session has begun it.
+    is_resumed: bool,
+}
 
 impl Recover {
     pub fn new(seen: &Situation<'_>) -> Self {
@@ -67,7 +72,8 @@ impl Recover {
                 .extend(cluster.members.iter().map(|it| (cluster.member_name(it.id), on_host(it))));
         }
         let new = || Recovery { members, work: work_directory(seen.now), ..Recovery::default() };
-        Self(Shared(Arc::new(Mutex::new(saved.unwrap_or_else(new)))))
+        let is_resumed = saved.is_some();
+        Self { shared: Shared(Arc::new(Mutex::new(saved.unwrap_or_else(new)))), is_resumed }
     }
 }
 
@@ -79,12 +85,12 @@ impl Plan for Recover {
     fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
         let level = if seen.cluster.has_quorum() { Level::Good } else { Level::Bad };
         let now = format!("Now: {}.", seen.cluster.health().reason);
-        let findings = self.0.get().findings.into_iter().map(|text| (Level::Text, text));
+        let findings = self.shared.get().findings.into_iter().map(|text| (Level::Text, text));
         [(level, now)].into_iter().chain(findings).collect()
     }
 
     fn steps(&self, _seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
-        let shared = || self.0.clone();
+        let shared = || self.shared.clone();
         let mut steps: Vec<Box<dyn Step>> = vec![
             Box::new(StartStopped::new(shared())),
             Box::new(Compare::new(shared())),
@@ -93,7 +99,7 @@ impl Plan for Recover {
             Box::new(OnSource::new(shared(), Phase::Copy)),
             Box::new(OnSource::new(shared(), Phase::Start)),
         ];
-        let members = self.0.get().members.into_iter();
+        let members = self.shared.get().members.into_iter();
         steps.extend(
             members.map(|(name, _)| Box::new(Rejoin::new(shared(), name)) as Box<dyn Step>),
         );
@@ -101,11 +107,11 @@ impl Plan for Recover {
     }
 
     fn choices(&self) -> Option<Choices> {
-        Some(self.0.get()).filter(|it| it.has_begun).map(Choices::Recover)
+        Some(self.shared.get()).filter(|it| it.has_begun || self.is_resumed).map(Choices::Recover)
     }
 
     fn setting(&self, _seen: &Situation<'_>) -> Option<(&'static str, String)> {
-        let Recovery { wanted, snapshot, has_begun, .. } = self.0.get();
+        let Recovery { wanted, snapshot, has_begun, .. } = self.shared.get();
         let value = match (snapshot, wanted) {
             (Some(file), Some(name)) => format!("{} on {name}", file.display()),
             (Some(file), None) => file.display().to_string(),
@@ -116,7 +122,7 @@ impl Plan for Recover {
     }
 
     fn set(&mut self, seen: &Situation<'_>, text: &str) -> Result<(), String> {
-        let mut recovery = self.0.0.lock();
+        let mut recovery = self.shared.0.lock();
         let is_member = |name: &str| recovery.members.iter().any(|(known, _)| known == name);
         let (file, name) = match (text.trim(), text.trim().rsplit_once(" on ")) {
             (name, _) if is_member(name) => (None, Some(name)),

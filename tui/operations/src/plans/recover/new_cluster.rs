@@ -247,7 +247,10 @@ impl Step for OnSource {
                 return Check::Done("a part of the commands below".to_owned());
             }
             Phase::Copy if snapshot.is_some() => {
-                return Check::Done("the snapshot takes its place".to_owned());
+                return match self.shared.check(seen, Severity::Harmless, "") {
+                    Check::Ready(_) => Check::Done("the snapshot takes its place".to_owned()),
+                    not_needed => not_needed,
+                };
             }
             Phase::Prepare => "its host needs etcdutl, and room",
             Phase::Copy => "all work is done on the copy; the original is kept",

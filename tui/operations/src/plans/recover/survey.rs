@@ -10,6 +10,7 @@ use crate::cluster::saved_plan::Recovery;
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::on_host;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::time::Now;
 
 /// How long an election may take after members were started, and if none was.
 const ELECTED_WITHIN_MS: [u64; 2] = [25_000, 4_000];
@@ -63,6 +64,12 @@ impl Step for StartStopped {
             return Check::Blocked(
                 "no member answers, and no host is known: connect with --ssh".to_owned(),
             );
+        }
+        let Recovery { snapshot, has_begun, .. } = self.shared.get();
+        if snapshot.is_some() && !has_begun && seen.cluster.has_quorum() {
+            let why = "the cluster has a quorum, so the snapshot is not used; the command \
+                       `put-back` takes keys from it";
+            return Check::LeftOut(why.to_owned());
         }
         self.shared.check(seen, Severity::Harmless, "if the quorum comes back, nothing is lost")
     }
@@ -205,7 +212,31 @@ pub fn decide(
         ),
     };
     recovery.source = Some(source.to_owned());
+    recovery.newest = Some(newest(readings));
     Ok(result)
+}
+
+fn newest(readings: &[Reading]) -> (u64, u64) {
+    readings.iter().flatten().map(|tip| (tip.term, tip.index)).max().unwrap_or_default()
+}
+
+/// Goes on with a recovery that has begun, or gives it up if a log has grown since the comparison.
+fn verify(recovery: &mut Recovery, readings: &[Reading], now: Now) -> Next {
+    if recovery.newest.is_none_or(|compared| newest(readings) <= compared) {
+        return Next::Done("no member has got writes since the plan began".to_owned());
+    }
+    (recovery.has_begun, recovery.source, recovery.findings) = (false, None, Vec::new());
+    recovery.work = on_host::work_directory(now);
+    let why = "a member has writes that this plan did not know when it began, so it is given up: \
+               begin the recovery again if the cluster still has no quorum";
+    Next::Failed(why.to_owned())
+}
+
+/// Whether the first member of the new cluster is known to have its new data.
+fn has_new_cluster(seen: &Situation<'_>, recovery: &Recovery) -> bool {
+    let data = recovery.source.as_ref().and_then(|name| seen.cluster.site(name)?.data);
+    let answering = seen.cluster.answers().map(|status| status.cluster_id);
+    answering.chain(data.map(|ids| ids.cluster)).any(|cluster| cluster != recovery.cluster)
 }
 
 fn entries(count: u64) -> String {
@@ -223,6 +254,10 @@ impl Step for Compare {
             Severity::Harmless,
             "says which has the newest data, and what would be lost",
         )
+    }
+
+    fn is_repeated(&self, seen: &Situation<'_>) -> bool {
+        !has_new_cluster(seen, &self.shared.get())
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
@@ -253,6 +288,9 @@ impl Step for Compare {
             }
         }
         let mut recovery = self.shared.0.lock();
+        if recovery.has_begun {
+            return verify(&mut recovery, &self.readings, seen.now);
+        }
         let own = seen
             .cluster
             .sites
