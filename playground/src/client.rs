@@ -28,7 +28,13 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
 /// Events that may wait to be received.
 const EVENTS: usize = 1024;
 
-type Waiting = Arc<Mutex<HashMap<u64, oneshot::Sender<Result<Reply, Refusal>>>>>;
+type Calls = HashMap<u64, oneshot::Sender<Result<Reply, Refusal>>>;
+/// The calls without an answer; `None` when no more answers can come. A write may still succeed then.
+type Waiting = Arc<Mutex<Option<Calls>>>;
+
+fn with_calls<T>(waiting: &Waiting, act: impl FnOnce(&mut Calls) -> T) -> Option<T> {
+    waiting.lock().unwrap_or_else(PoisonError::into_inner).as_mut().map(act)
+}
 
 /// A connection to the supervisor of one cluster.
 #[derive(Debug)]
@@ -89,7 +95,7 @@ impl Client {
                 advice::down_now(name)
             )));
         };
-        let waiting = Waiting::default();
+        let waiting = Waiting::new(Mutex::new(Some(Calls::new())));
         let (forward, events) = mpsc::channel(EVENTS);
         tokio::spawn(read_all(reader, Arc::clone(&waiting), forward));
         Ok(Some(Self {
@@ -129,11 +135,11 @@ impl Client {
         };
         let id = self.number.fetch_add(1, Ordering::Relaxed);
         let (answered, answer) = oneshot::channel();
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).insert(id, answered);
+        with_calls(&self.waiting, |calls| calls.insert(id, answered)).ok_or_else(gone)?;
         let call = Call { id, version: Some(self.version), request };
         let sent = write_line(&mut *self.write.lock().await, &call).await;
         if sent.is_err() {
-            self.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+            with_calls(&self.waiting, |calls| calls.remove(&id));
             return Err(gone());
         }
         answer.await.map_err(|_| gone())?.map_err(PlaygroundError::from)
@@ -223,8 +229,7 @@ async fn read_all(mut reader: LineReader, waiting: Waiting, events: mpsc::Sender
         match message {
             Message::Hello { .. } => {}
             Message::Answer { id, result } => {
-                let answered = waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
-                if let Some(answered) = answered {
+                if let Some(answered) = with_calls(&waiting, |calls| calls.remove(&id)).flatten() {
                     // The caller may have given up.
                     let _ = answered.send(result);
                 }
@@ -238,5 +243,24 @@ async fn read_all(mut reader: LineReader, waiting: Waiting, events: mpsc::Sender
         }
     }
     // Dropping the senders ends every outstanding call with an error.
-    waiting.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_call_fails_when_the_supervisor_still_reads_but_has_stopped_answering() {
+        let (near, far) = UnixStream::pair().unwrap();
+        let (_reads, mut write) = far.into_split();
+        let hello = Message::Hello { version: VERSION, newest: None, pid: 1 };
+        write_line(&mut write, &hello).await.unwrap();
+        drop(write);
+        let client = Client::greet("a", near, Session::new(None)).await.unwrap().unwrap();
+        let mut events = client.events.lock().unwrap().take().unwrap();
+        assert!(events.recv().await.is_none());
+        let called = tokio::time::timeout(Duration::from_secs(20), client.view()).await;
+        assert!(called.expect("an end").is_err());
+    }
 }

@@ -398,7 +398,12 @@ async fn send_view(
     updates: &mpsc::Sender<SupervisorUpdate>,
     catalogue: &mut Vec<DrillSummary>,
 ) -> Result<(), mpsc::error::SendError<SupervisorUpdate>> {
-    let view = match client.view().await {
+    let view = tokio::select! {
+        view = client.view() => view,
+        // A frozen supervisor must not keep the program after the user has left.
+        () = updates.closed() => return Ok(()),
+    };
+    let view = match view {
         Ok(view) => view,
         Err(error) => {
             return updates.send(SupervisorUpdate::CommandFailed(error.to_string())).await;
