@@ -19,25 +19,17 @@ const COLUMNS: [(&str, Kind); 6] = [
 const SIZE: usize = 5;
 const LEASE: usize = 1;
 
-#[derive(Clone, Debug)]
-pub enum KeySearch {
-    Keys(Query),
-    Values(Needle),
-}
-
-impl Default for KeySearch {
-    fn default() -> Self {
-        Self::Keys(Query::default())
-    }
+#[derive(Clone, Debug, Default)]
+pub struct KeySearch {
+    query: Query,
+    pub in_values: Option<Needle>,
 }
 
 impl KeySearch {
     pub fn parse(text: &str) -> Result<Self, String> {
-        if let Some(needle) = Needle::in_values(text) {
-            return Ok(Self::Values(needle));
-        }
+        let (terms, in_values) = Needle::split(text);
         let known = COLUMNS.map(|(name, kind)| Known::new(name, kind));
-        Query::parse(text, &known).map(Self::Keys)
+        Ok(Self { query: Query::parse(terms, &known)?, in_values })
     }
 
     /// What can be typed.
@@ -49,20 +41,13 @@ impl KeySearch {
     }
 
     pub fn reads_values(&self) -> bool {
-        match self {
-            // etcd 3.7 leaves out the leases of keys that are read without their values.
-            Self::Keys(query) => query.names(SIZE) || query.names(LEASE),
-            Self::Values(_) => true,
-        }
+        // etcd 3.7 leaves out the leases of keys that are read without their values.
+        self.in_values.is_some() || self.query.names(SIZE) || self.query.names(LEASE)
     }
 
     /// Whether it finds a key. `value` is needed if [`KeySearch::reads_values`].
     pub fn finds(&self, meta: &KeyMeta, value: &[u8]) -> bool {
-        let query = match self {
-            Self::Keys(query) => query,
-            Self::Values(needle) => return needle.finds(value),
-        };
-        query.matches(COLUMNS.len(), |column| match column {
+        let passes = self.query.matches(COLUMNS.len(), |column| match column {
             0 => Value::Text(text::escape(&meta.key).into()),
             1 if meta.lease == 0 => Value::None,
             1 => Value::Text(text::lease_id(meta.lease).into()),
@@ -70,7 +55,8 @@ impl KeySearch {
             3 => Value::Number(meta.create_revision),
             4 => Value::Number(meta.version),
             _ => Value::Number(value.len() as i64),
-        })
+        });
+        passes && self.in_values.as_ref().is_none_or(|needle| needle.finds(value))
     }
 }
 
@@ -93,6 +79,10 @@ mod tests {
             ("size>4", true, true),
             ("size>4 revision=3", false, true),
             ("v:lu", true, true),
+            ("~^/app/ size>4 v:lu", true, true),
+            ("!web v:lu", false, true),
+            ("web v:x", false, true),
+            ("!\"a v:lu\" !env:", true, false),
         ] {
             let search = KeySearch::parse(text).expect(text);
             assert_eq!(search.finds(&leased, b"value"), found, "{text}");

@@ -21,9 +21,17 @@ pub struct Needle {
 const CERTAIN: usize = 4;
 
 impl Needle {
-    /// The text to search for in values, if a filter asks for that: `v:text`.
-    pub fn in_values(filter: &str) -> Option<Self> {
-        filter.strip_prefix("v:").map(|text| Self::new(text.trim()))
+    /// The terms of a filter before `v:`, and the text to search for in values: all after it.
+    pub fn split(filter: &str) -> (&str, Option<Self>) {
+        let begins_term = |at: &usize| {
+            let before = &filter[..*at];
+            let is_quoted = before.matches('"').count() % 2 == 1;
+            !is_quoted && before.chars().next_back().is_none_or(char::is_whitespace)
+        };
+        match filter.match_indices("v:").map(|(at, _)| at).find(begins_term) {
+            Some(at) => (&filter[..at], Some(Self::new(filter[at + 2..].trim()))),
+            None => (filter, None),
+        }
     }
 
     pub fn new(text: &str) -> Self {

@@ -33,7 +33,6 @@ use crate::keymap::key::Key;
 use crate::messages::effect::Effect;
 use crate::messages::key_search::KeySearch;
 use crate::messages::msg::{Msg, Reply, RequestId};
-use crate::values::Needle;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
@@ -341,7 +340,7 @@ impl Screen for KeysScreen {
         let parts = view::parts(shared.size);
         let height = layout::inner_rows(parts.tree).max(1);
         self.tree.load_visible(shared, out, height);
-        self.pane.sought = self.tree.scan.as_ref().and_then(|scan| Needle::in_values(&scan.needle));
+        self.pane.sought = self.tree.scan.as_ref().and_then(|scan| scan.search.in_values.clone());
         let row = self.tree.current().map(|row| &row.kind);
         self.pane.follow(shared, out, row, parts.value);
         self.totals.load(shared, out, &self.tree, height);

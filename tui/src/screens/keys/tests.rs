@@ -459,8 +459,10 @@ fn a_text_that_was_found_in_a_value_is_in_sight() {
     scene.answer(get, Ok(Reply::Value { revision: 1_200, found }));
     assert_eq!(scene.model.screens.keys.pane.scroll, 498);
     // Values of later changes are not known, so they are not added.
+    assert!(!scene.text().contains("later writes are not searched"));
     changes(&mut scene, 1_201, vec![change("/other", 1_201, false)]);
     assert_eq!(shown(&scene), ["/version"]);
+    assert!(scene.text().contains("later writes are not searched"));
     changes(&mut scene, 1_202, vec![change("/version", 1_202, true)]);
     assert_eq!(shown(&scene), [""; 0]);
 }

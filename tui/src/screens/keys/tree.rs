@@ -71,6 +71,8 @@ pub struct Scan {
     pub matches: Vec<KeyMeta>,
     pub done: bool,
     pub stopped: Option<String>,
+    /// Whether keys were written since, whose values it has not searched.
+    pub is_outdated: bool,
     /// Changes since the search began. Pages are read at the revision of its beginning, so a change
     /// may arrive before the page that has the key's old state.
     pub(super) changes: HashMap<Vec<u8>, Change>,
@@ -98,6 +100,7 @@ impl Scan {
     pub fn apply(&mut self, change: &Change) {
         let known = self.matches.binary_search_by(|known| known.key.cmp(&change.meta.key));
         // A change comes without the value.
+        self.is_outdated |= self.search.reads_values() && !change.deleted;
         let is_found = match self.search.reads_values() {
             true => known.is_ok(),
             false => self.search.finds(&change.meta, &[]),

@@ -9,6 +9,7 @@ use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use client::key_range::{parent, separator};
+use health::State;
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
@@ -41,13 +42,13 @@ pub fn parts(size: (u16, u16)) -> Parts {
 
 pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let parts = parts(shared.size);
-    path(screen, shared.session.file.is_some(), canvas, parts.path);
+    path(screen, shared, canvas, parts.path);
     tree(screen, shared, canvas, parts.tree);
     value_view::draw(screen, shared, canvas, parts.value);
 }
 
 /// Draws which keys are shown, and at which revision.
-fn path(screen: &KeysScreen, is_file: bool, canvas: &mut Canvas<'_>, area: Rect) {
+fn path(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
     let tree = &screen.tree;
     if let Some(revision) = tree.past {
         let revision = text::number(revision.max(0) as u64);
@@ -74,11 +75,15 @@ fn path(screen: &KeysScreen, is_file: bool, canvas: &mut Canvas<'_>, area: Rect)
         let revision = text::number(tree.revision as u64);
         pieces.push((Tone::Dim, format!("  at revision {revision}")));
     }
+    let is_led = !matches!(shared.cluster.health().state, State::NoLeader | State::NoQuorum);
     match tree.live {
         // It never changes.
-        _ if is_file => {}
-        Live::On => pieces.push((Tone::Good, "  ● live".to_owned())),
-        Live::Lost => pieces.push((Tone::Warn, "  ▲ updates paused".to_owned())),
+        _ if shared.session.file.is_some() => {}
+        _ if tree.scan.as_ref().is_some_and(|scan| scan.is_outdated) => {
+            pieces.push((Tone::Warn, "  ▲ later writes are not searched: ^R".to_owned()));
+        }
+        Live::On if is_led => pieces.push((Tone::Good, "  ● live".to_owned())),
+        Live::On | Live::Lost => pieces.push((Tone::Warn, "  ▲ updates paused".to_owned())),
         Live::Off => {}
     }
     if tree.serializable && tree.revision > 0 {
@@ -184,6 +189,9 @@ fn search_progress(scan: &Scan) -> Piece {
 fn empty_text(tree: &Tree, shared: &Shared) -> (Tone, String) {
     if let Some(scan) = &tree.scan {
         return match scan.done {
+            true if scan.search.in_values.is_some() && scan.needle.trim().contains(' ') => {
+                (Tone::Dim, "nothing matches; all after v: is one text".to_owned())
+            }
             true => (Tone::Dim, "nothing matches; esc ends the search".to_owned()),
             false => (Tone::Dim, "searching …".to_owned()),
         };
