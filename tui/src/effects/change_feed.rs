@@ -42,6 +42,9 @@ const CALM_SECONDS: u32 = 10;
 const CALM_SECONDS_MOST: u32 = 640;
 /// Seconds without an answer to a progress request until the feed counts as behind.
 const BEHIND_AFTER: u32 = 3;
+/// Seconds after which old values are given up although no change has come. Polling finds a member
+/// that is frozen before that.
+const SILENT_AFTER: u32 = 10;
 
 /// One watched range.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +52,8 @@ struct Part {
     range: KeyRange,
     /// The first revision that was not received.
     next: i64,
+    /// Changes before this revision were received before the watch began again.
+    known_below: i64,
     /// The revision of the cluster when the watch began.
     began: i64,
     /// The last revision, and how many of its changes were received.
@@ -79,7 +84,7 @@ enum End {
         from: i64,
         to: i64,
     },
-    /// It begins again with or without old values.
+    /// It begins again at once, possibly with or without old values.
     Switched,
     /// The session has ended.
     Closed,
@@ -143,7 +148,7 @@ impl Position {
             let known = before.iter().find(|part| part.range == range);
             let (next, last) = known.map_or((earliest, (0, 0)), |part| (part.next, part.last));
             let repeated = if last.0 == next { last.1 } else { 0 };
-            Part { range, next, began: 0, last, repeated }
+            Part { range, next, known_below: next, began: 0, last, repeated }
         };
         self.parts = ranges.into_iter().map(part).collect();
         self.progress = 0;
@@ -154,12 +159,13 @@ impl Position {
         self.parts.iter().map(|part| part.next - 1).min().unwrap_or(0)
     }
 
-    fn requests(&self) -> Vec<WatchCreateRequest> {
+    /// No watch starts after the cluster's `revision`: it would get no progress until the next write.
+    fn requests(&self, revision: i64) -> Vec<WatchCreateRequest> {
         let request = |(index, part): (usize, &Part)| WatchCreateRequest {
             prev_kv: self.old_values.on,
             fragment: true,
             watch_id: index as i64 + 1,
-            ..watch::create(&part.range, part.next)
+            ..watch::create(&part.range, (part.next - i64::from(part.next > revision)).max(1))
         };
         self.parts.iter().enumerate().map(request).collect()
     }
@@ -171,6 +177,7 @@ impl Position {
         let part = part.and_then(|index| self.parts.get_mut(index));
         if answer.canceled {
             return Err(match part {
+                Some(part) if (1..=part.next).contains(&answer.compact_revision) => End::Switched,
                 Some(part) if answer.compact_revision > 0 => {
                     let from = std::mem::replace(&mut part.next, answer.compact_revision);
                     End::Compacted { from, to: answer.compact_revision - 1 }
@@ -191,6 +198,9 @@ impl Position {
         for event in answer.events {
             let Some(change) = value_change(event, part.began) else { continue };
             let at = change.meta.mod_revision;
+            if at < part.known_below {
+                continue;
+            }
             if part.repeated > 0 && at == part.last.0 {
                 part.repeated -= 1;
                 continue;
@@ -334,7 +344,7 @@ async fn connect(
     }
     position.set_ranges(ranges.clone(), *start);
     let (url, channel) = choose(pool).ok_or_else(client::pool::no_endpoint)?;
-    let watch = Watch::open(channel, position.requests(), CREATED_WITHIN).await?;
+    let watch = Watch::open(channel, position.requests(revision), CREATED_WITHIN).await?;
     sender.send(FeedUpdate::Began { ranges, old_values: position.old_values.on }).await?;
     Ok((url, watch))
 }
@@ -346,7 +356,7 @@ async fn follow(
     position: &mut Position,
     (url, mut watch): (String, Watch),
 ) -> End {
-    let (mut unanswered, mut behind) = (0, false);
+    let (mut unanswered, mut behind, mut is_sending) = (0, false, false);
     let mut due: Option<Instant> = None;
     let mut second = interval(Duration::from_secs(1));
     second.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -362,10 +372,10 @@ async fn follow(
             answer = watch.next() => match answer {
                 Ok(answer) => match position.absorb(answer) {
                     Ok(true) => {
-                        unanswered = 0;
+                        (unanswered, is_sending) = (0, false);
                         update = std::mem::take(&mut behind).then_some(FeedUpdate::Behind(false));
                     }
-                    Ok(false) => {}
+                    Ok(false) => is_sending |= unanswered > 0 && !position.changes.is_empty(),
                     Err(end) => return end,
                 },
                 Err(failure) => return failure.into(),
@@ -378,7 +388,8 @@ async fn follow(
                 if position.old_values.second() {
                     return End::Switched;
                 }
-                if unanswered == BEHIND_AFTER && position.old_values.on {
+                let patience = if is_sending { BEHIND_AFTER } else { SILENT_AFTER };
+                if unanswered >= patience && position.old_values.on {
                     position.old_values.give_up();
                     return End::Switched;
                 }
@@ -462,6 +473,19 @@ mod tests {
         assert_eq!(starts(&position), [11]);
         let revisions: Vec<i64> = position.changes.iter().map(|it| it.meta.mod_revision).collect();
         assert_eq!(revisions, [8, 9, 9, 9, 10], "each once");
+    }
+
+    #[test]
+    fn a_watch_that_begins_again_on_a_quiet_cluster_starts_at_its_revision_and_repeats_nothing() {
+        let mut position = Position::default();
+        position.set_ranges(vec![range("a", "b")], 10);
+        let start = |revision| position.requests(revision)[0].start_revision;
+        assert_eq!([start(9), start(10), start(50)], [9, 10, 10]);
+        assert_eq!(position.absorb(answer(1, 10, &[9, 10])), Ok(false));
+        assert_eq!(position.changes.len(), 1);
+        let compacted =
+            WatchResponse { canceled: true, compact_revision: 11, ..answer(1, 11, &[]) };
+        assert_eq!(position.absorb(compacted), Err(End::Switched), "nothing is missing");
     }
 
     #[test]

@@ -93,7 +93,7 @@ fn status(screen: &ChangesScreen) -> Vec<Piece> {
         pieces.push((Tone::Text, format!("  {} changes/s", per_second(total.changes_per_s))));
         pieces.push((Tone::Dim, format!("  {bytes}/s")));
         if !screen.old_values {
-            let text = "  too many to read the old values";
+            let text = "  no old values, to spare the member";
             pieces.push((Tone::Warn, text.to_owned()));
         }
     }
