@@ -222,7 +222,8 @@ pub fn separator(text: &str) -> Result<char, String> {
 }
 
 fn refresh(text: &str) -> Result<Duration, String> {
-    let refresh = text::parse::duration(text).map_err(|error| error.to_string())?;
+    let refresh = text::parse::duration(text)
+        .map_err(|_| format!("{text:?} is not a duration: write one from 1s to 60s"))?;
     match (REFRESH_LEAST..=REFRESH_MOST).contains(&refresh) {
         true => Ok(refresh),
         false => Err(format!("{text} is not from 1s to 60s")),

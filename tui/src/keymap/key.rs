@@ -75,6 +75,8 @@ impl Key {
         }
         let mut characters = rest.chars();
         if let (Some(only), None) = (characters.next(), characters.next()) {
+            // With ctrl, a terminal sends the same for both cases.
+            let only = if ctrl { only.to_ascii_lowercase() } else { only };
             return Some(Self { code: Code::Char(only), ctrl, alt });
         }
         if let Some((_, code)) = NAMES.iter().find(|(known, _)| *known == rest) {
@@ -130,6 +132,7 @@ mod tests {
             Some(Key { code: Code::Char('s'), ctrl: true, alt: false })
         );
         assert_eq!(Key::parse("f1"), Some(Key::plain(Code::Function(1))));
+        assert_eq!(Key::parse("ctrl-S"), Key::parse("ctrl-s"));
         assert_eq!(Key::parse("f13"), None);
         assert_eq!(Key::parse("nonsense"), None);
     }

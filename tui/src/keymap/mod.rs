@@ -56,11 +56,17 @@ pub enum KeymapError {
     Syntax(usize),
     #[error("line {0}: {1}")]
     Toml(usize, String),
-    #[error("line {0}: there is no mode `{1}`")]
+    #[error(
+        "line {0}: there is no mode `{1}`: name a screen, as in [keys], or global, prompt, editor, confirm, palette or help"
+    )]
     Mode(usize, String),
-    #[error("line {0}: there is no key `{1}`")]
+    #[error(
+        "line {0}: there is no key `{1}`: write the key first, as in \"ctrl-q\" = \"quit\"; other names are alt-x, enter, backtab, pageup and f1"
+    )]
     Key(usize, String),
-    #[error("line {0}: there is no action `{1}`")]
+    #[error(
+        "line {0}: there is no action `{1}`: the keymap that is shipped, assets/keymap.toml, has them all"
+    )]
     Action(usize, String),
 }
 
@@ -122,8 +128,11 @@ impl Keymap {
 
     /// The key to show for `action` in `mode`.
     pub fn key_for(&self, mode: Mode, action: Action) -> Option<Key> {
+        // A screen may use a global key for something else. Its own action for `open` is a kind of it.
+        let has_it = |key: &Key| action == Action::Open || self.action(mode, *key) == Some(action);
         let find = |wanted: Mode| {
-            self.bindings.iter().find(|b| b.mode == wanted && b.action == action).map(|b| b.key)
+            let bound = self.bindings.iter().filter(|b| b.mode == wanted && b.action == action);
+            bound.map(|b| b.key).find(has_it)
         };
         find(mode)
             .or_else(|| if matches!(mode, Mode::Screen(_)) { find(Mode::Global) } else { None })
@@ -267,6 +276,13 @@ mod tests {
         assert_eq!((action('K'), action('X')), (Some(Action::Kill), None));
         assert_eq!((action('s'), action('r')), (Some(Action::MemberLogs), Some(Action::Restart)));
         assert_eq!(keymap.key_for(CLUSTER, Action::Kill), Some(Key::char('K')));
+    }
+
+    #[test]
+    fn a_global_key_that_the_screen_uses_is_not_shown() {
+        let keymap = Keymap::builtin(&SCREENS).with("x = 'quit'", &SCREENS).expect("valid");
+        assert_eq!(keymap.key_for(CLUSTER, Action::Quit), Some(Key::char('q')));
+        assert_eq!(keymap.key_for(Mode::Global, Action::Quit), Some(Key::char('x')));
     }
 
     #[test]
