@@ -224,8 +224,18 @@ impl MemberRow {
     }
 }
 
-/// Restores the members that the file names.
-pub(super) fn restore_members(state: &mut State, present: &Rows, removed: &Rows) {
+/// The part of raft's configuration that etcd keeps in its database since 3.5.
+#[derive(Default, serde::Deserialize)]
+struct Configuration {
+    voters: Vec<u64>,
+}
+
+/// Restores the members that the file names. etcd 3.5.1 does not write a promotion to a member's row,
+/// so raft's configuration says who votes.
+pub(super) fn restore_members(state: &mut State, meta: &Rows, present: &Rows, removed: &Rows) {
+    let json = meta.get(CONF_STATE.as_bytes());
+    let Configuration { voters } =
+        json.and_then(|it| serde_json::from_slice(it).ok()).unwrap_or_default();
     let id = |key: &Vec<u8>| u64::from_str_radix(str::from_utf8(key).ok()?, 16).ok();
     for (key, value) in present {
         let MemberRow { name, peer_urls, client_urls, is_learner, .. } = MemberRow::parse(value);
@@ -235,7 +245,7 @@ pub(super) fn restore_members(state: &mut State, present: &Rows, removed: &Rows)
             name,
             peer_urls,
             client_urls,
-            is_learner,
+            is_learner: is_learner && !voters.contains(&id),
             ..Member::default()
         });
     }

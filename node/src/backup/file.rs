@@ -91,7 +91,7 @@ impl Backup {
         state.applied.index = buckets::applied_index(&meta);
         state.cluster_version = buckets::cluster_version(&self.rows(buckets::CLUSTER)?);
         let removed = self.rows(buckets::MEMBERS_REMOVED)?;
-        buckets::restore_members(&mut state, &self.rows(buckets::MEMBERS)?, &removed);
+        buckets::restore_members(&mut state, &meta, &self.rows(buckets::MEMBERS)?, &removed);
         buckets::restore_leases(&mut state, &self.rows(buckets::LEASE)?)?;
         buckets::restore_alarms(&mut state, &self.rows(buckets::ALARM)?)?;
         let (users, roles) = (self.rows(buckets::AUTH_USERS)?, self.rows(buckets::AUTH_ROLES)?);

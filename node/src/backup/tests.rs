@@ -378,3 +378,13 @@ fn a_backup_holds_back_only_later_compactions() {
     let (file, _) = job.write(std::io::Cursor::new(Vec::new())).unwrap();
     assert_eq!(bbolt::Reader::open(file).unwrap().entries(b"key").count(), 2);
 }
+
+#[test]
+fn a_member_that_raft_counts_as_a_voter_is_no_learner() {
+    let row = |key: &str, json: &str| (key.as_bytes().to_vec(), json.as_bytes().to_vec());
+    let learners = ["a", "b"].map(|id| row(id, r#"{"isLearner":true}"#)).into();
+    let meta = [row("confState", r#"{"voters":[10],"learners":[11]}"#)].into();
+    let mut state = crate::state::apply::State::default();
+    super::buckets::restore_members(&mut state, &meta, &learners, &Default::default());
+    assert!(state.members.voters().map(|it| it.id).eq([10]));
+}
