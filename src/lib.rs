@@ -90,12 +90,26 @@ pub fn main() -> ExitCode {
     match outcome {
         Ok(status) => status,
         Err(error) => {
-            output::print_error(&format!("etcd-tui: {}", output::sentence(&error)));
+            output::print_error(&format!("etcd-tui: {}", explained(&error)));
             let usage = error.downcast_ref::<PlaygroundError>().is_some_and(|it| it.is_usage())
                 || error.is::<protocol::UsageError>();
             let interrupted = error.is::<interrupt::Interrupted>();
             ExitCode::from(if interrupted { 130 } else { 1 + u8::from(usage) })
         }
+    }
+}
+
+/// The sentence for an error. The launcher does not know the names of saved contexts.
+fn explained(error: &anyhow::Error) -> String {
+    let is_saved = |name: &String| {
+        contexts::Contexts::open().and_then(|it| it.names()).is_ok_and(|all| all.contains(name))
+    };
+    match error.downcast_ref() {
+        Some(PlaygroundError::UnknownCluster(name)) if is_saved(name) => format!(
+            "{name} is a saved context, and this command is for local clusters: {} opens it",
+            advice::connect(name)
+        ),
+        _ => output::sentence(error),
     }
 }
 

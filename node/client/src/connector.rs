@@ -6,6 +6,7 @@ use futures::future::{BoxFuture, try_join};
 use net::go_tls_errors::{HandshakeFailure, handshake_failure};
 use net::tls::{Tls, TlsError, TlsOptions, Validity};
 use net::{DialError, DialStep, Dialer, Dialling, PageError, Route, SocketAddress, Url};
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 use std::time::Duration;
@@ -183,7 +184,6 @@ fn route_is_down(why: &dyn std::fmt::Display) -> Failure {
 }
 
 fn connect_error(url: &Url, cause: &std::io::Error) -> String {
-    use std::io::ErrorKind;
     match (cause.kind(), &url.address) {
         (ErrorKind::NotFound, SocketAddress::Unix(path)) => {
             format!("no socket at {}", path.display())
@@ -223,6 +223,12 @@ fn tls_error(host: &str, cause: &std::io::Error) -> String {
             format!("the member refused this client ({cause}); does it want --cert and --key?")
         }
         Some(HandshakeFailure::Other(why)) => format!("the member is not accepted: {why}"),
+        // etcd closes a connection whose first bytes it does not know.
+        None if matches!(cause.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
+            "the member has closed the connection; if it does not use TLS, write http:// in \
+             --endpoints"
+                .into()
+        }
         None => cause.to_string(),
     }
 }
@@ -230,6 +236,11 @@ fn tls_error(host: &str, cause: &std::io::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_handshake_that_ends_without_an_answer_suggests_plain_text() {
+        assert!(tls_error("h", &ErrorKind::UnexpectedEof.into()).contains("write http://"));
+    }
 
     #[tokio::test]
     async fn wrong_addresses_are_explained() {

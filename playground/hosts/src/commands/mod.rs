@@ -278,7 +278,7 @@ pub fn check_script(site: &Site, program: &str) -> String {
     let old = running.map_or_else(|| site.launch.program.clone(), |pid| format!("/proc/{pid}/exe"));
     let (old, new) = (quote(&old), quote(program));
     format!(
-        "[ -x {new} ] || fail there is no program {new}\nenv -i {new} --version\nremoved_flags {old} {new} {}",
+        "[ -f {new} ] && [ -x {new} ] || fail there is no program {new}\nenv -i {new} --version\nremoved_flags {old} {new} {}",
         words(&site.launch.settings())
     )
 }

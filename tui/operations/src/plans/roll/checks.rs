@@ -78,7 +78,7 @@ impl Step for CheckProgram {
             "" => Check::Blocked("name it first (e)".to_owned()),
             _ => Check::Ready(Consequence::new(
                 Severity::Harmless,
-                "no minor version is skipped, and no flag is gone",
+                "the plan ends here if it skips a minor version, or lacks a flag that is in use",
             )),
         }
     }
