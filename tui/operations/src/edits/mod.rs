@@ -294,20 +294,32 @@ impl EditContext {
         }
         let count = plan.first as usize;
         let mut outcome = EditOutcome { total, ..EditOutcome::default() };
+        let mut attempts = write::Attempts::default();
         if count > 0 {
             let first = first.take(count);
-            outcome = write::write_all(&self.pool, first, total, stop, progress).await;
+            outcome =
+                write::write_all(&self.pool, first, total, stop, progress, &mut attempts).await;
         }
         if outcome.done == plan.first {
             let rest = rest.skip(count);
             progress.before = outcome.done;
-            let rest = write::write_all(&self.pool, rest, total, stop, progress).await;
+            let rest =
+                write::write_all(&self.pool, rest, total, stop, progress, &mut attempts).await;
             outcome = EditOutcome { done: outcome.done + rest.done, ..rest };
         } else if outcome.failure.is_none() && !stop.load(Ordering::Relaxed) {
             let text = "not every key could be copied, so no old key was deleted";
             outcome.failure = Some(text.to_owned());
         }
         outcome.stopped = outcome.failure.is_none() && !outcome.is_complete();
+        if !outcome.is_clean() {
+            // Otherwise an undo would take the same change by another client for its own. If this
+            // fails, the whole file stays, as after a crash.
+            let path = plan.file.path.clone();
+            let was_made = move |index, change: &KeyChange| {
+                index < attempts.sent && !attempts.unmade.contains(&change.before.key[..])
+            };
+            let _ = tokio::task::spawn_blocking(move || saved_file::retain(&path, was_made)).await;
+        }
         if let Err(failure) = self.record(&mut plan, Some(outcome.clone())).await {
             // What was done is known all the same, and can be undone.
             return EditOutcome { failure: Some(failure.text), ..outcome };

@@ -155,6 +155,25 @@ async fn real_etcd_an_undo_leaves_alone_what_was_written_since_and_can_be_undone
 
 #[tokio::test(flavor = "current_thread")]
 #[ignore = "needs a running etcd"]
+async fn real_etcd_an_undo_does_not_take_back_what_another_client_did_in_its_place() {
+    let (session, other) = (session(), session());
+    let before = session.fill(3).await;
+    let (sender, mut updates) = mpsc::channel(16);
+    let edit = EditRequest { title: "test".to_owned(), source: everything() };
+    let (mut planned, task) = session.context.clone().plan_and_make(edit, None, sender);
+    let task = tokio::spawn(task);
+    while !matches!(updates.recv().await.expect("a plan"), EditUpdate::Planned(_)) {}
+    other.run(EditSource::Delete(vec![KeyRange::of_prefix(&before[2].0)]), None).await;
+    planned.make();
+    task.await.expect("made");
+    let (preview, _) = session.run(EditSource::Undo(None), None).await;
+    assert_eq!(preview.created, 2);
+    assert!(session.keys().await == before[..2]);
+    session.run(everything(), None).await;
+}
+
+#[tokio::test(flavor = "current_thread")]
+#[ignore = "needs a running etcd"]
 async fn real_etcd_keys_are_renamed_copied_exported_and_imported() {
     let session = session();
     let before = session.fill(300).await;

@@ -77,6 +77,19 @@ impl Writer {
     }
 }
 
+/// Replaces a file by one with the changes that `is_kept` accepts, given their positions.
+pub fn retain(path: &Path, is_kept: impl Fn(usize, &KeyChange) -> bool) -> io::Result<()> {
+    // With this ending, a draft that a crash has left is removed with the oldest files.
+    let mut writer = Writer::create(path.with_extension("draft.saved"))?;
+    for (index, change) in Reader::open(path)?.enumerate() {
+        let change = change?;
+        if is_kept(index, &change) {
+            writer.push(&change)?;
+        }
+    }
+    std::fs::rename(&writer.finish()?.path, path)
+}
+
 pub struct Reader {
     file: BufReader<File>,
 }

@@ -11,6 +11,7 @@ use client::keys::kv;
 use client::{Failure, FailureKind, Pool};
 use futures::{StreamExt, stream};
 use proto::mvccpb::KeyValue;
+use std::collections::HashSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,6 +36,17 @@ pub struct Written {
     pub failure: Option<Failure>,
     /// The keys that the failure is about.
     refused: Option<String>,
+    /// The keys whose changes were surely not made, because of the failure.
+    failed: Vec<Vec<u8>>,
+}
+
+/// Which changes of a saved file may have been made.
+#[derive(Debug, Default)]
+pub struct Attempts {
+    /// How many of the first ones were sent.
+    pub sent: usize,
+    /// Those among them that were not made.
+    pub unmade: HashSet<Vec<u8>>,
 }
 
 /// Names the keys of a transaction, of which a member has refused at least one.
@@ -81,8 +93,7 @@ pub async fn write(
                 if let Err(failure) = written.put_alone(pool, part).await {
                     written.unknown += u64::from(failure.kind.may_have_applied());
                     written.refused = Some(keys);
-                    written.failure = Some(failure);
-                    return written;
+                    return written.end(failure, parts);
                 }
             }
             Err(failure) if pool.wants_fewer(&failure, count) => {
@@ -96,8 +107,8 @@ pub async fn write(
                     let is_about_keys =
                         failure.kind == FailureKind::Denied || failure.kind.is_too_large();
                     written.refused = is_about_keys.then(|| name_keys(&part.changes));
-                    written.failure = Some(failure);
-                    return written;
+                    parts.push(part);
+                    return written.end(failure, parts);
                 }
                 parts.push(part);
                 sleep(PAUSE).await;
@@ -108,6 +119,13 @@ pub async fn write(
 }
 
 impl Written {
+    /// Ends with a failure. `parts` are those that are left.
+    fn end(mut self, failure: Failure, parts: Vec<Part>) -> Self {
+        let unmade = parts.iter().filter(|part| !part.unsure).flat_map(|part| &part.changes);
+        self.failed.extend(unmade.map(|change| change.before.key.to_vec()));
+        Self { failure: Some(failure), ..self }
+    }
+
     /// Writes a value that fits into a request only without a condition. The key is compared just before.
     async fn put_alone(&mut self, pool: &Pool, part: Part) -> Result<(), Failure> {
         let keys = part.changes.iter().map(|change| &change.before.key[..]).collect();
@@ -181,12 +199,15 @@ pub async fn write_all(
     total: u64,
     stop: &Arc<AtomicBool>,
     progress: &mut Progress,
+    attempts: &mut Attempts,
 ) -> EditOutcome {
     let stopped = stop.clone();
     let batches = Batches { changes, next: None, pool: pool.clone() };
     let batches = batches.take_while(move |_| !stopped.load(Ordering::Relaxed));
+    let Attempts { sent, unmade } = attempts;
     let attempt = |batch: io::Result<Vec<KeyChange>>| {
         let pool = pool.clone();
+        *sent += batch.as_ref().map_or(0, Vec::len);
         async move {
             match batch {
                 Ok(changes) => write(&pool, changes, false, LONG_PATIENCE).await,
@@ -203,6 +224,7 @@ pub async fn write_all(
         outcome.unknown += written.unknown;
         outcome.revision = outcome.revision.max(written.revision);
         written.changed.iter().for_each(|now| outcome.changed.add(&now.key));
+        unmade.extend(written.changed.into_iter().map(|now| now.key).chain(written.failed));
         if let Some(failure) = written.failure {
             outcome.failure.get_or_insert(match written.refused {
                 Some(keys) => format!("{keys}: {}", failure.text),

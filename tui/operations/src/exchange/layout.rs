@@ -188,7 +188,13 @@ impl Layout {
 }
 
 fn no_text(line: usize, name: &[u8]) -> String {
-    at(line, format!("the value of {} is no text: quote it", text::escape(name)))
+    at(
+        line,
+        format!(
+            "the value of {} is no text: quote it, or write each nested value with its whole key",
+            text::escape(name)
+        ),
+    )
 }
 
 fn unknown(field: &Field) -> String {

@@ -18,6 +18,8 @@ struct Selection {
     prefix: Vec<u8>,
 }
 
+const INTO_ITSELF: &str = "keys cannot be renamed into their own directory or into its parent";
+
 impl KeysScreen {
     /// The marked keys and directories, or those under the cursor.
     fn selection(&self) -> Option<Selection> {
@@ -124,7 +126,12 @@ impl KeysScreen {
                 let (cluster, to) = target(&from, entered, moves)?;
                 let verb = if moves { "move" } else { "copy" };
                 let place = cluster.as_ref().map(|it| format!(" on {it}")).unwrap_or_default();
-                let title = format!("{verb} {name} to {}{place}", text::escape(&to));
+                let mut title = format!("{verb} {name} to {}{place}", text::escape(&to));
+                match cluster.is_none() && overlaps(&ranges, &to) {
+                    true if moves => return Err(INTO_ITSELF.to_owned()),
+                    true if to.starts_with(&from) => title += ", except those that are there",
+                    _ => {}
+                }
                 (title, EditSource::Copy { ranges, from, to, moves, cluster })
             }
         };
@@ -163,10 +170,16 @@ fn target(from: &[u8], entered: &str, moves: bool) -> Result<(Option<String>, Ve
     if to.is_empty() || to == from {
         return Err("enter another name".to_owned());
     }
-    if moves && is_directory && (to.starts_with(from) || from.starts_with(&to)) {
-        return Err("a directory cannot be renamed into itself or into its parent".to_owned());
-    }
     Ok((None, to))
+}
+
+/// Whether the new prefix lies in a selected directory, or has some of the selection in it.
+fn overlaps(ranges: &[KeyRange], to: &[u8]) -> bool {
+    let is_one_key = matches!(ranges, [only] if only.is_single());
+    let overlaps = |range: &KeyRange| {
+        range.start.starts_with(to) || range.prefix().is_some_and(|it| to.starts_with(it))
+    };
+    !is_one_key && ranges.iter().any(overlaps)
 }
 
 /// A path as it was typed. `~/` is the home directory.
@@ -201,9 +214,14 @@ mod tests {
         assert_eq!(target(b"/a/", "dev /b", false), Ok((Some("dev".into()), b"/b/".to_vec())));
         assert_eq!(target(b"a", "dev\\x20b", false), Ok((None, b"dev b".to_vec())));
         assert_eq!(target(b"/a", "/b c", false), Ok((None, b"/b c".to_vec())));
+        let directory = [KeyRange::of_prefix(b"/a/")];
         for to in ["/a/", "/a", "/a/b/", "/", ""] {
-            assert!(target(b"/a/", to, true).is_err(), "{to}");
+            let target = target(b"/a/", to, true);
+            assert!(target.map_or(true, |(_, to)| overlaps(&directory, &to)), "{to}");
         }
+        let marked = [KeyRange::of_permission(b"a", &[]), KeyRange::of_prefix(b"b/")];
+        assert!(overlaps(&marked, b"b/x") && !overlaps(&marked, b"archive/"));
+        assert!(!overlaps(&[KeyRange::of_permission(b"/ab", &[])], b"/a"));
     }
 
     #[test]
