@@ -12,8 +12,8 @@ use super::{arguments::Frame, home, open, up};
 use crate::state_dir::CourseProgress;
 use crate::tui_bridge::{self, UiExit};
 
-/// The cluster of the course, if no other is named.
-pub const CLUSTER: &str = "learn";
+pub use tui::course::CLUSTER;
+
 /// Size of a new cluster for the course.
 const NODES: usize = 3;
 

@@ -185,6 +185,19 @@ impl CourseAction {
     }
 }
 
+impl Step {
+    /// Whether it deletes the data of nodes.
+    pub fn wipes(&self) -> bool {
+        let wipes = |it: &Request| matches!(it, Request::Act { action: NodeAction::Wipe, .. });
+        self.actions
+            .iter()
+            .any(|it| matches!(it, CourseAction::Requests(all) if all.iter().any(wipes)))
+    }
+}
+
+/// The cluster of the course, if the user names no other.
+pub const CLUSTER: &str = "learn";
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -106,6 +106,13 @@ impl LiveRequests {
         longest
     }
 
+    /// Forgets the answers before this time, so that an earlier outage is no part of a later gap.
+    pub fn forget_before(&mut self, since: u64) {
+        for results in &mut self.results {
+            results.answers.retain(|answer| *answer >= since);
+        }
+    }
+
     /// The results as a timeline, without faults and leaders.
     pub fn timeline(&self) -> Timeline {
         let last = self.now_ms / CELL_MS;

@@ -32,6 +32,8 @@ pub use state::{LearnScreen, Stage};
 
 /// How long all conditions must hold before the explanation.
 const HOLD_MS: u64 = 2_000;
+/// Answers of this last time still count when a page begins.
+const RECENT_MS: u64 = 1_000;
 /// The size of the cluster at the beginning of each page.
 const MEMBERS_AT_FIRST: usize = 3;
 /// Lines that a page key scrolls.
@@ -146,6 +148,7 @@ impl LearnScreen {
     /// Carries out what the step waits for, or goes on after the explanation.
     fn next(&mut self, shared: &Shared, out: &mut Outbox) {
         match self.stage {
+            Stage::Question if self.has_more(shared) => self.scroll(shared, PAGE),
             Stage::Question => {
                 out.notify(Tone::Text, "answer first: ↑ and ↓ choose, enter answers");
             }
@@ -173,8 +176,18 @@ impl LearnScreen {
             let text = "in progress: the marks show what is still missing";
             return Some(NotNow::Refused(Tone::Text, text.to_owned()));
         }
+        let title = &shared.session.title;
+        if title != course::CLUSTER && self.current_step().is_some_and(course::Step::wipes) {
+            let text =
+                format!("this deletes all data of {title}, which may be yours: do it yourself");
+            return Some(NotNow::Refused(Tone::Warn, text));
+        }
         if self.step != 0 {
             return None;
+        }
+        if self.owes_restore {
+            let text = "restoring the snapshot first; when all members are healthy, n again";
+            return Some(NotNow::Preparing(crate::commands::operation::restore(), text.to_owned()));
         }
         preparation(shared).map(|(request, text)| NotNow::Preparing(vec![request], text))
     }
@@ -401,8 +414,13 @@ impl Screen for LearnScreen {
         let cluster = &shared.cluster;
         let leader = cluster.leader().map(|(id, term)| (cluster.member_name(id), term));
         self.record(cluster.nodes(), leader);
+        let is_wiping =
+            self.stage != Stage::Question && self.current_step().is_some_and(course::Step::wipes);
+        let is_down = cluster.nodes().iter().all(|node| !node.state.is_live());
+        self.owes_restore = is_down && (self.owes_restore || is_wiping);
         if self.unprepared && preparation(shared).is_none() {
             self.unprepared = false;
+            self.requests.forget_before(self.requests.now_ms().saturating_sub(RECENT_MS));
         }
         if self.stage == Stage::Action && !self.unprepared {
             self.check_conditions(shared);

@@ -37,6 +37,8 @@ pub struct LearnScreen {
     /// Whether the page has not yet had its healthy cluster of three. Until then a fault from an
     /// earlier page would count as the effect of this one.
     pub unprepared: bool,
+    /// Whether a step has deleted the data, and no node has run since.
+    pub owes_restore: bool,
     /// Whether the course has carried out the step's actions.
     pub acted: bool,
     /// The cluster when the stage [`Stage::Action`] began.

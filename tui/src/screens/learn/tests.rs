@@ -117,7 +117,7 @@ fn a_fault_from_an_earlier_page_does_not_count_for_the_next() {
 
 #[test]
 fn answers_below_the_screen_are_shown_before_one_is_chosen() {
-    for key in ["down", "enter"] {
+    for key in ["down", "enter", "n"] {
         let mut scene = Scene::course();
         scene.send(Msg::Resize(80, 24));
         assert!(!scene.text().contains("until the follower is back"));
@@ -220,7 +220,25 @@ fn the_data_is_deleted_only_after_the_snapshot() {
     scene.served(40, [true; 3]);
     assert_eq!(learn(&scene).stage, Stage::Explanation);
     scene.press(&["n", "enter", "n"]);
+    assert!(scene.commands().is_empty() && scene.toast().contains("do it yourself"));
+    scene.model.shared.session.title = course::CLUSTER.to_owned();
+    scene.press(&["n"]);
     assert_eq!(scene.requests(), [act(NodeAction::Kill, "all"), act(NodeAction::Wipe, "all")]);
+    // The reader skips the restore, and the next page repairs the cluster.
+    scene.nodes(&[DEAD; 3]);
+    scene.report(1, Err(refused())).report(2, Err(refused())).report(3, Err(refused()));
+    scene.press(&["right", "enter", "n"]);
+    assert_eq!(scene.requests(), crate::commands::operation::restore());
+}
+
+#[test]
+fn an_outage_before_the_page_is_not_its_gap() {
+    let mut scene = Scene::course();
+    scene.press(&["right"]).nodes(&[UP, UP, DEAD]).report(3, Err(refused()));
+    scene.press(&["left", "enter"]).served(100, [false; 3]);
+    scene.nodes(&[UP; 3]).up(3, 1, 3).served(20, [true; 3]);
+    scene.nodes(&[UP, UP, DEAD]).report(3, Err(refused())).served(60, [true; 3]);
+    assert!(learn(&scene).explanation.contains("puts was 100 ms"), "{}", learn(&scene).explanation);
 }
 
 #[test]
