@@ -118,6 +118,14 @@ fn runs_side_by_side_have_clusters_of_their_own_and_get_their_signals() {
 }
 
 #[test]
+fn a_failure_after_the_end_of_the_cluster_is_explained() {
+    let machine = Machine::new();
+    let ran = run(&machine, &[], "etcd-tui down; exit 3").output().unwrap();
+    let said = String::from_utf8_lossy(&ran.stderr);
+    assert!(ran.status.code() == Some(3) && said.contains("the cluster had ended"), "{ran:?}");
+}
+
+#[test]
 fn nothing_outlives_a_killed_run() {
     let machine = Machine::new();
     let (mut child, command) = begin(

@@ -63,7 +63,8 @@ const TEXTS: [(&str, &str); 14] = [
     ("wal: unexpected EOF", DAMAGED),
     (
         "flag provided but not defined",
-        "this program does not know a flag that its version should know: use another with --etcd-bin",
+        "this program does not know one of its flags, which its log names: correct your own flag, or use \
+         another program with --etcd-bin",
     ),
     ("no space left on device", "the disk is full: free some space, then start it again"),
     (

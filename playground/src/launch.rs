@@ -241,7 +241,11 @@ fn remarks(spec: &ClusterSpec, request: &UpRequest) -> Vec<String> {
         || (!request.flags.is_empty() && request.flags != spec.flags)
         || (!request.access.is_empty() && request.access != spec.access)
     {
-        remarks.push(format!("cluster {name} keeps the settings it was created with"));
+        remarks.push(format!(
+            "cluster {name} keeps the settings it was created with: for others, choose another name, \
+             or delete it with {}",
+            advice::purge(name)
+        ));
     }
     if request.ephemeral && !spec.ephemeral {
         remarks.push(format!("cluster {name} is not ephemeral: `down` will not delete it"));

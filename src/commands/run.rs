@@ -112,6 +112,9 @@ async fn execute(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> anyhow:
             }
         }
     };
+    if !status.success() && !home.cluster(&spec.name).is_locked() {
+        output::print_error("etcd-tui: the cluster had ended before the command failed");
+    }
     let code = status.code().or(status.signal().map(|signal| 128 + signal));
     Ok(code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))
 }
