@@ -70,6 +70,7 @@ impl Pool {
     /// work on the old one.
     pub fn forget_cluster(&self) {
         self.endpoints.lock().clear();
+        self.credentials.session.forget_token();
         *self.identity.lock() = Identity::new(self.credentials.clone());
         self.set_readable(None);
     }

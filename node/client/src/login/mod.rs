@@ -141,6 +141,14 @@ impl Session {
         self.login.send_replace(Login::Anonymous);
     }
 
+    /// Makes the next request log in. A token names a raft index, and etcd holds a request until
+    /// it has applied that: another cluster may never refuse it.
+    pub(crate) fn forget_token(&self) {
+        if self.user.read().is_some() {
+            self.login.send_replace(Login::Wanted);
+        }
+    }
+
     /// Called when a server refused `token`: the next request logs in, unless the token has been
     /// replaced already.
     fn discard(&self, token: &HeaderValue) {

@@ -159,6 +159,17 @@ async fn requests_have_tokens(etcd: Arc<Mutex<Etcd>>, wire: Wire) {
 }
 
 #[tokio::test]
+async fn the_next_cluster_gets_no_token_of_the_last() {
+    let session = Session::new(Some(User { name: "alice".into(), password: "secret".into() }));
+    let (_, wire) = alice("secret", Some("secret")).await;
+    read(&wire.within(session.clone())).await.unwrap();
+    assert!(!session.awaits_login());
+    crate::Pool::new(crate::Credentials { session: session.clone(), ..Default::default() })
+        .forget_cluster();
+    assert!(session.awaits_login());
+}
+
+#[tokio::test]
 async fn an_unreachable_member_does_not_refuse_the_login() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
