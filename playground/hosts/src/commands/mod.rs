@@ -28,6 +28,8 @@ pub fn is_secret(name: &str) -> bool {
     let name = name.to_uppercase().replace('-', "_");
     let is_named = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|part| name.contains(part));
     is_named && !name.ends_with("CLUSTER_TOKEN")
+        || name.split('_').any(|word| word == "PW")
+        || name.ends_with("_PWD")
         || name.ends_with("KEY")
         || name.ends_with("_PROXY")
 }

@@ -58,10 +58,12 @@ fn nothing_is_done_to_the_process_or_the_data_of_another_member() {
 #[test]
 fn secrets_are_run_but_not_shown() {
     let mut site = site(Runs::Commands { start: None, stop: None });
-    site.launch.variables = vec![("ETCD_ROOT_PASSWORD".into(), "hunter2".into())];
+    site.launch.variables = ["ETCD_ROOT_PASSWORD", "PW", "ROOT_PW", "MYSQL_PWD"]
+        .map(|name| (name.into(), "hunter2".into()))
+        .into();
     site.launch.arguments.push("--discovery-password=hunter2".into());
     let start = Task::Act(NodeAction::Start);
-    assert_eq!(script(&site, &start).concat().matches("hunter2").count(), 2);
+    assert_eq!(script(&site, &start).concat().matches("hunter2").count(), 5);
     assert!(!commands(&site, &start).concat().contains("hunter2"));
 }
 
