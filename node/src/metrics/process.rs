@@ -1,5 +1,6 @@
 //! Metrics of this process, from `/proc`. Values that the kernel does not provide are omitted.
 
+use std::sync::OnceLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::util::prometheus::page::Page;
@@ -73,15 +74,30 @@ pub fn write(page: &mut Page, uptime: Duration) {
     gauge(page, "process_virtual_memory_bytes", help, kilobytes("VmSize:"));
     let help = "Maximum amount of virtual memory available in bytes.";
     gauge(page, "process_virtual_memory_max_bytes", help, field(&limits, "Max address space"));
-    if let Ok(now) = SystemTime::now().duration_since(UNIX_EPOCH) {
-        let help = "Start time of the process since unix epoch in seconds.";
-        page.gauge("process_start_time_seconds", help, now.saturating_sub(uptime).as_secs_f64());
-    }
+    // Monitoring takes any change of it for a restart.
+    static STARTED: OnceLock<Option<f64>> = OnceLock::new();
+    let started = STARTED.get_or_init(|| {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).ok()?;
+        Some(now.saturating_sub(uptime).as_secs_f64())
+    });
+    let help = "Start time of the process since unix epoch in seconds.";
+    gauge(page, "process_start_time_seconds", help, *started);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_start_time_does_not_change() {
+        let started = |seconds| {
+            let mut page = Page::default();
+            write(&mut page, Duration::from_secs(seconds));
+            let text = page.into_text();
+            text.lines().find(|it| it.starts_with("process_start_time")).unwrap().to_owned()
+        };
+        assert_eq!(started(1), started(2));
+    }
 
     #[test]
     fn proc_files_are_parsed() {
