@@ -120,11 +120,16 @@ async fn carry_out(
         }
         let is_forced = flags.force || plan.outage().is_some_and(|outage| accepts(title, &outage));
         let step = &plan.steps()[next];
-        if step.needs_user {
-            with_commands(step).iter().for_each(|line| output::print_error(line));
-        }
+        let mut commands = step.needs_user.then(|| with_commands(step));
         let mut meter = Meter::default();
-        plan.run_step(is_forced, |text| meter.print(text)).await;
+        let progress = |text: &str, is_users_turn: bool| {
+            if let Some(lines) = commands.take_if(|_| is_users_turn) {
+                meter = Meter::default();
+                lines.iter().for_each(|line| output::print_error(line));
+            }
+            meter.print(text);
+        };
+        plan.run_step(is_forced, progress).await;
         drop(meter);
         print(&[line(&plan.steps()[next])])?;
     }

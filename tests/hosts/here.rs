@@ -206,9 +206,7 @@ fn without_control_a_plan_prints_the_commands_and_notices_them() {
         else {
             continue;
         };
-        eventually("another leader", || {
-            (cluster.leader() != index).then_some(()).ok_or(line.clone())
-        });
+        assert_ne!(cluster.leader(), index, "{line}");
         cluster.nodes[index].stop();
         cluster.restart(index);
         order.push(cluster.nodes[index].name.clone());

@@ -168,10 +168,11 @@ impl PlanRun {
     }
 
     /// Runs the next step, and returns its number; `None` after the last one or a failed one.
+    /// `progress` hears what it does, and whether it waits for the user's commands.
     pub async fn run_step(
         &mut self,
         is_forced: bool,
-        mut progress: impl FnMut(&str),
+        mut progress: impl FnMut(&str, bool),
     ) -> Option<usize> {
         let index = self.next()?;
         if let Some(outage) = self.outage().filter(|_| !is_forced) {
@@ -197,7 +198,11 @@ impl PlanRun {
         let mut asked: BoxFuture<'static, Result<Answer, Failure>> =
             Box::pin(std::future::pending());
         while let State::Running(_, text) = &self.runner.rows[index].state {
-            progress(&format!("{title}: {text}"));
+            let seen = situation(&self.observer, &self.context.cluster);
+            progress(
+                &format!("{title}: {text}"),
+                self.runner.rows[index].step.is_users_turn(&seen),
+            );
             self.save();
             for order in std::mem::take(&mut orders) {
                 if let Order::Ask(request) = order {

@@ -327,7 +327,7 @@ impl Remote {
         }
         let kind = PlanKind::Members(MemberPlan::Replace(node.member_id.unwrap_or(0)));
         let mut plan = self.plan(&kind, None, false).await.map_err(|why| refuse(why.text))?;
-        let tell = |step: &str| {
+        let tell = |step: &str, _| {
             *self.operation.lock() =
                 Some(Operation { title: format!("replacing {name}"), step: step.to_owned() });
         };

@@ -29,6 +29,10 @@ impl Sequence {
         shown.flat_map(|step| step.etcdctl(seen)).collect()
     }
 
+    pub fn is_users_turn(&self, seen: &Situation<'_>) -> bool {
+        self.has_started && self.steps.get(self.at).is_some_and(|step| step.is_users_turn(seen))
+    }
+
     /// Its result is that of the last step.
     pub fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         if event == Event::Started {

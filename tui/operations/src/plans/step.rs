@@ -147,6 +147,11 @@ pub trait Step: Debug + Send + Sync {
         false
     }
 
+    /// While it runs: whether the time for the user's commands has come.
+    fn is_users_turn(&self, seen: &Situation<'_>) -> bool {
+        self.needs_user(seen)
+    }
+
     /// Reacts to an event.
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next;
 

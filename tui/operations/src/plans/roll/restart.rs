@@ -16,6 +16,9 @@ use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
 use crate::time::Now;
 
 const CATCHES_UP_WITHIN_MS: u64 = 10 * 60_000;
+/// Start times that differ by less are those of one process: our earlier releases compute it anew
+/// for each page of metrics.
+const SAME_START_WITHIN_MS: u64 = 250;
 
 /// A member and the plan that it is in.
 #[derive(Clone, Debug)]
@@ -65,7 +68,12 @@ impl Turn {
         let subject = Subject { name: name.clone(), id, shared };
         let sequence = Sequence::new(vec![
             Box::new(HandOver { name, id }),
-            Box::new(Restart { subject: subject.clone(), before: None, was_silent: false }),
+            Box::new(Restart {
+                subject: subject.clone(),
+                before: None,
+                was_silent: false,
+                has_looked: false,
+            }),
             Box::new(CatchUp { subject: subject.clone(), since: None }),
         ]);
         Self { subject, sequence }
@@ -80,6 +88,10 @@ impl Turn {
 impl Step for Turn {
     fn needs_user(&self, seen: &Situation<'_>) -> bool {
         self.subject.task(seen).is_err()
+    }
+
+    fn is_users_turn(&self, seen: &Situation<'_>) -> bool {
+        self.sequence.is_users_turn(seen)
     }
 
     fn title(&self, _seen: &Situation<'_>) -> String {
@@ -126,6 +138,8 @@ struct Restart {
     /// For a restart by the user: when the old process has started, and whether it has been away.
     before: Option<u64>,
     was_silent: bool,
+    /// Whether the old process was asked for its start. An earlier restart would go unnoticed.
+    has_looked: bool,
 }
 
 impl Restart {
@@ -133,12 +147,13 @@ impl Restart {
         let waiting = format!("waiting for you to restart {}", self.subject.name);
         let Some(row) = self.subject.row(context.seen) else { return Next::Done(String::new()) };
         if event == Event::Started {
-            (self.before, self.was_silent) = (None, false);
+            (self.before, self.was_silent, self.has_looked) = (None, false, false);
         }
+        self.has_looked |= row.endpoint.is_none() || matches!(event, Event::Answered(_));
         self.was_silent |= row.failure.as_ref().is_some_and(|it| it.kind.is_about_connection());
         let has_restarted = match &event {
             Event::Answered(Ok(Answer::StartTime(Some(now)))) => {
-                *self.before.get_or_insert(*now) != *now
+                self.before.get_or_insert(*now).abs_diff(*now) > SAME_START_WITHIN_MS
             }
             _ => self.was_silent && row.failure.is_none(),
         };
@@ -155,6 +170,10 @@ impl Restart {
 }
 
 impl Step for Restart {
+    fn is_users_turn(&self, _seen: &Situation<'_>) -> bool {
+        self.has_looked
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         "restart".to_owned()
     }
