@@ -118,8 +118,8 @@ fn a_quorum_comes_back_by_a_start_or_from_the_survivor() {
     assert!(plans.len() == 1 && plans[0].path().join("member/wal").exists(), "{plans:?}");
 }
 
-#[test]
-fn an_abandoned_recovery_does_not_drop_the_writes_after_it() {
+/// A cluster whose recovery from n3 was killed after a step. n1 and n2 are stopped, with their data.
+fn interrupted_after(step: &str) -> Staging {
     let staging = Staging::start(Machine::new(), Engine::Ours, &[]);
     staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
     let hide = |is_hidden: bool| {
@@ -133,10 +133,16 @@ fn an_abandoned_recovery_does_not_drop_the_writes_after_it() {
     let words = ["recover", "staging", "--write", "--force"];
     let mut plan = staging.machine.command(&words).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(plan.stdout.take().unwrap()).lines().map(Result::unwrap);
-    assert!(lines.any(|line| line.contains("✓ stop all members")));
+    assert!(lines.any(|line| line.contains(&format!("✓ {step}"))));
     plan.kill().unwrap();
     plan.wait().unwrap();
     hide(false);
+    staging
+}
+
+#[test]
+fn an_abandoned_recovery_does_not_drop_the_writes_after_it() {
+    let staging = interrupted_after("stop all members");
     staging.says(0, "start n1,n2 --write", "n2");
     eventually("a write", || Ok(staging.cluster.client(0).put("newer", "1")?));
     staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
@@ -144,6 +150,19 @@ fn an_abandoned_recovery_does_not_drop_the_writes_after_it() {
     staging.says(1, "recover --write --force", "it is given up");
     staging.says(0, "recover --write", "the quorum is back");
     assert_eq!(staging.cluster.client(0).get("newer", false), Ok(Some("1".into())));
+}
+
+#[test]
+fn old_members_with_newer_writes_are_not_added_to_the_new_cluster() {
+    let mut staging = interrupted_after("make a new cluster of n3");
+    (0..2).for_each(|index| staging.cluster.spawn(index));
+    eventually("a write", || Ok(staging.cluster.client(0).put("newer", "1")?));
+    staging.cluster.nodes[..2].iter_mut().for_each(|node| node.kill());
+
+    staging.says(1, "recover --write --force", "the log of n1 and n2 has grown");
+    (0..2).for_each(|index| staging.cluster.spawn(index));
+    let read = eventually("a read", || Ok(staging.cluster.client(0).get("newer", false)?));
+    assert_eq!(read, Some("1".into()));
 }
 
 #[test]

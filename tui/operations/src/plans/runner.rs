@@ -99,7 +99,7 @@ impl Runner {
             seen.cluster.saved_plans.iter().find(|it| Some(&it.choices) == plan.choices().as_ref());
         for (row, ending) in runner.rows.iter_mut().zip(saved.iter().flat_map(|saved| &saved.steps))
         {
-            row.state = match ending.clone().filter(|_| !row.step.is_repeated(seen)) {
+            row.state = match ending.clone().filter(|_| !row.step.is_repeated()) {
                 Some(Ending::Done(text)) => State::Done(text),
                 Some(Ending::LeftOut(text)) => State::Skipped(text),
                 None => State::Waiting,

@@ -138,7 +138,7 @@ pub trait Step: Debug + Send + Sync {
     }
 
     /// Whether a session that goes on with the plan does it again, because its result may be outdated.
-    fn is_repeated(&self, _seen: &Situation<'_>) -> bool {
+    fn is_repeated(&self) -> bool {
         false
     }
 

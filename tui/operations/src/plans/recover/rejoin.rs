@@ -74,9 +74,12 @@ impl Step for Rejoin {
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         if event == Event::Started {
-            let old = self.shared.get().cluster;
+            let Recovery { cluster: old, source, .. } = self.shared.get();
             if !context.seen.cluster.answers().any(|status| status.cluster_id != old) {
-                return Next::Failed("the new cluster does not answer".to_owned());
+                return Next::Failed(format!(
+                    "the new cluster does not answer: start {}, or begin again with --anew",
+                    source.as_deref().unwrap_or("its first member")
+                ));
             }
             self.sequence = self.steps(context.seen);
         }

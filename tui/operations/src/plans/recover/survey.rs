@@ -10,7 +10,6 @@ use crate::cluster::saved_plan::Recovery;
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::on_host;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
-use crate::time::Now;
 
 /// How long an election may take after members were started, and if none was.
 const ELECTED_WITHIN_MS: [u64; 2] = [25_000, 4_000];
@@ -160,10 +159,12 @@ fn unasked(seen: &Situation<'_>, name: &str, has_hosts: bool) -> Option<Reading>
     )
 }
 
-/// Chooses the first member of the new cluster, and says what is lost.
+/// Chooses the first member of the new cluster, and says what is lost. The member list
+/// `is_confirmed` if a member has sent it, and not if it is remembered or comes from flags.
 pub fn decide(
     recovery: &mut Recovery,
     readings: &[Reading],
+    is_confirmed: bool,
     is_usable: impl Fn(&str) -> bool,
 ) -> Result<String, String> {
     let names = recovery.members.iter().map(|(name, _)| name.as_str());
@@ -205,6 +206,11 @@ pub fn decide(
             "{source} is used: {} that another survivor has, at least, will be lost",
             entries(lacks)
         ),
+        (None, 0, _) if !is_confirmed => format!(
+            "{source} has the newest data of {}: a member that was not read may have newer, and \
+             none answers to say who the members are",
+            read.join(", ")
+        ),
         (None, 0, []) => format!("{source} has the newest data: no acknowledged write is lost"),
         (None, 0, _) => format!(
             "{source} has the newest data: lost are only writes that reached {} alone",
@@ -220,16 +226,49 @@ fn newest(readings: &[Reading]) -> (u64, u64) {
     readings.iter().flatten().map(|tip| (tip.term, tip.index)).max().unwrap_or_default()
 }
 
-/// Goes on with a recovery that has begun, or gives it up if a log has grown since the comparison.
-fn verify(recovery: &mut Recovery, readings: &[Reading], now: Now) -> Next {
-    if recovery.newest.is_none_or(|compared| newest(readings) <= compared) {
+/// Goes on with a recovery that has begun, or gives it up if a log of the old cluster has grown
+/// since the comparison.
+fn verify(seen: &Situation<'_>, recovery: &mut Recovery, readings: &[Reading]) -> Next {
+    let mut grown = Vec::new();
+    for ((name, _), reading) in recovery.members.iter().zip(readings) {
+        if cluster_of(seen, name).is_some_and(|cluster| cluster != recovery.cluster) {
+            continue;
+        }
+        let runs = |site: &Site| site.process.is_some() && site.data.is_some();
+        match reading {
+            Ok(tip) if recovery.newest.is_some_and(|then| (tip.term, tip.index) > then) => {
+                grown.push(name.as_str());
+            }
+            Err(_) if seen.cluster.site(name).is_some_and(runs) => {
+                let why = "runs with the data of the old cluster, and its log cannot be read";
+                return Next::Failed(format!("{name} {why}: stop it"));
+            }
+            _ => {}
+        }
+    }
+    if grown.is_empty() {
         return Next::Done("no member has got writes since the plan began".to_owned());
     }
+    let fix = match has_new_cluster(seen, recovery) {
+        true => format!(
+            "save what the new cluster lacks, then add each with {}",
+            advice::replace_remote("MEMBER", seen.title)
+        ),
+        false => "begin the recovery again if the cluster still has no quorum".to_owned(),
+    };
+    let why = format!(
+        "the log of {} has grown since this plan began, so it is given up: {fix}",
+        grown.join(" and ")
+    );
     (recovery.has_begun, recovery.source, recovery.findings) = (false, None, Vec::new());
-    recovery.work = on_host::work_directory(now);
-    let why = "a member has writes that this plan did not know when it began, so it is given up: \
-               begin the recovery again if the cluster still has no quorum";
-    Next::Failed(why.to_owned())
+    recovery.work = on_host::work_directory(seen.now);
+    Next::Failed(why)
+}
+
+/// The cluster whose data a member has, as far as its host or the member itself tells.
+fn cluster_of(seen: &Situation<'_>, name: &str) -> Option<u64> {
+    let stored = seen.cluster.site(name).and_then(|site| site.data).map(|ids| ids.cluster);
+    stored.or_else(|| Some(seen.cluster.row(name)?.status?.cluster_id))
 }
 
 /// Whether the first member of the new cluster is known to have its new data.
@@ -256,8 +295,8 @@ impl Step for Compare {
         )
     }
 
-    fn is_repeated(&self, seen: &Situation<'_>) -> bool {
-        !has_new_cluster(seen, &self.shared.get())
+    fn is_repeated(&self) -> bool {
+        true
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
@@ -289,7 +328,7 @@ impl Step for Compare {
         }
         let mut recovery = self.shared.0.lock();
         if recovery.has_begun {
-            return verify(&mut recovery, &self.readings, seen.now);
+            return verify(seen, &mut recovery, &self.readings);
         }
         let own = seen
             .cluster
@@ -310,7 +349,9 @@ impl Step for Compare {
         let is_usable = |name: &str| {
             !has_hosts || seen.cluster.site(name).is_some_and(|it| it.rebuild_refusal().is_none())
         };
-        decide(&mut recovery, &self.readings, is_usable).map_or_else(Next::Failed, Next::Done)
+        let is_confirmed = !seen.cluster.members.is_empty();
+        decide(&mut recovery, &self.readings, is_confirmed, is_usable)
+            .map_or_else(Next::Failed, Next::Done)
     }
 
     fn writes(&self) -> bool {
@@ -337,7 +378,8 @@ mod tests {
     fn the_voter_with_the_newest_log_is_chosen_and_the_loss_is_named() {
         let gone = || Err("its host does not answer".to_owned());
         let readings = [Ok(Tip::new(2, 90)), Ok(Tip::new(3, 80)), gone(), Ok(Tip::new(3, 70))];
-        let said = |wanted, readings: &[Reading]| decide(&mut recovery(wanted), readings, |_| true);
+        let said =
+            |wanted, readings: &[Reading]| decide(&mut recovery(wanted), readings, true, |_| true);
         assert_eq!(
             said(None, &readings).unwrap(),
             "b has the newest data: lost are only writes that reached c alone"
@@ -350,5 +392,13 @@ mod tests {
             "a learner is not chosen"
         );
         assert!(said(None, &[gone(), gone(), gone(), gone()]).unwrap_err().contains("snapshot"));
+    }
+
+    #[test]
+    fn a_remembered_member_list_promises_nothing() {
+        let readings = [90, 90, 90, 80].map(|index| Ok(Tip::new(2, index)));
+        let said = |is_confirmed| decide(&mut recovery(None), &readings, is_confirmed, |_| true);
+        assert!(said(true).unwrap().ends_with("no acknowledged write is lost"));
+        assert!(said(false).unwrap().contains("of a, b, c, d: a member that was not read may"));
     }
 }
