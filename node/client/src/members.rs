@@ -113,6 +113,17 @@ where
     };
     match pool.within(ANSWER_WITHIN, call(wire.clone())).await {
         Err(failure) if is_stuck(&failure) => {}
+        // After a restore, etcd holds every request with an older token. A member that merely lags
+        // does so, too, but then another one answers.
+        Err(late)
+            if late.kind == FailureKind::Timeout && session.has_login() && pool.is_silent() =>
+        {
+            let plain = pool.within(ANSWER_WITHIN, call(wire.within(Session::new(None)))).await;
+            if plain.err().is_none_or(|it| it.kind.is_about_rights()) && pool.is_silent() {
+                session.forget_token();
+            }
+            return Err(late);
+        }
         answer => return answer,
     }
     match pool.within(ANSWER_WITHIN, call(wire.within(Session::new(None)))).await {

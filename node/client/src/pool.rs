@@ -245,6 +245,13 @@ impl Pool {
         self.endpoints.lock().iter().any(|endpoint| endpoint.rank <= Rank::Follower)
     }
 
+    /// Whether no endpoint answers in time.
+    pub(crate) fn is_silent(&self) -> bool {
+        let is_silent =
+            |it: &Endpoint| matches!(it.rank, Rank::Slow | Rank::Unknown | Rank::Silent);
+        self.endpoints.lock().iter().all(is_silent)
+    }
+
     /// Whether a watch on this endpoint would miss changes that another one has.
     pub fn is_cut_off(&self, url: &str) -> bool {
         match self.rank(url) {

@@ -27,6 +27,8 @@ struct Etcd {
     password: Option<&'static str>,
     /// Whether errors follow the headers, as in etcd 3.7, or are in them.
     sends_headers_first: bool,
+    /// Whether it never answers a request with a token, as etcd after a restore.
+    holds_tokens: bool,
     /// The token of each read, in order of arrival.
     reads: Vec<Option<String>>,
 }
@@ -59,6 +61,8 @@ impl Etcd {
 struct Auth;
 #[derive(Clone)]
 struct Kv;
+#[derive(Clone)]
+struct Maintenance;
 
 /// One service of the server.
 #[derive(Clone)]
@@ -70,6 +74,10 @@ impl NamedService for Part<Auth> {
 
 impl NamedService for Part<Kv> {
     const NAME: &'static str = "etcdserverpb.KV";
+}
+
+impl NamedService for Part<Maintenance> {
+    const NAME: &'static str = "etcdserverpb.Maintenance";
 }
 
 impl<N> Service<http::Request<Body>> for Part<N> {
@@ -92,6 +100,9 @@ impl<N> Service<http::Request<Body>> for Part<N> {
                 });
                 return Ok(Grpc::new(codec).unary(answer, request).await);
             }
+            if request.headers().contains_key("token") && etcd.lock().holds_tokens {
+                return std::future::pending().await;
+            }
             let codec = ProstCodec::<RangeResponse, RangeRequest>::default();
             let sends_headers_first = etcd.lock().sends_headers_first;
             let answer = service_fn(move |request: Request<RangeRequest>| {
@@ -113,16 +124,22 @@ impl<N> Service<http::Request<Body>> for Part<N> {
 
 /// A server, and a connection to it as alice.
 async fn alice(password: &str, servers: Option<&'static str>) -> (Arc<Mutex<Etcd>>, Wire) {
+    let (etcd, url) = serve(servers).await;
+    let user = User { name: "alice".into(), password: password.into() };
+    let channel = Endpoint::from_shared(url).unwrap().connect_lazy();
+    (etcd, Wire::new(channel, Session::new(Some(user))))
+}
+
+async fn serve(servers: Option<&'static str>) -> (Arc<Mutex<Etcd>>, String) {
     let etcd = Arc::new(Mutex::new(Etcd { password: servers, ..Etcd::default() }));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let server = Server::builder()
         .add_service(Part::<Auth>(etcd.clone(), PhantomData))
+        .add_service(Part::<Maintenance>(etcd.clone(), PhantomData))
         .add_service(Part::<Kv>(etcd.clone(), PhantomData));
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-    let user = User { name: "alice".into(), password: password.into() };
-    let channel = Endpoint::from_shared(url).unwrap().connect_lazy();
-    (etcd, Wire::new(channel, Session::new(Some(user))))
+    (etcd, url)
 }
 
 async fn read(wire: &Wire) -> Result<(), String> {
@@ -167,6 +184,29 @@ async fn the_next_cluster_gets_no_token_of_the_last() {
     crate::Pool::new(crate::Credentials { session: session.clone(), ..Default::default() })
         .forget_cluster();
     assert!(session.awaits_login());
+}
+
+#[tokio::test]
+async fn a_token_that_all_members_hold_back_is_given_up() {
+    for (other, is_given_up) in
+        [(crate::pool::Rank::Leaderless, false), (crate::pool::Rank::Silent, true)]
+    {
+        let (etcd, url) = serve(Some("secret")).await;
+        let session = Session::new(Some(User { name: "alice".into(), password: "secret".into() }));
+        let request_timeout = Some(std::time::Duration::from_secs(2));
+        let pool = crate::Pool::new(crate::Credentials {
+            session: session.clone(),
+            request_timeout,
+            ..Default::default()
+        });
+        let urls = [url.clone(), serve(None).await.1];
+        pool.set_endpoints(&urls);
+        pool.set_rank(&urls[1], other);
+        read(&pool.channel(&url).unwrap()).await.unwrap();
+        etcd.lock().holds_tokens = true;
+        assert!(crate::members::status(&pool, &url).await.1.is_err());
+        assert_eq!(session.awaits_login(), is_given_up);
+    }
 }
 
 #[tokio::test]
