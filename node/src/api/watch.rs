@@ -24,10 +24,11 @@ use super::{Service, check_permission, packed};
 
 use crate::rpc_errors;
 use crate::state::auth::Caller;
+use crate::util::pieces::Pieces;
 use crate::util::turns;
 use crate::util::when_woken::when_woken;
 use crate::watch::service::WatchStream;
-use crate::watch::{Delivery, Pieces, WatchSpec};
+use crate::watch::{Delivery, WatchSpec, pieces};
 
 /// Bytes taken from the hub and encoded at a time.
 const TAKE_BYTES: usize = 32 << 10;
@@ -76,7 +77,7 @@ impl WatchBody {
         let (header, began) = (self.service.header_at(0), Instant::now());
         let size = deliveries.iter().map(|delivery| delivery.response_size(max)).sum();
         packed::check_length(size)?;
-        self.pieces.reserve(size);
+        pieces::reserve(size, &mut self.pieces);
         self.was_large = size > TAKE_BYTES / 4;
         let (mut events, mut has_control) = (0, false);
         let mut deliveries = deliveries.into_iter();

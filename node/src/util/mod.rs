@@ -8,6 +8,7 @@ pub mod go_format;
 pub mod mailbox;
 pub mod memory_limit;
 pub mod per_thread;
+pub mod pieces;
 pub mod planted;
 pub mod poll_times;
 pub mod prometheus;

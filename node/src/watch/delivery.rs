@@ -11,7 +11,7 @@ use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use smallvec::SmallVec;
 
 use super::event::Event;
-use super::pieces::Pieces;
+use crate::util::pieces::Pieces;
 
 /// The watch id of responses that concern no watcher, or all watchers of a stream.
 pub const NO_WATCHER: i64 = -1;

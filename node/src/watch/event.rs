@@ -6,8 +6,9 @@
 //! # Invariant
 //! [`Event::encode`] writes the same bytes as prost does for an `mvccpb.Event`.
 
-use super::pieces::Pieces;
+use super::pieces::put_version;
 use crate::state::mvcc::{Change, Fields, KeyValue, RecordKind, field_len, put_field};
+use crate::util::pieces::Pieces;
 
 // The first byte of each field: its number and its wire type.
 const EVENTS: u8 = 11 << 3 | 2;
@@ -39,9 +40,9 @@ impl Event {
     /// Appends the event as a field of a `WatchResponse`, in [`Event::size`] bytes.
     pub fn encode(&self, with_previous: bool, out: &mut Pieces) {
         put_field(EVENTS, self.message_len(with_previous) as u64, self.type_field, out.end());
-        out.put_version(KV, &self.kv);
+        put_version(KV, &self.kv, out);
         if let Some(previous) = self.previous(with_previous) {
-            out.put_version(PREV_KV, previous);
+            put_version(PREV_KV, previous, out);
         }
     }
 

@@ -1,16 +1,13 @@
-//! The encoded responses of a watch stream, in pieces.
+//! Where the encoded responses of a watch stream are cut into pieces.
 //!
 //! A large version is a piece of its own, which shares the memory of the key index. So it is in
 //! memory once, however many clients have not read it yet.
 //!
 //! # Invariant
-//! The pieces are the appended bytes, complete and in order. None is empty.
-
-use std::collections::VecDeque;
-
-use bytes::Bytes;
+//! A piece that is copied is no longer than [`BUFFER_BYTES`], apart from the fields around a version.
 
 use crate::state::mvcc::{KeyValue, put_field};
+use crate::util::pieces::Pieces;
 
 /// A smaller version is copied, because each piece takes a frame of HTTP/2.
 const SHARED_BYTES_MIN: usize = 16 << 10;
@@ -19,56 +16,29 @@ const COPIED_BYTES_MAX: usize = 48 << 10;
 /// Room for a piece and the version that ends it.
 const BUFFER_BYTES: usize = COPIED_BYTES_MAX + SHARED_BYTES_MIN;
 
-/// Bytes that wait to be sent.
-#[derive(Debug, Default)]
-pub struct Pieces {
-    complete: VecDeque<Bytes>,
-    /// The last piece.
-    open: Vec<u8>,
+/// Makes room for responses of about `size` bytes.
+pub fn reserve(size: usize, out: &mut Pieces) {
+    out.end().reserve(size.min(BUFFER_BYTES));
 }
 
-impl Pieces {
-    /// Makes room for responses of about `size` bytes.
-    pub fn reserve(&mut self, size: usize) {
-        self.open.reserve(size.min(BUFFER_BYTES));
+/// Appends a protobuf field that begins with the byte `first`.
+pub(super) fn put_version(first: u8, version: &KeyValue, out: &mut Pieces) {
+    let encoded = version.encoded();
+    if encoded.len() >= SHARED_BYTES_MIN {
+        put_field(first, encoded.len() as u64, &[], out.end());
+        return out.share(version.shared());
     }
-
-    /// The buffer to append a few bytes to.
-    pub(super) fn end(&mut self) -> &mut Vec<u8> {
-        &mut self.open
-    }
-
-    /// Appends a protobuf field that begins with the byte `first`.
-    pub(super) fn put_version(&mut self, first: u8, version: &KeyValue) {
-        let encoded = version.encoded();
-        if encoded.len() >= SHARED_BYTES_MIN {
-            put_field(first, encoded.len() as u64, &[], &mut self.open);
-            // Copied, so that the piece does not keep the whole reserved buffer.
-            self.complete.extend([Bytes::copy_from_slice(&self.open), version.shared()]);
-            return self.open.clear();
-        }
-        put_field(first, encoded.len() as u64, encoded, &mut self.open);
-        if self.open.len() >= COPIED_BYTES_MAX {
-            self.complete.push_back(std::mem::take(&mut self.open).into());
-            self.open.reserve(BUFFER_BYTES);
-        }
-    }
-}
-
-impl Iterator for Pieces {
-    type Item = Bytes;
-
-    fn next(&mut self) -> Option<Bytes> {
-        self.complete.pop_front().or_else(|| {
-            // An idle stream keeps no buffer.
-            let last = std::mem::take(self).open;
-            (!last.is_empty()).then(|| last.into())
-        })
+    put_field(first, encoded.len() as u64, encoded, out.end());
+    if out.end().len() >= COPIED_BYTES_MAX {
+        out.cut();
+        out.end().reserve(BUFFER_BYTES);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
     use crate::state::mvcc::Fields;
 
@@ -84,7 +54,7 @@ mod tests {
         for count in 0..=versions.len() {
             let (mut pieces, mut expected) = (Pieces::default(), Vec::new());
             for version in &versions[..count] {
-                pieces.put_version(7, version);
+                put_version(7, version, &mut pieces);
                 put_field(7, version.encoded().len() as u64, version.encoded(), &mut expected);
             }
             let pieces: Vec<Bytes> = pieces.collect();

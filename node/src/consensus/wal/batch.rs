@@ -9,6 +9,7 @@ use raft::eraftpb::{Entry, EntryType, HardState};
 use super::SnapshotMarker;
 use crate::consensus::message::NUMBER_MAX;
 use crate::storage::codec::{CodecError, Decoder, put_bytes, put_conf_state, put_number};
+use crate::util::pieces::Pieces;
 
 const HARD_STATE: u8 = 1;
 const ENTRIES: u8 = 2;
@@ -58,12 +59,14 @@ pub(super) fn put_hard_state(out: &mut Vec<u8>, hard_state: &HardState) {
 }
 
 /// Appends entries with consecutive indexes.
-pub(super) fn put_entries(out: &mut Vec<u8>, entries: &[Entry]) {
+pub(super) fn put_entries(payload: &mut Pieces, entries: &[Entry]) {
     let Some(first) = entries.first() else { return };
+    let out = payload.end();
     out.push(ENTRIES);
     put_number(out, first.index);
     put_number(out, entries.len() as u64);
     for entry in entries {
+        let out = payload.end();
         out.push(match entry.entry_type {
             EntryType::EntryNormal => 0,
             EntryType::EntryConfChange => 1,
@@ -71,7 +74,8 @@ pub(super) fn put_entries(out: &mut Vec<u8>, entries: &[Entry]) {
         });
         put_number(out, entry.term);
         put_bytes(out, &entry.context);
-        put_bytes(out, &entry.data);
+        put_number(out, entry.data.len() as u64);
+        payload.append(&entry.data, || entry.data.clone());
     }
 }
 

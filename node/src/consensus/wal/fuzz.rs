@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::record::{self, ALIGNMENT, Chain, HEADER_BYTES, Kind};
+use super::record::{self, ALIGNMENT, Chain, Kind};
 use super::segment::{self, Name};
 use super::{FORMAT_VERSION, WalOptions, recover};
 use crate::util::fuzz::parts;
@@ -53,10 +53,9 @@ fn segments(input: &[u8]) -> Vec<(Name, Vec<u8>)> {
 
 fn append(segment: &mut Vec<u8>, kind: Kind, payload: &[u8], chain: Chain) -> Chain {
     segment.resize(segment.len().next_multiple_of(ALIGNMENT), 0);
-    let mut record = [&[0; HEADER_BYTES], payload].concat();
-    let chain = record::seal(&mut record, kind, segment.len(), chain);
-    segment.append(&mut record);
-    chain
+    let record = record::seal([payload], kind, segment.len(), chain);
+    segment.extend(record.parts().concat());
+    record.chain
 }
 
 #[test]

@@ -24,7 +24,7 @@ pub(super) const SECTOR: usize = 512;
 pub(super) const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 
 const PADDING_BYTES_MIN: usize = 2;
-const PADDING: u8 = 0xff;
+const PADDING: &[u8] = &[0xff; PADDING_BYTES_MIN + ALIGNMENT];
 /// The count of zero sectors has 24 bits.
 const ZERO_SECTORS_MAX: usize = (1 << 24) - 1;
 
@@ -89,21 +89,44 @@ pub(super) fn framed_bytes(payload: usize) -> usize {
     (HEADER_BYTES + payload + PADDING_BYTES_MIN).next_multiple_of(ALIGNMENT)
 }
 
-/// Turns `buffer` (space for a header, then the payload) into the record at `offset`, and returns
-/// the chain after it. The payload must not be larger than [`PAYLOAD_BYTES_MAX`].
-pub(super) fn seal(buffer: &mut Vec<u8>, kind: Kind, offset: usize, chain: Chain) -> Chain {
-    let length = buffer.len() - HEADER_BYTES;
+/// A record that is ready to be written.
+pub(super) struct Sealed<'a> {
+    header: [u8; HEADER_BYTES],
+    /// Payload and padding.
+    body: Vec<&'a [u8]>,
+    /// The chain after this record.
+    pub chain: Chain,
+}
+
+impl Sealed<'_> {
+    /// Its bytes, in order.
+    pub(super) fn parts(&self) -> Vec<&[u8]> {
+        [&[&self.header[..]], &self.body[..]].concat()
+    }
+}
+
+/// Makes the record at `offset` from the parts of its payload, which together must not be larger
+/// than [`PAYLOAD_BYTES_MAX`].
+pub(super) fn seal<'a>(
+    payload: impl IntoIterator<Item = &'a [u8]>,
+    kind: Kind,
+    offset: usize,
+    chain: Chain,
+) -> Sealed<'a> {
+    let mut body: Vec<&[u8]> = payload.into_iter().collect();
+    let length: usize = body.iter().map(|part| part.len()).sum();
     debug_assert!(length <= PAYLOAD_BYTES_MAX && offset.is_multiple_of(ALIGNMENT));
-    buffer.resize(framed_bytes(length), PADDING);
-    buffer[..4].copy_from_slice(&(length as u32).to_le_bytes());
-    buffer[4] = kind as u8;
-    let zero_sectors = zero_sectors(buffer, offset).min(ZERO_SECTORS_MAX) as u32;
-    buffer[5..8].copy_from_slice(&zero_sectors.to_le_bytes()[..3]);
-    let header_checksum = header_checksum(&buffer[..8], offset, chain.epoch);
-    buffer[8..12].copy_from_slice(&header_checksum.to_le_bytes());
-    let checksum = chain_checksum(buffer, chain);
-    buffer[12..16].copy_from_slice(&checksum.to_le_bytes());
-    Chain { epoch: chain.epoch, previous: checksum }
+    body.push(&PADDING[..framed_bytes(length) - HEADER_BYTES - length]);
+    let mut header = [0; HEADER_BYTES];
+    header[..4].copy_from_slice(&(length as u32).to_le_bytes());
+    header[4] = kind as u8;
+    let zero_sectors = zero_sectors(&body, offset).min(ZERO_SECTORS_MAX) as u32;
+    header[5..8].copy_from_slice(&zero_sectors.to_le_bytes()[..3]);
+    let header_checksum = header_checksum(&header[..8], offset, chain.epoch);
+    header[8..12].copy_from_slice(&header_checksum.to_le_bytes());
+    let checksum = chain_checksum(&header, &body, chain);
+    header[12..].copy_from_slice(&checksum.to_le_bytes());
+    Sealed { header, body, chain: Chain { epoch: chain.epoch, previous: checksum } }
 }
 
 /// Reads the record at `offset` of a segment file's bytes.
@@ -123,14 +146,14 @@ pub(super) fn parse_first(
     }
     let (kind, length) = parse_header(header, offset, chain.epoch).ok_or(RecordError::BadHeader)?;
     let end = offset + framed_bytes(length);
-    let record = bytes.get(..end - offset).ok_or(RecordError::PastEnd)?;
-    let checksum = chain_checksum(record, chain);
+    let body = bytes.get(HEADER_BYTES..end - offset).ok_or(RecordError::PastEnd)?;
+    let checksum = chain_checksum(header, &[body], chain);
     if header[12..16] != checksum.to_le_bytes() {
         let declared = u32::from_le_bytes([header[5], header[6], header[7], 0]) as usize;
-        let unwritten = zero_sectors(record, offset) > declared;
+        let unwritten = zero_sectors(&[body], offset) > declared;
         return Err(RecordError::BadBody { end, unwritten });
     }
-    let payload = &record[HEADER_BYTES..HEADER_BYTES + length];
+    let payload = &body[..length];
     Ok(Framed { kind, payload, end, chain: Chain { epoch: chain.epoch, previous: checksum } })
 }
 
@@ -164,18 +187,30 @@ fn header_checksum(fields: &[u8], offset: usize, epoch: u64) -> u32 {
 }
 
 /// Covers everything except the field of the checksum itself.
-fn chain_checksum(record: &[u8], chain: Chain) -> u32 {
+fn chain_checksum(header: &[u8], body: &[&[u8]], chain: Chain) -> u32 {
     let checksum = crc32c::crc32c(&chain.epoch.to_le_bytes());
     let checksum = crc32c::crc32c_append(checksum, &chain.previous.to_le_bytes());
-    let checksum = crc32c::crc32c_append(checksum, &record[..12]);
-    crc32c::crc32c_append(checksum, &record[HEADER_BYTES..])
+    let checksum = crc32c::crc32c_append(checksum, &header[..12]);
+    body.iter().fold(checksum, |checksum, part| crc32c::crc32c_append(checksum, part))
 }
 
-/// The number of sectors in which this record has only zeros.
-fn zero_sectors(record: &[u8], offset: usize) -> usize {
-    let first = (SECTOR - offset % SECTOR).min(record.len());
-    let (head, rest) = record.split_at(first);
-    usize::from(is_zero(head)) + rest.chunks(SECTOR).filter(|piece| is_zero(piece)).count()
+/// The number of sectors in which the record at `offset` has only zeros. `body` is the record
+/// without its header, which is never zero.
+fn zero_sectors(body: &[&[u8]], offset: usize) -> usize {
+    let (mut at, mut count) = (offset + HEADER_BYTES, 0);
+    // Whether the sector of the byte before `at` has only zeros so far.
+    let mut has_only_zeros = false;
+    for mut part in body.iter().copied() {
+        while !part.is_empty() {
+            if at.is_multiple_of(SECTOR) {
+                count += usize::from(std::mem::replace(&mut has_only_zeros, true));
+            }
+            let (piece, rest) = part.split_at(part.len().min(SECTOR - at % SECTOR));
+            has_only_zeros = has_only_zeros && is_zero(piece);
+            (at, part) = (at + piece.len(), rest);
+        }
+    }
+    count + usize::from(has_only_zeros)
 }
 
 #[cfg(test)]
@@ -185,12 +220,24 @@ mod tests {
     const CHAIN: Chain = Chain { epoch: 77, previous: 5 };
 
     fn sealed(payload: &[u8], offset: usize) -> (Vec<u8>, Chain) {
-        let mut record = vec![0; HEADER_BYTES];
-        record.extend_from_slice(payload);
-        let chain = seal(&mut record, Kind::Batch, offset, CHAIN);
-        let mut bytes = vec![0; offset];
-        bytes.append(&mut record);
-        (bytes, chain)
+        let record = seal([payload], Kind::Batch, offset, CHAIN);
+        ([vec![0; offset], record.parts().concat()].concat(), record.chain)
+    }
+
+    #[test]
+    fn a_record_and_its_zero_sectors_do_not_depend_on_the_parts_of_its_payload() {
+        let mut payload = vec![0; 3000];
+        (payload[700], payload[2031]) = (1, 1);
+        for offset in (0..SECTOR).step_by(ALIGNMENT) {
+            let (bytes, _) = sealed(&payload, offset);
+            let zeros = bytes.chunks(SECTOR).filter(|sector| is_zero(sector)).count();
+            assert!(zeros >= 2 && bytes[offset + 5..][..3] == [zeros as u8, 0, 0], "at {offset}");
+            for size in [1, 7, SECTOR - 1, SECTOR, SECTOR + 1, 2999] {
+                let parts = payload.chunks(size).flat_map(|part| [part, &[]]);
+                let record = seal(parts, Kind::Batch, offset, CHAIN);
+                assert!(record.parts().concat() == bytes[offset..], "at {offset}, parts of {size}");
+            }
+        }
     }
 
     #[test]

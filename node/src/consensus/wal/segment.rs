@@ -13,10 +13,11 @@ use std::time::{Duration, Instant};
 use raft::eraftpb::HardState;
 
 use super::batch::{self, Item};
-use super::record::{self, Chain, HEADER_BYTES, Kind};
+use super::record::{self, Chain, Kind};
 use super::{FORMAT_VERSION, Identity, SnapshotMarker, WalError, WalOptions};
 use crate::storage::codec::{CodecError, Decoder, put_number};
 use crate::storage::disk::{self, File};
+use crate::util::pieces::Pieces;
 
 pub(super) const MAGIC: &[u8; 8] = b"ETUI-WAL";
 /// Size of the preamble: magic, version, and a checksum of both.
@@ -255,11 +256,10 @@ impl Segment {
         let mut start = MAGIC.to_vec();
         start.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
         start.extend_from_slice(&crc32c::crc32c(&start).to_le_bytes());
-        let mut header_record = vec![0; HEADER_BYTES];
-        header.encode(&mut header_record);
-        let kind = Kind::SegmentHeader;
-        let sealed = record::seal(&mut header_record, kind, start.len(), HEADER_CHAIN);
-        start.append(&mut header_record);
+        let mut payload = Vec::new();
+        header.encode(&mut payload);
+        let sealed = record::seal([&payload[..]], Kind::SegmentHeader, start.len(), HEADER_CHAIN);
+        start.extend(sealed.parts().concat());
 
         let needed = (start.len() + record_bytes) as u64;
         if needed > bytes {
@@ -273,7 +273,7 @@ impl Segment {
         let path = dir.join(header.name.file_name());
         disk::rename(&temporary_path, &path).map_err(WalError::io("rename", &temporary_path))?;
         sync_directory(dir, options)?;
-        let chain = Chain { epoch: header.epoch, previous: sealed.previous };
+        let chain = Chain { epoch: header.epoch, previous: sealed.chain.previous };
         let segment = Self { file, path, name: header.name, offset: start.len(), bytes, chain };
         segment.note_synced(options)?;
         Ok(segment)
@@ -283,17 +283,13 @@ impl Segment {
         (self.offset + record_bytes) as u64 <= self.bytes
     }
 
-    /// Completes the record in `buffer` (see [`record::seal`]), writes it, and makes it durable.
-    pub(super) fn write(
-        &mut self,
-        buffer: &mut Vec<u8>,
-        options: WalOptions,
-    ) -> Result<(), WalError> {
-        let chain = record::seal(buffer, Kind::Batch, self.offset, self.chain);
+    /// Writes a record with this payload, and makes it durable.
+    pub(super) fn write(&mut self, payload: &Pieces, options: WalOptions) -> Result<(), WalError> {
+        let sealed = record::seal(payload.slices(), Kind::Batch, self.offset, self.chain);
         if let Some(faults) = options.faults {
             faults.before_write().map_err(WalError::io("write to", &self.path))?;
         }
-        let written = self.file.write_all_at(buffer, self.offset as u64);
+        let written = self.file.write_parts_at(&sealed.parts(), self.offset as u64);
         written.map_err(WalError::io("write to", &self.path))?;
         if let Some(faults) = options.faults {
             faults.before_sync();
@@ -301,8 +297,8 @@ impl Segment {
         if !options.unsafe_no_fsync {
             self.file.sync_data().map_err(WalError::io("sync", &self.path))?;
         }
-        self.chain = chain;
-        self.offset += buffer.len();
+        self.chain = sealed.chain;
+        self.offset += record::framed_bytes(payload.size());
         if options.unsafe_no_fsync { Ok(()) } else { self.note_synced(options) }
     }
 

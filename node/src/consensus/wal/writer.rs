@@ -17,6 +17,7 @@ use super::spare::Spares;
 use super::state::LogState;
 use super::{Identity, Recovered, SnapshotMarker, WalError, WalOptions, batch};
 use crate::storage::files;
+use crate::util::pieces::Pieces;
 use crate::util::simulated;
 
 /// A buffer that has grown beyond this is freed after its sync.
@@ -51,32 +52,22 @@ struct Segments {
 }
 
 /// The record that the next sync will write.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Unsynced {
-    /// Space for the record's header, then the payload.
-    buffer: Vec<u8>,
+    payload: Pieces,
     has_marker: bool,
     written: Written,
 }
 
 impl Unsynced {
-    fn new() -> Self {
-        Self { buffer: vec![0; HEADER_BYTES], has_marker: false, written: Written::default() }
-    }
-
     fn is_empty(&self) -> bool {
-        self.buffer.len() == HEADER_BYTES
+        self.payload.size() == 0
     }
 
     fn clear(&mut self) {
-        if self.buffer.capacity() > BUFFER_BYTES_KEPT {
-            *self = Self::new();
-        } else {
-            self.buffer.truncate(HEADER_BYTES);
-            self.buffer.fill(0);
-            self.has_marker = false;
-            self.written = Written::default();
-        }
+        self.payload.clear(BUFFER_BYTES_KEPT);
+        self.has_marker = false;
+        self.written = Written::default();
     }
 }
 
@@ -135,7 +126,7 @@ impl Wal {
             staged: state.clone(),
             durable: state,
             spans,
-            pending: Unsynced::new(),
+            pending: Unsynced::default(),
             poisoned: false,
         })
     }
@@ -150,7 +141,7 @@ impl Wal {
     ) -> Result<(), WalError> {
         self.guarded(|wal| {
             if let Some(hard_state) = hard_state {
-                batch::put_hard_state(&mut wal.pending.buffer, hard_state);
+                batch::put_hard_state(wal.pending.payload.end(), hard_state);
                 wal.staged.hard_state = hard_state.clone();
             }
             let Some(first) = entries.first().map(|entry| entry.index) else { return Ok(()) };
@@ -165,7 +156,7 @@ impl Wal {
             {
                 return Err(wal.out_of_order(entry.index));
             }
-            batch::put_entries(&mut wal.pending.buffer, entries);
+            batch::put_entries(&mut wal.pending.payload, entries);
             Ok(())
         })
     }
@@ -179,7 +170,7 @@ impl Wal {
                 return Err(wal.out_of_order(marker.index));
             }
             let installed = wal.staged.is_replaced_by(marker);
-            batch::put_snapshot(&mut wal.pending.buffer, marker, installed);
+            batch::put_snapshot(wal.pending.payload.end(), marker, installed);
             if installed {
                 wal.pending.written.install();
             }
@@ -211,7 +202,7 @@ impl Wal {
 
     /// Bytes that the next [`Wal::sync`] will write.
     pub fn pending_bytes(&self) -> usize {
-        if self.pending.is_empty() { 0 } else { self.pending.buffer.len() }
+        if self.pending.is_empty() { 0 } else { HEADER_BYTES + self.pending.payload.size() }
     }
 
     /// Makes everything that was appended durable, with one write and one `fdatasync`. Does nothing
@@ -222,7 +213,7 @@ impl Wal {
             if wal.pending.is_empty() {
                 return Ok(());
             }
-            let payload = wal.pending.buffer.len() - HEADER_BYTES;
+            let payload = wal.pending.payload.size();
             if payload > PAYLOAD_BYTES_MAX {
                 return Err(WalError::TooLarge { bytes: payload });
             }
@@ -231,7 +222,7 @@ impl Wal {
                 wal.roll(record_bytes)?;
             }
             let Segment { name, offset, chain, .. } = wal.segments.active;
-            wal.segments.active.write(&mut wal.pending.buffer, wal.options)?;
+            wal.segments.active.write(&wal.pending.payload, wal.options)?;
             if record_bytes >= LARGE_RECORD_BYTES {
                 // The log is seldom read, and the kernel reuses these pages faster than it finds new ones.
                 wal.segments.active.file.uncache(wal.segments.active.offset);

@@ -4,18 +4,23 @@
 //! Outside tests it is a `std::fs::File` and nothing else.
 
 use std::fs;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, IoSlice, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
+use nix::errno::Errno;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise, posix_fallocate};
+use nix::libc::off_t;
+use nix::sys::uio::pwritev;
 
 #[cfg(test)]
 use super::simulated::{Access, SimulatedFile};
 
 /// Space that is freed at once.
 const FREED_BYTES_MAX: u64 = 2 << 20;
+/// The kernel refuses a write of more parts (`IOV_MAX`).
+const PARTS_MAX: usize = 1024;
 
 #[derive(Debug)]
 pub struct File(Backend);
@@ -142,6 +147,39 @@ impl File {
     pub(crate) fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         on_backend!(self, |file| file.write_all_at(bytes, offset))
     }
+
+    /// The same for bytes that are in several `parts` of the memory.
+    pub(crate) fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
+        on_backend!(
+            self,
+            |file| write_parts(parts, offset, |parts, at| pwritev(file, parts, at)),
+            file.write_all_at(&parts.concat(), offset)
+        )
+    }
+}
+
+/// Calls `write`, which is `pwritev`, until it has taken all `parts`.
+pub(super) fn write_parts(
+    parts: &[&[u8]],
+    offset: u64,
+    mut write: impl FnMut(&[IoSlice<'_>], off_t) -> nix::Result<usize>,
+) -> io::Result<()> {
+    let parts = parts.iter().filter(|part| !part.is_empty());
+    let mut parts: Vec<IoSlice<'_>> = parts.map(|part| IoSlice::new(part)).collect();
+    let (mut rest, mut offset) = (&mut parts[..], offset);
+    while !rest.is_empty() {
+        let at = offset.try_into().map_err(|_| io::ErrorKind::FileTooLarge)?;
+        match write(&rest[..rest.len().min(PARTS_MAX)], at) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(count) => {
+                IoSlice::advance_slices(&mut rest, count);
+                offset += count as u64;
+            }
+            Err(Errno::EINTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
 }
 
 impl From<fs::File> for File {

@@ -124,6 +124,34 @@ fn after_any_operations_a_power_loss_leaves_a_consistent_disk() {
 }
 
 #[test]
+fn any_number_of_parts_is_written_in_order() {
+    let (real, disk) = (tempfile::tempdir().unwrap(), SimulatedDisk::new());
+    let parts: Vec<Vec<u8>> = (0..5000).map(|at| vec![at as u8; at % 4]).collect();
+    let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
+    for path in [real.path().join("file"), disk.root().join("file")] {
+        write_synced(&path, b"head").unwrap().write_parts_at(&parts, 3).unwrap();
+        assert_eq!(read(&path).unwrap(), [b"hea".to_vec(), parts.concat()].concat());
+    }
+}
+
+#[test]
+fn a_short_or_interrupted_write_of_parts_goes_on_and_a_failed_one_ends() {
+    use nix::errno::Errno;
+    let write = |results: &[nix::Result<usize>]| {
+        let (mut results, mut asked) = (results.iter(), Vec::new());
+        let written = file::write_parts(&[b"abc", b"", b"de"], 10, |parts, at| {
+            asked.push((at, parts[0][0]));
+            *results.next().unwrap()
+        });
+        (written.map_err(|error| error.kind()), asked)
+    };
+    let asked = vec![(10, b'a'), (12, b'c'), (12, b'c'), (14, b'e')];
+    assert_eq!(write(&[Ok(2), Err(Errno::EINTR), Ok(2), Ok(1)]), (Ok(()), asked));
+    assert_eq!(write(&[Ok(3), Err(Errno::ENOSPC)]).0, Err(ErrorKind::StorageFull));
+    assert_eq!(write(&[Ok(0)]).0, Err(ErrorKind::WriteZero));
+}
+
+#[test]
 fn real_files_and_directories_belong_to_their_owner_only() {
     let root = tempfile::tempdir().unwrap();
     let (directory, path) = (root.path().join("a/b"), root.path().join("a/b/file"));
