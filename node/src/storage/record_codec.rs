@@ -7,7 +7,8 @@
 use std::sync::Arc;
 
 pub use super::codec::CodecError;
-use super::codec::{Decoder, put_bytes, put_signed};
+use super::codec::{Decoder, put_bytes, put_number, put_signed};
+use crate::state::copy;
 use crate::state::mvcc::{Fields, Record, RecordKind, Revision};
 
 const PUT: u8 = 1;
@@ -20,6 +21,12 @@ pub(crate) fn is_in_range(revision: Revision) -> bool {
 
 /// Appends `record` to `out`.
 pub fn encode(record: &Record, out: &mut Vec<u8>) {
+    let value = encode_head(record, out);
+    copy::append(out, value);
+}
+
+/// Appends all of `record` but its last bytes, those of its value, and returns them.
+pub(super) fn encode_head<'a>(record: &'a Record, out: &mut Vec<u8>) -> &'a [u8] {
     match &record.kind {
         RecordKind::Put(kv) => {
             let kv = kv.fields();
@@ -32,13 +39,15 @@ pub fn encode(record: &Record, out: &mut Vec<u8>) {
             put_signed(out, kv.version);
             // Lease numbers are random 64-bit numbers, so a varint would not save anything.
             out.extend_from_slice(&kv.lease.to_le_bytes());
-            put_bytes(out, kv.value);
+            put_number(out, kv.value.len() as u64);
+            kv.value
         }
         RecordKind::Tombstone(key) => {
             out.push(TOMBSTONE);
             put_signed(out, record.revision.main);
             put_signed(out, record.revision.sub);
             put_bytes(out, key);
+            &[]
         }
     }
 }

@@ -167,7 +167,7 @@ impl CompactionScan {
         for stored in run.records()? {
             let at = stored.record.revision;
             if self.compaction.keeps(at) {
-                blocks.push(at, stored.range.start, run.encoded(&stored));
+                blocks.push(at, stored.range.start, &[run.encoded(&stored)]);
                 kept.push(stored);
             } else {
                 removed.add(stored.sums());

@@ -55,7 +55,7 @@ fn read(cell: &RunCell, file: &[u8]) -> Result<(), StoreError> {
     let directory = tempfile::tempdir().expect("a directory");
     let files = RecordFiles::of(directory.path());
     if let Some(id) = cell.file()? {
-        let write = FileWrite { id, offset: 0, bytes: file.to_vec(), is_last: false };
+        let write = FileWrite { id, offset: 0, bytes: file.to_vec().into(), is_last: false };
         files.create_directory().and_then(|()| files.write(&write)).expect("a record file");
     }
     let part = |bytes| Some(Part { from: Revision::new(3, 0), bytes });

@@ -22,6 +22,7 @@ use nix::libc::{EMFILE, ENFILE};
 use super::StoreError;
 use crate::storage::disk::{self, File};
 use crate::storage::files::blames_the_machine;
+use crate::util::pieces::Pieces;
 
 /// The size at which a file of records that are larger than a block ends. With files of 512 KiB,
 /// heavy writes spend a fifth of their CPU time on creating, syncing and linking them.
@@ -35,7 +36,7 @@ const OPEN_PAUSE: Duration = Duration::from_millis(50);
 pub(in crate::storage) struct FileWrite {
     pub id: u64,
     pub offset: usize,
-    pub bytes: Vec<u8>,
+    pub bytes: Pieces,
     /// Whether the file ends with these bytes for good.
     pub is_last: bool,
 }
@@ -62,7 +63,7 @@ impl RecordFiles {
         let path = self.path(write.id);
         let open = if write.offset == 0 { File::create_new } else { File::open_rw };
         let written = with_descriptor(|| open(&path)).and_then(|file| {
-            file.write_all_at(&write.bytes, write.offset as u64)?;
+            file.write_parts_at(&Vec::from_iter(write.bytes.slices()), write.offset as u64)?;
             if write.is_last {
                 file.start_writeback();
             }

@@ -15,9 +15,10 @@ use std::ops::Range;
 use super::StoreError;
 use super::cell::{self, BODY_LIMIT, Checksums, Kind, Write};
 use super::record_files::{FileWrite, LARGE_FILE_BYTES, RecordFiles};
-use crate::state::mvcc::{Record, Revision};
+use crate::state::mvcc::{Record, RecordKind, Revision};
 use crate::storage::codec::{CodecError, Decoder, put_number, put_signed};
 use crate::storage::record_codec::{self, RecordView};
+use crate::util::pieces::Pieces;
 use crate::util::simulated;
 
 /// A write of this size will probably grow further.
@@ -197,15 +198,16 @@ struct Block {
 pub(super) struct Blocks(Vec<Block>);
 
 impl Blocks {
-    /// Adds the record that begins at `start`. A gap before it starts a new block.
-    pub(super) fn push(&mut self, last: Revision, start: usize, encoded: &[u8]) {
-        let end = start + encoded.len();
+    /// Adds the record that begins at `start` and consists of `parts`. A gap before it starts a new
+    /// block.
+    pub(super) fn push(&mut self, last: Revision, start: usize, parts: &[&[u8]]) {
+        let end = parts.iter().fold(start, |end, part| end + part.len());
         let has_room = |block: &mut Block| {
             block.range.end == start && end - block.range.start <= block_bytes_max()
         };
         let begun = self.0.pop_if(has_room).map(|block| (block.range.start, block.checksum));
         let (start, checksum) = begun.unwrap_or((start, 0));
-        let checksum = crc32c::crc32c_append(checksum, encoded);
+        let checksum = parts.iter().fold(checksum, |sum, part| crc32c::crc32c_append(sum, part));
         self.0.push(Block { last, range: start..end, checksum });
     }
 
@@ -367,18 +369,28 @@ pub(in crate::storage) struct Packer {
     pub sums: Checksums,
     /// The open run, and its bytes that are in no file yet.
     blocks: Blocks,
-    bytes: Vec<u8>,
+    bytes: Pieces,
     stored: Option<StoredPart>,
 }
 
 impl Packer {
     pub(super) fn push(&mut self, record: &Record) {
-        self.add(record.revision, |bytes| record_codec::encode(record, bytes));
+        let (start, copied) = (self.blocks.end(), self.reserve());
+        let value = record_codec::encode_head(record, self.bytes.end());
+        self.blocks.push(record.revision, start, &[&self.bytes.end()[copied..], value]);
+        if let RecordKind::Put(version) = &record.kind {
+            self.bytes.append(value, || version.shared().slice_ref(value));
+        }
+        self.count(record.revision, start);
     }
 
     /// Adds a record that is encoded already.
     pub fn push_encoded(&mut self, revision: Revision, encoded: &[u8]) {
-        self.add(revision, |bytes| bytes.extend_from_slice(encoded));
+        let start = self.blocks.end();
+        self.reserve();
+        self.blocks.push(revision, start, &[encoded]);
+        self.bytes.end().extend_from_slice(encoded);
+        self.count(revision, start);
     }
 
     /// Adds a record of another run.
@@ -386,16 +398,21 @@ impl Packer {
         self.push_encoded(stored.record.revision, run.encoded(stored));
     }
 
-    fn add(&mut self, revision: Revision, encode: impl FnOnce(&mut Vec<u8>)) {
-        let start = self.bytes.len();
-        if start >= RESERVE_FROM_BYTES {
+    /// Prepares the buffer for a further record. Returns the number of bytes in it.
+    fn reserve(&mut self) -> usize {
+        let buffer = self.bytes.end();
+        if buffer.len() >= RESERVE_FROM_BYTES {
             // Reserves room for a whole file, because each doubling would copy the bytes again.
-            self.bytes.reserve_exact((self.blocks.file_bytes() + FILE_BYTES).saturating_sub(start));
+            buffer.reserve_exact(
+                (self.blocks.file_bytes() + FILE_BYTES).saturating_sub(buffer.len()),
+            );
         }
-        encode(&mut self.bytes);
-        let encoded = &self.bytes[start..];
-        self.sums.add(Checksums::of(revision, encoded.len()));
-        self.blocks.push(revision, self.blocks.end(), encoded);
+        buffer.len()
+    }
+
+    /// Counts the record that was added at `start` of the open run, and ends a run that is full.
+    fn count(&mut self, revision: Revision, start: usize) {
+        self.sums.add(Checksums::of(revision, self.blocks.end() - start));
         if self.blocks.end() >= self.blocks.file_bytes() || self.blocks.is_full() {
             self.end_run();
         }
@@ -436,7 +453,7 @@ impl Packer {
             None => {}
         }
         let file = if size <= block_bytes_max() {
-            self.changes.put(last, Kind::Block, &self.bytes);
+            self.changes.put(last, Kind::Block, &self.bytes.to_vec());
             None
         } else {
             let begun = self.stored.and_then(|stored| Some((stored.file?, stored.bytes)));

@@ -264,7 +264,7 @@ fn a_record_file_without_an_index_is_removed_at_the_start() {
     store.enqueue(batch(1, vec![put(2, 0, 70_000)])).unwrap();
     store.drain().unwrap();
     let used = record_files(home.path());
-    let bytes = b"written before a kill".to_vec();
+    let bytes = b"written before a kill".to_vec().into();
     let orphan = record_files::FileWrite { id: 7, offset: 0, bytes, is_last: true };
     store.handle.shared.engine().files.write(&orphan).unwrap();
     drop(store);

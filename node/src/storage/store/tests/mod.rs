@@ -363,7 +363,7 @@ fn compaction_rewrites_a_file_only_when_it_is_a_fifth_empty_or_has_many_gaps() {
 fn the_index_of_a_file_fits_into_a_cell_with_the_largest_numbers() {
     let (mut blocks, mut end) = (run::Blocks::default(), 0);
     while !blocks.is_full() {
-        blocks.push(Revision::new(i64::MAX, i32::MAX.into()), end, &[7; 20_000]);
+        blocks.push(Revision::new(i64::MAX, i32::MAX.into()), end, &[&[7; 20_000]]);
         end += 20_000;
     }
     let mut changes = run::Changes::default();
