@@ -14,6 +14,11 @@ use crate::state::copy;
 /// For fewer bytes, a copy costs less than a piece of their own.
 const SHARED_BYTES_MIN: usize = 4 << 10;
 
+/// Whether [`Pieces::append`] shares these bytes.
+pub fn is_long(bytes: &[u8]) -> bool {
+    bytes.len() >= simulated::size(SHARED_BYTES_MIN, 16)
+}
+
 /// Bytes that wait to be written. As an iterator it gives them away.
 #[derive(Debug, Default)]
 pub struct Pieces {
@@ -32,11 +37,7 @@ impl Pieces {
 
     /// Appends `bytes`: a copy, or if they are long the same bytes from `shared`.
     pub fn append(&mut self, bytes: &[u8], shared: impl FnOnce() -> Bytes) {
-        if bytes.len() < simulated::size(SHARED_BYTES_MIN, 16) {
-            copy::append(&mut self.open, bytes);
-        } else {
-            self.share(shared());
-        }
+        if is_long(bytes) { self.share(shared()) } else { copy::append(&mut self.open, bytes) }
     }
 
     /// Appends `bytes` as a piece of their own.

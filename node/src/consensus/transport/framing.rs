@@ -11,15 +11,26 @@
 
 use std::io;
 
-use bytes::{Buf as _, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use prost::Message;
+use proto::peer::{Frame, frame};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
+
+use crate::state::mvcc::put_field;
+use crate::util::pieces::{Pieces, is_long};
 
 const HEADER_BYTES: usize = 8;
 /// Usual size of the receive buffer. Entries of the log refer to it as long as they are in memory.
 const BUFFER_BYTES: usize = 32 << 10;
 /// The most memory that is reserved ahead of the bytes of a large frame.
 const AHEAD_BYTES_MAX: usize = 1 << 20;
+
+// The first byte of each field on the way to the data of a command: its number and its wire type.
+const RAFT: u8 = 1 << 3 | 2;
+const RAFT_ENTRY: u8 = 7 << 3 | 2;
+const ENTRY_DATA: u8 = 4 << 3 | 2;
+const PROPOSAL: u8 = 2 << 3 | 2;
+const PROPOSAL_DATA: u8 = 3 << 3 | 2;
 
 /// Why received bytes are no frame.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -49,12 +60,51 @@ pub fn encode(message: &impl Message, out: &mut Vec<u8>) {
     // A vector always has room.
     let _ = message.encode(out);
     let (header, payload) = out[start..].split_at_mut(HEADER_BYTES);
-    let checksum = checksum(&header[..4], payload);
+    let checksum = checksum(&header[..4], [&*payload]);
     header[4..].copy_from_slice(&checksum.to_le_bytes());
 }
 
-fn checksum(length: &[u8], payload: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(length), payload)
+/// The same without a copy of long commands. Protobuf's fields may come in any order, so those with
+/// commands are written here, after the others.
+pub fn encode_sharing(frame: Frame, out: &mut Pieces) {
+    let mut payload = Pieces::default();
+    match frame.kind {
+        Some(frame::Kind::Raft(mut raft)) if raft.entries.iter().any(|it| is_long(&it.data)) => {
+            put_field(RAFT, raft.encoded_len() as u64, &[], payload.end());
+            let entries = std::mem::take(&mut raft.entries);
+            let _ = raft.encode(payload.end());
+            for entry in entries {
+                put_with_data([RAFT_ENTRY, ENTRY_DATA], entry, |it| &mut it.data, &mut payload);
+            }
+        }
+        Some(frame::Kind::Proposal(proposal)) if is_long(&proposal.data) => {
+            put_with_data([PROPOSAL, PROPOSAL_DATA], proposal, |it| &mut it.data, &mut payload);
+        }
+        kind => return encode(&Frame { kind }, out.end()),
+    }
+    let length = (payload.size() as u32).to_le_bytes();
+    out.end().extend([length, checksum(&length, payload.slices()).to_le_bytes()].as_flattened());
+    payload.for_each(|piece| out.append(&piece, || piece.clone()));
+}
+
+/// Appends `message` as the field `first`, with its field `data` at the end.
+fn put_with_data<M: Message>(
+    [first, first_of_data]: [u8; 2],
+    mut message: M,
+    data: fn(&mut M) -> &mut Bytes,
+    out: &mut Pieces,
+) {
+    put_field(first, message.encoded_len() as u64, &[], out.end());
+    let data = std::mem::take(data(&mut message));
+    let _ = message.encode(out.end());
+    if !data.is_empty() {
+        put_field(first_of_data, data.len() as u64, &[], out.end());
+        out.append(&data, || data.clone());
+    }
+}
+
+fn checksum<'a>(length: &[u8], payload: impl IntoIterator<Item = &'a [u8]>) -> u32 {
+    payload.into_iter().fold(crc32c::crc32c(length), crc32c::crc32c_append)
 }
 
 /// Finds the frames in received bytes.
@@ -96,7 +146,7 @@ impl Decoder {
         }
         let mut frame = self.buffer.split_to(HEADER_BYTES + length).freeze();
         let header = frame.split_to(HEADER_BYTES);
-        if (&header[4..]).get_u32_le() != checksum(&header[..4], &frame) {
+        if (&header[4..]).get_u32_le() != checksum(&header[..4], [&frame[..]]) {
             return Err(FrameError::Damaged);
         }
         Ok(Some(M::decode(frame)?))
@@ -127,7 +177,7 @@ pub async fn receive<M: Message + Default>(
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proto::peer::Proposal;
+    use proto::peer::{Entry, Proposal, RaftMessage};
 
     use super::*;
 
@@ -205,6 +255,34 @@ mod tests {
         fn arbitrary_bytes_are_refused(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
             prop_assert!(decoded([&bytes[..]], 100).0.is_empty());
         }
+    }
+
+    #[test]
+    fn frames_that_share_long_commands_are_decoded_unchanged() {
+        let data = [70_000, 0, 3, 5000].map(|size| Bytes::from(vec![size as u8; size]));
+        let entry = |data: &Bytes| {
+            let (data, context) = (data.clone(), Bytes::from_static(b"context"));
+            Entry { r#type: 1, term: 2, index: 300, data, context }
+        };
+        let append = |data: &[Bytes]| {
+            let entries = data.iter().map(entry).collect();
+            frame::Kind::Raft(RaftMessage { to: 1, entries, commit: 9, ..RaftMessage::default() })
+        };
+        let proposal = |data: &Bytes| {
+            let data = data.clone();
+            frame::Kind::Proposal(Proposal { id: 1, term: 2, data, member_change: true })
+        };
+        let kinds = data.iter().map(proposal).chain([&data[..], &data[1..3], &[]].map(append));
+        let frames: Vec<Frame> = kinds.map(|kind| Frame { kind: Some(kind) }).collect();
+        let mut out = Pieces::default();
+        frames.iter().for_each(|frame| encode_sharing(frame.clone(), &mut out));
+        let uses = |data: Bytes| out.slices().filter(|it| it.as_ptr() == data.as_ptr()).count();
+        assert_eq!(data.map(uses), [2, 0, 0, 2]);
+        let mut decoder = Decoder::new(1 << 20);
+        decoder.room().extend_from_slice(&out.to_vec());
+        let decoded = std::iter::from_fn(|| decoder.decode::<Frame>().unwrap());
+        assert!(decoded.eq(frames));
+        assert!(decoder.room().is_empty());
     }
 
     #[test]

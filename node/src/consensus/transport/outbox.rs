@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,11 +19,13 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use proto::peer::{Frame, Ping, RaftMessage, frame};
 use raft::eraftpb::MessageType;
+use smallvec::SmallVec;
 use tokio::io::AsyncWrite;
 use tokio::sync::Notify;
 
-use super::framing::encode;
+use super::framing::encode_sharing;
 use crate::metrics::{Metrics, PeerCounts};
+use crate::util::pieces::Pieces;
 
 /// Frames that may wait for one peer. Further ones are dropped, and raft sends them again.
 const FRAMES_MAX: usize = 4096;
@@ -46,7 +48,7 @@ struct Queue {
     /// `None` while there is no connection.
     writer: Option<Pin<Box<dyn AsyncWrite + Send>>>,
     /// Encoded frames, and how much of them is written.
-    bytes: Vec<u8>,
+    bytes: Pieces,
     written: usize,
     /// Frames to encode after `bytes`.
     frames: VecDeque<Frame>,
@@ -88,11 +90,11 @@ impl Outbox {
         queue.is_urgent |= queue.is_news(&kind);
         let frame = Frame { kind: Some(kind) };
         let encode_later =
-            !queue.frames.is_empty() || queue.bytes.len() + frame.encoded_len() > LARGE;
+            !queue.frames.is_empty() || queue.bytes.size() + frame.encoded_len() > LARGE;
         if encode_later {
             queue.frames.push_back(frame);
         } else {
-            self.encode(queue, &frame);
+            self.encode(queue, frame);
         }
         true
     }
@@ -101,7 +103,7 @@ impl Outbox {
     pub fn ping(&self, sent_us: u64) {
         {
             let queue = &mut *self.queue.lock();
-            self.encode(queue, &Frame { kind: Some(frame::Kind::Ping(Ping { sent_us })) });
+            self.encode(queue, Frame { kind: Some(frame::Kind::Ping(Ping { sent_us })) });
             queue.is_urgent = true;
         }
         self.flush();
@@ -145,18 +147,18 @@ impl Outbox {
             queue.left_to_task = false;
             queue.is_urgent = false;
         }
-        while queue.bytes.len() < LARGE
+        while queue.bytes.size() < LARGE
             && let Some(frame) = queue.frames.pop_front()
         {
-            self.encode(queue, &frame);
+            self.encode(queue, frame);
         }
         Poll::Ready(Ok(()))
     }
 
-    fn encode(&self, queue: &mut Queue, frame: &Frame) {
-        let before = queue.bytes.len();
-        encode(frame, &mut queue.bytes);
-        let added = (queue.bytes.len() - before) as u64;
+    fn encode(&self, queue: &mut Queue, frame: Frame) {
+        let before = queue.bytes.size();
+        encode_sharing(frame, &mut queue.bytes);
+        let added = (queue.bytes.size() - before) as u64;
         self.counts.sent_bytes.fetch_add(added, Ordering::Relaxed);
     }
 }
@@ -178,18 +180,21 @@ impl Queue {
 
     fn poll_write_bytes(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(writer) = &mut self.writer else { return Poll::Ready(Ok(())) };
-        while self.written < self.bytes.len() {
-            let rest = &self.bytes[self.written..];
-            match ready!(writer.as_mut().poll_write(context, rest))? {
+        while self.written < self.bytes.size() {
+            let mut slices: SmallVec<[_; 1]> = self.bytes.slices().map(IoSlice::new).collect();
+            let mut rest = &mut slices[..];
+            IoSlice::advance_slices(&mut rest, self.written);
+            let written = match rest {
+                [only] => writer.as_mut().poll_write(context, only),
+                _ => writer.as_mut().poll_write_vectored(context, rest),
+            };
+            match ready!(written)? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 count => self.written += count,
             }
         }
         self.written = 0;
-        self.bytes.clear();
-        if self.bytes.capacity() > BUFFER_BYTES_KEPT {
-            self.bytes = Vec::new();
-        }
+        self.bytes.clear(BUFFER_BYTES_KEPT);
         writer.as_mut().poll_flush(context)
     }
 }
