@@ -72,17 +72,23 @@ impl RecordFiles {
         written.map_err(|error| StoreError::io("write", &path, error))
     }
 
-    /// A part of a file. A file that is missing or too short is damaged.
+    /// A part of a file, in the memory of `bytes`. A file that is missing or too short is damaged.
     ///
     /// A large file that is read whole leaves the page cache: current values are in memory, history
     /// is seldom read, and the kernel reuses these pages faster than it finds new ones.
-    pub fn read(&self, id: u64, range: Range<usize>) -> Result<Vec<u8>, StoreError> {
+    pub fn read(
+        &self,
+        id: u64,
+        range: Range<usize>,
+        mut bytes: Vec<u8>,
+    ) -> Result<Vec<u8>, StoreError> {
         let path = self.path(id);
         let read = with_descriptor(|| File::open(&path)).and_then(|file| {
             if file.size()? < range.end as u64 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            let mut bytes = vec![0; range.len()];
+            bytes.reserve_exact(range.len().saturating_sub(bytes.len()));
+            bytes.resize(range.len(), 0);
             file.read_exact_at(&mut bytes, range.start as u64)?;
             if range.len() >= LARGE_FILE_BYTES {
                 file.uncache(0);

@@ -153,12 +153,22 @@ impl RunCell {
 
     /// Reads and verifies the run, or a part of it.
     pub fn read(&self, files: &RecordFiles, part: Option<Part>) -> Result<Run, StoreError> {
+        self.read_into(Vec::new(), files, part)
+    }
+
+    /// The same in the [`Run::bytes`] of an earlier run, which saves finding and clearing memory.
+    pub(super) fn read_into(
+        &self,
+        buffer: Vec<u8>,
+        files: &RecordFiles,
+        part: Option<Part>,
+    ) -> Result<Run, StoreError> {
         let Some(mut index) = self.index()? else {
             let blocks = std::iter::once(0..self.body.len()).collect();
             return Ok(Run { last: self.last, file: None, bytes: self.body.clone(), blocks });
         };
         let last = part.and_then(|part| index.narrow_to(part)).unwrap_or(self.last);
-        let bytes = files.read(index.id, index.range.clone())?;
+        let bytes = files.read(index.id, index.range.clone(), buffer)?;
         index.verify(last, bytes)
     }
 }

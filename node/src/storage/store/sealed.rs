@@ -50,7 +50,7 @@ impl SealedRuns {
         let shared = files.ids()?;
         let store = self.pause.store.clone();
         let Sealed { engine, last, sums } = self.wait()?;
-        let mut next = Revision::default();
+        let (mut next, mut buffer) = (Revision::default(), Vec::new());
         loop {
             let cells = store.report_damage(engine.read_cells(next..=last))?;
             let Some(end) = cells.last() else { break };
@@ -60,7 +60,8 @@ impl SealedRuns {
                 if let Some(id) = file.filter(|id| !shared.contains(id)) {
                     // In this order, because only synced pages can leave the page cache.
                     store.report_damage(engine.files.sync(id))?;
-                    store.report_damage(cell.read(&engine.files, None))?;
+                    buffer =
+                        store.report_damage(cell.read_into(buffer, &engine.files, None))?.bytes;
                     files.share(&engine.files, id)?;
                 }
                 f(cell)?;
