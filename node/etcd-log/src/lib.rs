@@ -12,6 +12,7 @@
 //! [`Reader`] accepts any input without panicking and holds one record at a time. A [`Summary`]
 //! describes the records before the first damage, and nothing after it.
 
+pub mod crc32c;
 mod rank;
 mod reader;
 mod record;

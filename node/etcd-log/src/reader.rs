@@ -6,6 +6,7 @@ use std::io::{self, BufReader, Read};
 
 use prost::Message;
 
+use crate::crc32c;
 use crate::record::{self, Frame, Metadata, Record, WORD};
 use crate::{Damage, End, Entry, Error, HardState, SnapshotMarker, Summary, TermStart};
 

@@ -7,6 +7,8 @@ use std::io::{self, Read};
 use bytes::Bytes;
 use prost::Message;
 
+use crate::crc32c;
+
 pub(crate) const METADATA: i64 = 1;
 pub(crate) const ENTRY: i64 = 2;
 pub(crate) const STATE: i64 = 3;

@@ -5,6 +5,8 @@
 
 use std::ops::ControlFlow;
 
+use etcd_log::crc32c;
+
 use crate::context::ServerContext;
 use crate::state::mvcc::{KvError, Record};
 use crate::storage::record_codec;

@@ -3,6 +3,8 @@
 use std::collections::HashSet;
 use std::path::Path;
 
+use etcd_log::crc32c;
+
 use super::file::{Backup, Hash};
 use super::progress::Progress;
 use super::{Error, buckets};

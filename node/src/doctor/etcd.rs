@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use etcd_log::crc32c;
 use etcd_log::{Damage, SnapshotMarker, Summary};
 use prost::Message;
 

@@ -7,6 +7,7 @@ use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
+use etcd_log::crc32c;
 use proto::peer::SnapshotChunk;
 use raft::eraftpb::SnapshotMetadata;
 use tokio::sync::mpsc;

@@ -12,6 +12,7 @@
 use std::io;
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use etcd_log::crc32c;
 use prost::Message;
 use proto::peer::{Frame, frame};
 use tokio::io::{AsyncRead, AsyncReadExt as _};

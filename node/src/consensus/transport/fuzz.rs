@@ -1,5 +1,6 @@
 //! The fuzzer's entry to the frames that a member receives from another one.
 
+use etcd_log::crc32c;
 use prost::Message as _;
 use proto::command::Command;
 use proto::peer::{Frame, Hello, frame};

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use etcd_log::crc32c;
+
 use super::record::{self, ALIGNMENT, Chain, Kind};
 use super::segment::{self, Name};
 use super::{FORMAT_VERSION, WalOptions, recover};

@@ -14,6 +14,8 @@
 //! are more of them on disk, a sector was never written. The padding is at least two bytes long and
 //! not zero, so that one flipped byte cannot make a short last sector look unwritten.
 
+use etcd_log::crc32c;
+
 /// Size of a record's header.
 pub(super) const HEADER_BYTES: usize = 16;
 /// Records begin and end at multiples of this.

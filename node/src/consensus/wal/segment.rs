@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use etcd_log::crc32c;
 use raft::eraftpb::HardState;
 
 use super::batch::{self, Item};

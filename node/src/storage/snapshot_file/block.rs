@@ -10,6 +10,7 @@
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use etcd_log::crc32c;
 use sha2::{Digest, Sha256};
 
 use super::{FORMAT_VERSION, Format, SnapshotError};

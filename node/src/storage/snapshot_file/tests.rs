@@ -1,5 +1,6 @@
 use std::path::Path;
 
+use etcd_log::crc32c;
 use proptest::prelude::*;
 use sha2::{Digest, Sha256};
 

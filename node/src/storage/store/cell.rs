@@ -15,6 +15,8 @@
 //! up to twenty entries in a page, and moves pages of more than 128 KiB to blob files, which it never
 //! syncs.
 
+use etcd_log::crc32c;
+
 use crate::state::mvcc::Revision;
 
 /// Largest sled value. 22 of them with their keys fit into sled's limit of 128 KiB per page.

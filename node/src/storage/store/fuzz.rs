@@ -1,5 +1,7 @@
 //! The fuzzer's entry to record files and their indexes.
 
+use etcd_log::crc32c;
+
 use super::StoreError;
 use super::cell::{self, Kind};
 use super::record_files::{FileWrite, RecordFiles};

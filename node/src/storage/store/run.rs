@@ -12,6 +12,8 @@
 
 use std::ops::Range;
 
+use etcd_log::crc32c;
+
 use super::StoreError;
 use super::cell::{self, BODY_LIMIT, Checksums, Kind, Write};
 use super::record_files::{FileWrite, LARGE_FILE_BYTES, RecordFiles};

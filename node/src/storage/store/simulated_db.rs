@@ -11,6 +11,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use etcd_log::crc32c;
 use parking_lot::Mutex;
 use sled::IVec;
 

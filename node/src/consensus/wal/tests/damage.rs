@@ -1,5 +1,7 @@
 //! Truncated, modified, swapped and missing files.
 
+use etcd_log::crc32c;
+
 use super::*;
 
 /// Three synced records in one segment; returns the file's bytes and where each record ends.
