@@ -78,6 +78,9 @@ pub(super) use sealed::SealedRuns;
 
 /// Encoded size of the records that a scan reads while it holds the lock once.
 const SCAN_BYTES: u64 = 256 << 10;
+/// Each write wakes sled's threads, however few cells it has, so writes are large. They stay below the
+/// size at which they are written in pieces, and a kill would leave the store incomplete.
+const BATCH_BYTES: usize = writer::PIECE_BYTES as usize / 4 * 3;
 
 /// Sizes, times and metrics of a store.
 #[derive(Clone, Debug)]
@@ -101,7 +104,7 @@ impl Default for StoreOptions {
         Self {
             cache_bytes: 16 << 20,
             linger: Duration::from_millis(100),
-            batch_bytes: 1 << 20,
+            batch_bytes: BATCH_BYTES,
             pending_limit: 32 << 20,
             writes: Arc::default(),
             compactions: Arc::default(),

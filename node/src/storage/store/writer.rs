@@ -37,7 +37,7 @@ use crate::state::MetaRow;
 /// limit. sled writes, and keeps in memory until then, several times the size of the data.
 const FLUSH_BYTES: u64 = 4 << 20;
 /// Records above this encoded size are written in pieces. Ordinary puts never reach it.
-const PIECE_BYTES: u64 = 4 << 20;
+pub(super) const PIECE_BYTES: u64 = 4 << 20;
 /// Meta rows that take more cells than this are written in pieces. For each cell, sled keeps a copy
 /// of its page of about 4 KiB until the write has ended.
 pub(super) const PIECE_CELLS: usize = 4096;
