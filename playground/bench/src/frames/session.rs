@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::task::{Poll, Waker};
 
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{Buf, BufMut as _, Bytes, BytesMut};
 use foldhash::HashMap;
 use tonic::{Code, Status};
 
@@ -77,12 +77,32 @@ impl Call {
         let [_, length @ ..] = *self.unread.first_chunk::<PREFIX>()?;
         Some(PREFIX + u32::from_be_bytes(length) as usize).filter(|it| *it <= self.unread.len())
     }
+
+    /// Writes as much of `data` as its own window and the connection's allow.
+    fn write(&mut self, id: u32, data: &mut impl Buf, window: &mut i64, out: &mut BytesMut) {
+        loop {
+            let room = usize::try_from(self.window.min(*window)).unwrap_or(0);
+            let length = data.remaining().min(FRAME_MAX).min(room);
+            if length == 0 {
+                return;
+            }
+            let flags = if self.is_last && length == data.remaining() { END_STREAM } else { 0 };
+            head(out, DATA, flags, id, length);
+            out.put(data.take(length));
+            *window -= length as i64;
+            self.window -= length as i64;
+        }
+    }
+}
+
+fn head(out: &mut BytesMut, kind: u8, flags: u8, id: u32, length: usize) {
+    out.put_u32((length as u32) << 8 | u32::from(kind));
+    out.put_u8(flags);
+    out.put_u32(id);
 }
 
 fn frame(out: &mut BytesMut, kind: u8, flags: u8, id: u32, payload: &[u8]) {
-    out.put_u32((payload.len() as u32) << 8 | u32::from(kind));
-    out.put_u8(flags);
-    out.put_u32(id);
+    head(out, kind, flags, id, payload.len());
     out.extend_from_slice(payload);
 }
 
@@ -165,31 +185,24 @@ impl Session {
     /// Sends a message of a call; with `is_last` its request ends.
     pub fn send(&mut self, id: u32, message: &[u8], is_last: bool) {
         let Some(call) = self.calls.get_mut(&id) else { return };
-        let is_blocked = !call.unsent.is_empty();
-        call.unsent.reserve(PREFIX + message.len());
-        call.unsent.put_u8(0);
-        call.unsent.put_u32(message.len() as u32);
-        call.unsent.extend_from_slice(message);
+        let mut prefix = [0; PREFIX];
+        prefix[1..].copy_from_slice(&(message.len() as u32).to_be_bytes());
+        let mut data = prefix.chain(message);
         call.is_last = is_last;
-        if !is_blocked {
-            self.send_data(id);
+        if call.unsent.is_empty() {
+            call.write(id, &mut data, &mut self.window, &mut self.out);
+            self.blocked.extend(data.has_remaining().then_some(id));
         }
+        call.unsent.put(data);
     }
 
+    /// Goes on with a call that was blocked.
     fn send_data(&mut self, id: u32) {
         let Some(call) = self.calls.get_mut(&id) else { return };
-        while !call.unsent.is_empty() {
-            let room = usize::try_from(self.window.min(call.window)).unwrap_or(0);
-            let length = call.unsent.len().min(FRAME_MAX).min(room);
-            if length == 0 {
-                return self.blocked.push_back(id);
-            }
-            let flags = if call.is_last && length == call.unsent.len() { END_STREAM } else { 0 };
-            frame(&mut self.out, DATA, flags, id, &call.unsent[..length]);
-            call.unsent.advance(length);
-            self.window -= length as i64;
-            call.window -= length as i64;
-        }
+        let mut unsent = std::mem::take(&mut call.unsent);
+        call.write(id, &mut unsent, &mut self.window, &mut self.out);
+        self.blocked.extend(unsent.has_remaining().then_some(id));
+        call.unsent = unsent;
     }
 
     /// The next message of a call, or `None` at its successful end. The answer to a request that has
