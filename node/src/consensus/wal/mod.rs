@@ -13,7 +13,7 @@
 //! └──────────┴────────────────┴───────┴───────┴───────────────────────────┘
 //! ```
 //!
-//! Appends are collected in memory. One `sync` writes them as **one record**, with one write and
+//! Appends are collected in memory. One `sync` writes them as **one record**, followed by
 //! one `fdatasync`. A record is only begun when the one before it is durable, so a crash can damage
 //! at most one record, and nothing can follow it. Recovery relies on this: a damaged record that is
 //! followed by other data was not torn by a crash.

@@ -205,7 +205,7 @@ impl Wal {
         if self.pending.is_empty() { 0 } else { HEADER_BYTES + self.pending.payload.size() }
     }
 
-    /// Makes everything that was appended durable, with one write and one `fdatasync`. Does nothing
+    /// Makes everything that was appended durable, as one record with one `fdatasync`. Does nothing
     /// if there is nothing to write.
     pub fn sync(&mut self) -> Result<(), WalError> {
         self.guarded(|wal| {

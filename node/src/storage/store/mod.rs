@@ -78,8 +78,8 @@ pub(super) use sealed::SealedRuns;
 
 /// Encoded size of the records that a scan reads while it holds the lock once.
 const SCAN_BYTES: u64 = 256 << 10;
-/// Each write wakes sled's threads, however few cells it has, so writes are large. They stay below the
-/// size at which they are written in pieces, and a kill would leave the store incomplete.
+/// Each write wakes sled's threads, however few cells it has, so writes are large. They stay below
+/// `PIECE_BYTES`, because a kill between two pieces leaves the store incomplete.
 const BATCH_BYTES: usize = writer::PIECE_BYTES as usize / 4 * 3;
 
 /// Sizes, times and metrics of a store.
