@@ -4,7 +4,7 @@
 //! memory once, however many clients have not read it yet.
 //!
 //! # Invariant
-//! A piece that is copied is no longer than [`BUFFER_BYTES`], apart from the fields around a version.
+//! A piece that is copied has at most [`BUFFER_BYTES`], apart from the fields around a version.
 
 use crate::state::mvcc::{KeyValue, put_field};
 use crate::util::pieces::Pieces;
