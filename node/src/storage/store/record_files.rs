@@ -24,9 +24,6 @@ use crate::storage::disk::{self, File};
 use crate::storage::files::blames_the_machine;
 use crate::util::pieces::Pieces;
 
-/// The size at which a file of records that are larger than a block ends. With files of 512 KiB,
-/// heavy writes spend a fifth of their CPU time on creating, syncing and linking them.
-pub(super) const LARGE_FILE_BYTES: usize = 4 << 20;
 /// Attempts and pause while connections have taken all file descriptors. Together they outlast
 /// connections that send nothing.
 const OPEN_TRIES: u32 = 300;
@@ -73,9 +70,6 @@ impl RecordFiles {
     }
 
     /// A part of a file, in the memory of `bytes`. A file that is missing or too short is damaged.
-    ///
-    /// A large file that is read whole leaves the page cache: current values are in memory, history
-    /// is seldom read, and the kernel reuses these pages faster than it finds new ones.
     pub fn read(
         &self,
         id: u64,
@@ -90,9 +84,6 @@ impl RecordFiles {
             bytes.reserve_exact(range.len().saturating_sub(bytes.len()));
             bytes.resize(range.len(), 0);
             file.read_exact_at(&mut bytes, range.start as u64)?;
-            if range.len() >= LARGE_FILE_BYTES {
-                file.uncache(0);
-            }
             Ok(bytes)
         });
         read.map_err(|error| unreadable(&path, error))
@@ -102,6 +93,13 @@ impl RecordFiles {
     pub fn start_reading(&self, id: u64, ranges: impl Iterator<Item = Range<usize>>) {
         if let Ok(file) = File::open(&self.path(id)) {
             ranges.for_each(|range| file.start_reading(range));
+        }
+    }
+
+    /// Drops the written pages of a file from the page cache.
+    pub fn uncache(&self, id: u64) {
+        if let Ok(file) = File::open(&self.path(id)) {
+            file.uncache(0);
         }
     }
 

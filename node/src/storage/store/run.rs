@@ -16,7 +16,7 @@ use etcd_log::crc32c;
 
 use super::StoreError;
 use super::cell::{self, BODY_LIMIT, Checksums, Kind, Write};
-use super::record_files::{FileWrite, LARGE_FILE_BYTES, RecordFiles};
+use super::record_files::{FileWrite, RecordFiles};
 use crate::state::mvcc::{Record, RecordKind, Revision};
 use crate::storage::codec::{CodecError, Decoder, put_number, put_signed};
 use crate::storage::record_codec::{self, RecordView};
@@ -27,8 +27,16 @@ use crate::util::simulated;
 const RESERVE_FROM_BYTES: usize = 16 << 10;
 /// A file of small records ends after this size, because a step of compaction reads it whole.
 const FILE_BYTES: usize = 512 << 10;
+/// The size at which a file of records that are larger than a block ends. With files of 512 KiB,
+/// heavy writes spend a fifth of their CPU time on creating, syncing and linking them.
+pub(super) const LARGE_FILE_BYTES: usize = 4 << 20;
+/// A file of this size leaves the page cache when it is read whole: current values are in memory,
+/// history is seldom read, and the kernel reuses these pages faster than it finds new ones.
+const UNCACHED_BYTES_MIN: usize = 1 << 20;
 /// Limit of blocks in one file, so that its index always fits into a cell.
 const BLOCKS_MAX: usize = 200;
+// So every full file of large records leaves the page cache.
+const _: () = assert!(BLOCKS_MAX * BODY_LIMIT >= UNCACHED_BYTES_MIN);
 
 fn block_bytes_max() -> usize {
     simulated::size(BODY_LIMIT, 100)
@@ -171,6 +179,9 @@ impl RunCell {
         };
         let last = part.and_then(|part| index.narrow_to(part)).unwrap_or(self.last);
         let bytes = files.read(index.id, index.range.clone(), buffer)?;
+        if part.is_none() && bytes.len() >= UNCACHED_BYTES_MIN {
+            files.uncache(index.id);
+        }
         index.verify(last, bytes)
     }
 }
@@ -387,7 +398,8 @@ pub(in crate::storage) struct Packer {
 
 impl Packer {
     pub(super) fn push(&mut self, record: &Record) {
-        let (start, copied) = (self.blocks.end(), self.reserve());
+        self.reserve();
+        let (start, copied) = (self.blocks.end(), self.bytes.end().len());
         let value = record_codec::encode_head(record, self.bytes.end());
         self.blocks.push(record.revision, start, &[&self.bytes.end()[copied..], value]);
         if let RecordKind::Put(version) = &record.kind {
@@ -410,8 +422,8 @@ impl Packer {
         self.push_encoded(stored.record.revision, run.encoded(stored));
     }
 
-    /// Prepares the buffer for a further record. Returns the number of bytes in it.
-    fn reserve(&mut self) -> usize {
+    /// Prepares the buffer for a further record.
+    fn reserve(&mut self) {
         let buffer = self.bytes.end();
         if buffer.len() >= RESERVE_FROM_BYTES {
             // Reserves room for a whole file, because each doubling would copy the bytes again.
@@ -419,7 +431,6 @@ impl Packer {
                 (self.blocks.file_bytes() + FILE_BYTES).saturating_sub(buffer.len()),
             );
         }
-        buffer.len()
     }
 
     /// Counts the record that was added at `start` of the open run, and ends a run that is full.

@@ -21,7 +21,7 @@ use super::*;
 use crate::state::mvcc::Fields;
 
 /// A record of this size fills a file.
-const LARGE: usize = record_files::LARGE_FILE_BYTES;
+const LARGE: usize = run::LARGE_FILE_BYTES;
 
 fn put(main: i64, sub: i64, size: usize) -> Record {
     let key: Arc<[u8]> = format!("key/{:03}", (main * 7 + sub) % 50).into_bytes().into();
