@@ -30,7 +30,7 @@ mod tests {
 
     /// The library chooses its instructions by length and alignment.
     #[test]
-    fn every_length_and_alignment_gives_the_checksum_of_the_definition() {
+    fn short_and_long_inputs_at_any_alignment_give_the_checksum_of_the_definition() {
         assert_eq!(crc32c(b"123456789"), 0xe306_9283);
         let bytes: Vec<u8> = (0..70_000u32).map(|at| (at.wrapping_mul(at) >> 7) as u8).collect();
         let mut sums = vec![0];

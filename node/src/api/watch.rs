@@ -28,7 +28,7 @@ use crate::util::pieces::Pieces;
 use crate::util::turns;
 use crate::util::when_woken::when_woken;
 use crate::watch::service::WatchStream;
-use crate::watch::{Delivery, WatchSpec, pieces};
+use crate::watch::{Delivery, WatchSpec, buffer};
 
 /// Bytes taken from the hub and encoded at a time.
 const TAKE_BYTES: usize = 32 << 10;
@@ -77,7 +77,7 @@ impl WatchBody {
         let (header, began) = (self.service.header_at(0), Instant::now());
         let size = deliveries.iter().map(|delivery| delivery.response_size(max)).sum();
         packed::check_length(size)?;
-        pieces::reserve(size, &mut self.pieces);
+        buffer::reserve(size, &mut self.pieces);
         self.was_large = size > TAKE_BYTES / 4;
         let (mut events, mut has_control) = (0, false);
         let mut deliveries = deliveries.into_iter();

@@ -77,7 +77,7 @@ impl Pieces {
     }
 
     /// Drops all bytes. Keeps the buffer for copies, unless it has grown beyond `kept_max`.
-    pub fn clear(&mut self, kept_max: usize) {
+    pub fn clear_and_keep(&mut self, kept_max: usize) {
         self.complete.clear();
         self.complete_bytes = 0;
         self.open.clear();
@@ -123,7 +123,7 @@ mod tests {
             let mut pieces = Pieces::default();
             pieces.share(Bytes::from_static(b"earlier"));
             pieces.end().push(7);
-            pieces.clear(100);
+            pieces.clear_and_keep(100);
             parts.iter().for_each(|part| pieces.append(part, || part.clone()));
             let expected = parts.concat();
             prop_assert_eq!((pieces.size(), &pieces.to_vec()), (expected.len(), &expected));

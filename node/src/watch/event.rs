@@ -6,7 +6,7 @@
 //! # Invariant
 //! [`Event::encode`] writes the same bytes as prost does for an `mvccpb.Event`.
 
-use super::pieces::put_version;
+use super::buffer::put_version;
 use crate::state::mvcc::{Change, Fields, KeyValue, RecordKind, field_len, put_field};
 use crate::util::pieces::Pieces;
 

@@ -24,6 +24,7 @@
 //! Permissions are checked before [`Hub::create`]; [`Hub::refuse`] queues a refusal in order with
 //! the other responses.
 
+pub mod buffer;
 mod catch_up;
 mod delivery;
 mod event;
@@ -32,7 +33,6 @@ mod ids;
 mod index;
 mod interval;
 mod limits;
-pub mod pieces;
 mod range;
 mod recent;
 pub mod service;

@@ -194,7 +194,7 @@ impl Queue {
             }
         }
         self.written = 0;
-        self.bytes.clear(BUFFER_BYTES_KEPT);
+        self.bytes.clear_and_keep(BUFFER_BYTES_KEPT);
         writer.as_mut().poll_flush(context)
     }
 }

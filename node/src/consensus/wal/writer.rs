@@ -65,7 +65,7 @@ impl Unsynced {
     }
 
     fn clear(&mut self) {
-        self.payload.clear(BUFFER_BYTES_KEPT);
+        self.payload.clear_and_keep(BUFFER_BYTES_KEPT);
         self.has_marker = false;
         self.written = Written::default();
     }
