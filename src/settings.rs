@@ -45,6 +45,7 @@ struct Definition {
     name: &'static str,
     variable: &'static str,
     default: &'static str,
+    example: &'static str,
     flag: fn(&Flags) -> &Option<String>,
     about: &'static str,
 }
@@ -54,6 +55,7 @@ const DEFINITIONS: [Definition; 4] = [
         name: "theme",
         variable: "ETCD_TUI_THEME",
         default: "auto",
+        example: "dark",
         flag: |flags| &flags.theme,
         about: "colours: auto (by the background), ansi, dark, light or mono",
     },
@@ -61,6 +63,7 @@ const DEFINITIONS: [Definition; 4] = [
         name: "keymap",
         variable: "ETCD_TUI_KEYMAP",
         default: "",
+        example: "keys.toml",
         flag: |flags| &flags.keymap,
         about: "file with key bindings of your own",
     },
@@ -68,6 +71,7 @@ const DEFINITIONS: [Definition; 4] = [
         name: "separator",
         variable: "ETCD_TUI_SEPARATOR",
         default: "/",
+        example: ":",
         flag: |flags| &flags.separator,
         about: "character between the parts of a key",
     },
@@ -75,6 +79,7 @@ const DEFINITIONS: [Definition; 4] = [
         name: "refresh",
         variable: "ETCD_TUI_REFRESH",
         default: "1s",
+        example: "5s",
         flag: |flags| &flags.refresh,
         about: "time between two polls of the members, 1s to 60s",
     },
@@ -182,7 +187,7 @@ fn read(file: &Path) -> anyhow::Result<BTreeMap<String, (String, Source)>> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
         Err(error) => return Err(error).with_context(|| format!("cannot read {}", file.display())),
     };
-    let values: BTreeMap<Spanned<String>, Spanned<String>> = config_dir::parse(file, &text)?;
+    let values: BTreeMap<Spanned<String>, toml::Value> = config_dir::parse(file, &text)?;
     let mut found = BTreeMap::new();
     for (name, value) in values {
         let source = Source::File {
@@ -190,11 +195,15 @@ fn read(file: &Path) -> anyhow::Result<BTreeMap<String, (String, Source)>> {
             line: config_dir::line(&text, name.span().start),
         };
         let name = name.into_inner();
-        if !DEFINITIONS.iter().any(|known| known.name == name) {
+        let Some(definition) = DEFINITIONS.iter().find(|known| known.name == name) else {
             let known: Vec<&str> = DEFINITIONS.iter().map(|known| known.name).collect();
             return Err(anyhow!("{source}: there is no setting {name}, but {}", known.join(", ")));
-        }
-        found.insert(name, (value.into_inner(), source));
+        };
+        let toml::Value::String(value) = value else {
+            let example = definition.example;
+            return Err(anyhow!("{source}: {name} is text: write it as in {name} = {example:?}"));
+        };
+        found.insert(name, (value, source));
     }
     Ok(found)
 }
@@ -268,7 +277,9 @@ mod tests {
         for (text, part) in [
             ("\ntheme = 'neon'", "config.toml:2: there is no theme `neon`"),
             ("colour = 'red'", "config.toml:1: there is no setting colour, but theme"),
-            ("theme = 3", "config.toml:1: "),
+            ("refresh = 5", "config.toml:1: refresh is text: write it as in refresh = \"5s\""),
+            ("\n[theme]\nname = 'dark'", "config.toml:2: theme is text"),
+            ("[ui]\ntheme = 'dark'", "config.toml:1: there is no setting ui"),
             ("theme = ", "config.toml:1: "),
             ("separator = '//'", "not one ASCII character"),
             ("refresh = '0.1s'", "from 1s to 60s"),
