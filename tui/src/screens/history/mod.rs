@@ -44,7 +44,7 @@ pub struct HistoryScreen {
     comparison: Comparison,
     /// Whether keys scroll the comparison and not the list.
     focus_comparison: bool,
-    /// Whether the key has changed since.
+    /// Whether the key has changed since, or a version is compacted.
     is_changed: bool,
     read_at: Now,
     /// The version that is put back when its lease has been looked up.
@@ -292,8 +292,10 @@ impl Screen for HistoryScreen {
                 }
             }
             Msg::Reply(id, outcome) => {
-                let outcome = self.comparison.on_reply(id, outcome)?;
-                return Some(Msg::Reply(id, outcome));
+                let other = self.comparison.on_reply(id, outcome);
+                let failure = self.comparison.failure.as_ref();
+                self.is_changed |= failure.is_some_and(|it| it.kind == FailureKind::Compacted);
+                return other.map(|outcome| Msg::Reply(id, outcome));
             }
             Msg::Changes { ref changes, .. } => {
                 // The screen Keys, which needs them as well, watches the key.

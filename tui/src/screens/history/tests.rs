@@ -4,6 +4,7 @@ use crate::messages::effect::Effect;
 use crate::messages::msg::{Change, Msg, Reply};
 use crate::testing::*;
 use client::keys::KeyMeta;
+use client::{Failure, FailureKind};
 use operations::edits::{Content, EditRequest, EditSource, KeyEdit};
 use operations::history::{KeyHistory, KeyVersion, Older, Position};
 
@@ -126,6 +127,15 @@ fn older_versions_are_read_when_the_end_is_near_and_all_again_when_the_key_chang
     assert_eq!(scene.model.screens.history.versions.len(), 2);
     let changes = vec![Change { meta: key("/version", 1_201), deleted: false }];
     scene.send(Msg::Changes { generation, revision: 1_201, changes });
+    assert!(scene.effects.iter().any(|effect| history(effect).is_some()));
+}
+
+#[test]
+fn the_versions_are_read_again_when_one_turns_out_to_be_compacted() {
+    let mut scene = shown(false);
+    scene.press(&["G"]);
+    assert!(scene.effects.iter().all(|effect| history(effect).is_none()));
+    scene.answer(get, Err(Failure::new(FailureKind::Compacted, "revision compacted")));
     assert!(scene.effects.iter().any(|effect| history(effect).is_some()));
 }
 
