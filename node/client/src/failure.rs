@@ -130,6 +130,14 @@ impl FailureKind {
     fn sentence(self) -> Option<&'static str> {
         Some(match self {
             Self::Compacted => "revision compacted",
+            Self::NoSpace => {
+                "the database is full (etcdserver: mvcc: database space exceeded): the command \
+                 free-space makes room"
+            }
+            Self::Corrupt => {
+                "the data of a member differs (etcdserver: corrupt cluster): the command check \
+                 names it"
+            }
             Self::NoLeader => "the cluster has no leader",
             Self::Timeout => "the cluster did not answer in time",
             Self::Denied => "this user may not do that (etcdserver: permission denied)",
@@ -185,6 +193,23 @@ impl Failure {
         let failure = Self::from(&status);
         let is_replaced = failure.kind.sentence() == Some(&failure.text);
         if is_replaced { Self::new(failure.kind, status.message()) } else { failure }
+    }
+
+    /// The failure of a read at the `revision` that the user chose; 0 stands for the present one.
+    pub fn of_read_at(self, revision: i64) -> Self {
+        let text = match (self.kind, revision) {
+            (FailureKind::Compacted, 0) => {
+                "the history was compacted while the keys were read: try again".to_owned()
+            }
+            (FailureKind::Compacted, _) => {
+                format!("revision {revision} is compacted: choose a later one, or a snapshot")
+            }
+            (FailureKind::FutureRevision, 1..) => {
+                format!("revision {revision} does not exist yet: choose an earlier one")
+            }
+            _ => return self,
+        };
+        Self { text, ..self }
     }
 
     /// A refusal of this program, or a mistake in a file.
@@ -356,6 +381,18 @@ mod tests {
         assert_eq!(kind(Code::InvalidArgument, anonymous), FailureKind::Anonymous);
         let other = Failure::from(Status::invalid_argument("etcdserver: key is not provided"));
         assert_eq!(other, Failure::new(FailureKind::Server, "etcdserver: key is not provided"));
+    }
+
+    #[test]
+    fn an_alarm_names_the_next_step_except_in_a_quote() {
+        for (message, command) in [
+            ("etcdserver: mvcc: database space exceeded", "free-space"),
+            ("etcdserver: corrupt cluster", "check"),
+        ] {
+            let text = Failure::from(Status::unknown(message)).text;
+            assert!(text.contains(message) && text.contains(command), "{text}");
+            assert_eq!(Failure::verbatim(Status::unknown(message)).text, message);
+        }
     }
 
     #[test]

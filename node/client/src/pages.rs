@@ -98,7 +98,7 @@ impl Pages {
                     self.limit = 1;
                     continue;
                 }
-                answer => answer?,
+                answer => answer.map_err(|it| it.of_read_at(0))?,
             };
             if self.revision == 0 {
                 self.revision = answer.header.map_or(0, |header| header.revision);

@@ -77,7 +77,7 @@ impl EditContext {
         let mut sent = Instant::now();
         loop {
             here.fill().await?;
-            there.fill().await?;
+            there.fill().await.map_err(|it| it.of_read_at(comparison.revision))?;
             let order = match (here.name(), there.name()) {
                 (None, None) => {
                     compared.partial = here.pages.partial || there.pages.partial;

@@ -261,7 +261,8 @@ impl EditContext {
                 }
             }
             (EditSource::PutBack { ranges, revision, extent, .. }, _) => {
-                planner.put_back(source, (ranges, *revision), *extent, progress).await?;
+                let planned = planner.put_back(source, (ranges, *revision), *extent, progress);
+                planned.await.map_err(|it| it.of_read_at(*revision))?;
             }
             (EditSource::Import(path), _) => planner.import(path, progress).await?,
             (EditSource::Undo(_), Some((journal, undone, entries))) => {
