@@ -113,6 +113,36 @@ fn edits_respect_the_limits_of_the_member(engine: Engine) {
     assert_eq!(entries[1]["can_be_undone"], false, "{entries}");
 }
 
+fn a_revision_that_cannot_be_read_is_named_with_the_next_step(engine: Engine) {
+    let site = Site::start(engine, 1, &[]);
+    let ctl = Etcdctl::new(Ctl::V35, &site.cluster.endpoints());
+    for command in ["put app/a 1", "put app/a 2", "compact 3"] {
+        ctl.ok(&command.split(' ').collect::<Vec<_>>());
+    }
+    for (revision, part) in [("2", "is compacted: choose a later"), ("9", "does not exist yet")] {
+        for (code, command) in [(1, &["put-back", "app/", "--write"][..]), (2, &["diff"])] {
+            let words = [command, &["--revision", revision, "--context=prod"]].concat();
+            let said = site.machine.fails(code, &words);
+            assert!(said.contains(&format!("revision {revision} {part}")), "{said}");
+        }
+    }
+}
+
+fn an_import_of_the_first_keys_of_a_range_says_so(engine: Engine) {
+    let site = Site::start(engine, 1, &[]);
+    let ctl = Etcdctl::new(Ctl::V35, &site.cluster.endpoints());
+    for key in ["app/a", "app/b"] {
+        ctl.ok(&["put", key, "1"]);
+    }
+    let file = site.file("dump.json");
+    for (limit, is_cut) in [("--limit=1", true), ("--limit=2", false)] {
+        std::fs::write(&file, ctl.ok(&["get", "--prefix", "app/", limit, "-wjson"])).unwrap();
+        let said = site.machine.ok(&["import", &file, "--write", "--context=prod"]);
+        assert_eq!(said.contains("only the first keys"), is_cut, "{said}");
+        assert_eq!(site.json(&["import", &file, "--dry-run"]).1["plan"]["excerpt"], is_cut);
+    }
+}
+
 fn space_is_freed_past_a_dead_member_only_with_force(engine: Engine) {
     let mut site = Site::start(engine, 3, &[]);
     let dead = site.cluster.follower();
@@ -391,6 +421,8 @@ on_engines!(
     check_follows_the_failures_of_members,
     a_full_cluster_is_critical_until_space_is_freed,
     edits_respect_the_limits_of_the_member,
+    a_revision_that_cannot_be_read_is_named_with_the_next_step,
+    an_import_of_the_first_keys_of_a_range_says_so,
     space_is_freed_past_a_dead_member_only_with_force,
     changes_of_one_key_are_undone_one_after_the_other,
     an_import_names_the_key_that_is_too_large,

@@ -332,6 +332,7 @@ fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String> {
     if preview.found_none {
         lines.push("there were no such keys: check the prefix".to_owned());
     }
+    lines.extend(preview.excerpt.then(|| EditPreview::EXCERPT.to_owned()));
     if preview.leases_gone > 0 {
         lines.push(format!(
             "their lease has ended, so they do not expire: {}",

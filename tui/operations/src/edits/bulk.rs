@@ -89,7 +89,9 @@ impl Planner<'_> {
             progress.report(seen, 0).await;
         }
         let read = reading.await.unwrap_or_else(|error| Err(error.to_string()));
-        read.map_err(|problem| refuse(format!("cannot read {}: {problem}", path.display())))
+        let failed = |problem| refuse(format!("cannot read {}: {problem}", path.display()));
+        self.preview.excerpt = read.map_err(failed)?.is_excerpt;
+        Ok(())
     }
 }
 

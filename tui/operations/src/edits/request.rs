@@ -151,6 +151,8 @@ pub struct EditPreview {
     pub refused: KeySample,
     /// Whether there may be other keys, which the user may not read.
     pub partial: bool,
+    /// Whether the imported file says that it lacks keys of the range that it was read from.
+    pub excerpt: bool,
     /// Whether there were no keys to put back.
     #[serde(skip)]
     pub found_none: bool,
@@ -159,6 +161,9 @@ pub struct EditPreview {
 }
 
 impl EditPreview {
+    /// The warning about an `excerpt`.
+    pub const EXCERPT: &str = "the file has only the first keys: run `etcdctl get` without --limit";
+
     /// How many keys change.
     pub fn total(&self) -> u64 {
         self.created + self.replaced + self.deleted

@@ -10,10 +10,14 @@ use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visit
 use std::cell::RefCell;
 use std::{fmt, io};
 
-pub fn read(source: &RefCell<Source<'_>>, take: &mut Take<'_>) -> Result<(), String> {
+pub fn read(
+    source: &RefCell<Source<'_>>,
+    layout: &mut Layout,
+    take: &mut Take<'_>,
+) -> Result<(), String> {
     let seen = RefCell::new(Seen::default());
     let mut json = serde_json::Deserializer::from_reader(Bytes { source, seen: &seen });
-    let (mut layout, mut refusal) = (Layout::default(), None);
+    let mut refusal = None;
     let mut give = |event: Option<Event>| {
         let mut seen = seen.borrow_mut();
         let event = event.unwrap_or_else(|| Event::Scalar(std::mem::take(&mut seen.number)));

@@ -67,6 +67,9 @@ pub struct Layout {
     /// The first line of a key of a flat map.
     flat: Option<usize>,
     response: Option<Response>,
+    /// Whether the last document is an answer of etcd with more keys to come. Earlier ones may be
+    /// its pages.
+    pub is_excerpt: bool,
 }
 
 /// What was seen of the output of etcdctl.
@@ -156,7 +159,13 @@ impl Layout {
                 }
                 take(line, record)
             }
-            Some(Place::Root) => std::mem::take(self).close_root(line, take),
+            Some(Place::Root) => {
+                let root = std::mem::take(self);
+                let is_more =
+                    |it: &Field| it.name == b"more" && it.value.as_deref() == Some(b"true");
+                self.is_excerpt = root.response.is_some() && root.held.iter().any(is_more);
+                root.close_root(line, take)
+            }
             _ => Ok(()),
         }
     }

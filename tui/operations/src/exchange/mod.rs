@@ -19,6 +19,7 @@ mod yaml;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use layout::Layout;
 use serde::Serialize;
 use source::Source;
 use std::cell::RefCell;
@@ -146,6 +147,13 @@ fn at(line: usize, cause: impl Display) -> String {
     format!("line {line}: {cause}")
 }
 
+/// What a file tells besides its records.
+#[derive(Debug)]
+pub struct Imported {
+    /// Whether it is an answer of etcd that a limit has cut.
+    pub is_excerpt: bool,
+}
+
 /// Reads a file, and passes on its records, no key twice. An error of `take` ends it.
 ///
 /// A mistake may be found after records were passed on. So nothing is written before this returns.
@@ -153,7 +161,7 @@ pub fn import(
     mut file: impl BufRead,
     format: Format,
     mut take: impl FnMut(Record) -> Result<(), String>,
-) -> Result<(), String> {
+) -> Result<Imported, String> {
     let source = RefCell::new(Source::new(&mut file));
     // The line of each key, by its hash.
     let (mut lines, hasher) = (HashMap::new(), RandomState::new());
@@ -172,11 +180,13 @@ pub fn import(
         }
         take(record)
     };
+    let mut layout = Layout::default();
     let read = match format {
-        Format::Json => json::read(&source, &mut checked),
-        Format::Yaml => yaml::read(&source, &mut checked),
+        Format::Json => json::read(&source, &mut layout, &mut checked),
+        Format::Yaml => yaml::read(&source, &mut layout, &mut checked),
         Format::Commands => commands::read(&source, &mut checked),
         Format::Env => env::read(&source, &mut checked),
     };
-    source.borrow().check().and(read)
+    source.borrow().check().and(read)?;
+    Ok(Imported { is_excerpt: layout.is_excerpt })
 }

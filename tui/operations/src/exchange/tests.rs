@@ -220,3 +220,20 @@ fn a_shell_stores_the_exported_bytes_and_runs_none_of_them() {
         assert!(output.stdout == stored, "{shell}");
     }
 }
+
+#[test]
+fn an_answer_that_a_limit_has_cut_is_an_excerpt_unless_its_last_page_follows() {
+    let is_excerpt = |text: &str| {
+        let [json, yaml] = [Format::Json, Format::Yaml].map(|format| {
+            let text = text.replace('\n', if format == Format::Yaml { "\n---\n" } else { "\n" });
+            import(text.as_bytes(), format, |_| Ok(())).unwrap().is_excerpt
+        });
+        assert_eq!(json, yaml, "{text}");
+        json
+    };
+    let first = r#"{"header":{"revision":3},"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true}"#;
+    let last = r#"{"header":{"revision":3},"kvs":[{"key":"Yg==","value":"Mg=="}],"count":1}"#;
+    assert!(is_excerpt(first));
+    assert!(!is_excerpt(last) && !is_excerpt(&format!("{first}\n{last}")));
+    assert!(!is_excerpt(r#"{"more":true}"#), "a key of a flat map");
+}

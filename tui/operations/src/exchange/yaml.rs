@@ -63,9 +63,12 @@ fn quoted(value: &str) -> String {
 }
 
 /// Reads all documents of a file. A scalar is taken as it is written: `007` and `no` stay.
-pub fn read(source: &RefCell<Source<'_>>, take: &mut Take<'_>) -> Result<(), String> {
+pub fn read(
+    source: &RefCell<Source<'_>>,
+    layout: &mut Layout,
+    take: &mut Take<'_>,
+) -> Result<(), String> {
     let mut parser = Parser::new(std::iter::from_fn(|| source.borrow_mut().character()));
-    let mut layout = Layout::default();
     let mut anchors: HashMap<usize, Vec<u8>> = HashMap::new();
     let (mut copied, mut begins_document) = (0, false);
     loop {

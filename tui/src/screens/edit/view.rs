@@ -173,6 +173,9 @@ fn preview_lines(preview: &EditPreview, is_undo: bool) -> Vec<Line> {
     if preview.partial {
         line(Tone::Warn, "Keys that you may not read are left out.".to_owned());
     }
+    if preview.excerpt {
+        line(Tone::Warn, format!("{}.", text::capitalized(EditPreview::EXCERPT)));
+    }
     if preview.same > 0 {
         line(Tone::Dim, format!("Already so: {}.", text::keys(preview.same)));
     }
