@@ -61,7 +61,7 @@ async fn send(
     }
     // Closing it here would free all its space on the thread of clients.
     let file = disk::File::from(file.into_std().await);
-    let _ = task::spawn_blocking(move || file.empty()).await;
+    let _ = task::spawn_blocking(move || file.empty(|_| ())).await;
     Ok(sent.map(drop)?)
 }
 

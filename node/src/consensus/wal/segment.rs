@@ -31,10 +31,6 @@ const ZERO_CHUNK_BYTES: usize = 32 << 10;
 /// Zeros are synced in steps, so that a sync of the log never waits for a whole file.
 const STEP_BYTES: u64 = 1 << 20;
 
-/// While there is time, the preparation rests so many times as long as a step took.
-const REST_PER_STEP: u32 = 7;
-const REST_MAX: Duration = Duration::from_millis(50);
-
 /// The numbers in the name of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Name {
@@ -158,6 +154,15 @@ pub(super) struct Pace {
     pub has_time: AtomicBool,
 }
 
+impl Pace {
+    /// Rests after a step that took this long, if there is time.
+    pub(super) fn rest_after(&self, step: Duration) {
+        if self.has_time.load(Ordering::Relaxed) && !self.stop.load(Ordering::Relaxed) {
+            disk::rest_after(step);
+        }
+    }
+}
+
 /// A file full of zeros that can become a segment.
 #[derive(Debug)]
 pub(super) struct ZeroedFile {
@@ -192,7 +197,7 @@ impl ZeroedFile {
 
 fn allocate(file: &File, bytes: u64, options: WalOptions, pace: &Pace) -> io::Result<()> {
     // A recycled file loses its old records.
-    file.empty()?;
+    file.empty(|step| pace.rest_after(step))?;
     if file.allocate(bytes).is_err() {
         // Not every file system can do it, and a full disk fails again.
         return fill(file, bytes, options, pace);
@@ -212,9 +217,7 @@ fn fill(file: &File, bytes: u64, options: WalOptions, pace: &Pace) -> io::Result
         at += length;
         if at - synced >= STEP_BYTES && !options.unsafe_no_fsync {
             file.sync_data()?;
-            if pace.has_time.load(Ordering::Relaxed) {
-                std::thread::sleep(REST_MAX.min(began.elapsed() * REST_PER_STEP));
-            }
+            pace.rest_after(began.elapsed());
             (synced, began) = (at, Instant::now());
         }
     }

@@ -114,7 +114,7 @@ impl Spares {
         self.shared.changed.notify_all();
     }
 
-    /// Says whether the next file can be prepared slowly.
+    /// Says whether files can be prepared and removed slowly.
     pub(super) fn set_has_time(&self, has_time: bool) {
         self.shared.pace.has_time.store(has_time, Ordering::Relaxed);
     }
@@ -129,6 +129,7 @@ impl Spares {
         loop {
             if let Some(ready) = state.ready.take() {
                 state.zeros = next;
+                self.set_has_time(ready.is_ok());
                 self.shared.changed.notify_all();
                 return ready;
             }
@@ -266,7 +267,8 @@ impl Worker {
             return Ok(());
         }
         // If this fails, the removal frees the space at once.
-        let _ = File::open_rw(&retired).and_then(|file| file.empty());
+        let rest = |step| self.shared.pace.rest_after(step);
+        let _ = File::open_rw(&retired).and_then(|file| file.empty(rest));
         disk::remove_file(&retired).map_err(WalError::io("remove", &retired))
     }
 

@@ -8,6 +8,7 @@ use std::io::{self, IoSlice, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise, posix_fallocate};
@@ -89,9 +90,14 @@ impl File {
 
     /// Frees the space of the file in steps. A disk that discards freed space takes tens of
     /// milliseconds for 64 MiB, and a sync of the log would wait for that.
-    pub(crate) fn empty(&self) -> io::Result<()> {
-        let mut steps = (0..self.size()?.div_ceil(FREED_BYTES_MAX)).rev();
-        steps.try_for_each(|step| self.set_len(step * FREED_BYTES_MAX))
+    /// `after_step` gets the time that a step took.
+    pub(crate) fn empty(&self, after_step: impl Fn(Duration)) -> io::Result<()> {
+        for step in (0..self.size()?.div_ceil(FREED_BYTES_MAX)).rev() {
+            let began = Instant::now();
+            self.set_len(step * FREED_BYTES_MAX)?;
+            after_step(began.elapsed());
+        }
+        Ok(())
     }
 
     /// Reserves space for the first `bytes`, and extends a shorter file with zeros. Not every file

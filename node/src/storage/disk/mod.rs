@@ -8,6 +8,7 @@
 //! unless its name says so.
 
 mod file;
+mod rest;
 #[cfg(test)]
 mod simulated;
 #[cfg(test)]
@@ -20,6 +21,7 @@ use std::{fs, io};
 use text::order::Order as _;
 
 pub(crate) use file::File;
+pub(crate) use rest::rest_after;
 #[cfg(test)]
 pub(crate) use simulated::SimulatedDisk;
 
