@@ -83,7 +83,7 @@ impl HistoryScreen {
         self.reading = None;
         match outcome {
             Ok(Reply::KeyHistory(history)) => {
-                self.failure = None;
+                (self.failure, self.comparison.failure) = (None, None);
                 let current = self.versions.get(self.list.cursor).map(|it| it.meta.mod_revision);
                 if self.older.is_none() {
                     self.versions.clear();

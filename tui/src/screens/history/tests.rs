@@ -136,7 +136,10 @@ fn the_versions_are_read_again_when_one_turns_out_to_be_compacted() {
     scene.press(&["G"]);
     assert!(scene.effects.iter().all(|effect| history(effect).is_none()));
     scene.answer(get, Err(Failure::new(FailureKind::Compacted, "revision compacted")));
-    assert!(scene.effects.iter().any(|effect| history(effect).is_some()));
+    let (versions, older) = (vec![version(1_100, 2, 60)], Older::Nothing { first: 1_100 });
+    scene.answer(history, Ok(Reply::KeyHistory(KeyHistory { versions, older })));
+    let page = &scene.model.screens.history;
+    assert_eq!((page.versions.len(), &page.comparison.failure), (1, &None));
 }
 
 #[test]
