@@ -135,8 +135,8 @@ impl FailureKind {
                  free-space makes room"
             }
             Self::Corrupt => {
-                "the data of a member differs (etcdserver: corrupt cluster): the command check \
-                 names it"
+                "the data of a member differs (etcdserver: corrupt cluster): replace the member \
+                 that has the alarm CORRUPT"
             }
             Self::NoLeader => "the cluster has no leader",
             Self::Timeout => "the cluster did not answer in time",
@@ -387,7 +387,7 @@ mod tests {
     fn an_alarm_names_the_next_step_except_in_a_quote() {
         for (message, command) in [
             ("etcdserver: mvcc: database space exceeded", "free-space"),
-            ("etcdserver: corrupt cluster", "check"),
+            ("etcdserver: corrupt cluster", "replace"),
         ] {
             let text = Failure::from(Status::unknown(message)).text;
             assert!(text.contains(message) && text.contains(command), "{text}");
