@@ -113,6 +113,8 @@ pub fn matching(model: &Model, typed: &str) -> Vec<Entry> {
 fn fit(typed: &str, entry: &Entry) -> Option<i32> {
     let by_name = fuzzy::score(typed, &entry.text);
     if fuzzy::has_words(typed, &entry.text) {
+        // The command line joins the words of a name with hyphens.
+        let by_name = by_name.or_else(|| fuzzy::score(&typed.replace('-', " "), &entry.text));
         return by_name.map(|score| score + NAMED);
     }
     let is_word = typed.trim().chars().count() >= WORD_LEAST;

@@ -136,6 +136,7 @@ fn words_of_a_description_find_a_command_behind_those_with_the_name() {
     let scene = Scene::remote(3, false);
     let first = |typed: &str| texts(&scene, typed).swap_remove(0);
     assert_eq!(first("free space"), "free space");
+    assert_eq!(first("free-space"), "free space");
     assert!(texts(&scene, "snapshot").contains(&"backup to file".to_owned()));
     assert_eq!(first("old revisions"), "compact");
     assert!(texts(&scene, "last change").contains(&"undo".to_owned()));
