@@ -550,9 +550,14 @@ fn a_login_is_known_to_all_members(engine: Engine) {
     let cluster = Cluster::start(engine, 3, &[]);
     let clients: Vec<Client> = (0..3).map(|index| cluster.client(index)).collect();
     set_up(&clients[0]);
+    // A member that lags may not have enabled authentication yet, and reports that.
+    let login = |client| eventually("a login", || Ok::<_, String>(log_in(client, "alice", "pw")?));
+    if engine != Engine::Ours {
+        // A member of etcd that lacks the set-up may answer "revision of auth store is old".
+        clients.iter().for_each(|client| drop(login(client)));
+    }
     for (number, client) in clients.iter().enumerate() {
-        // A member that lags may not have enabled authentication yet, and reports that.
-        let token = eventually("a login", || Ok::<_, String>(log_in(client, "alice", "pw")?));
+        let token = login(client);
         for other in &clients {
             // Also a member that has not applied the login yet: it waits until it has.
             let key = pb::PutRequest { key: format!("a{number}").into(), ..Default::default() };
