@@ -140,6 +140,7 @@ impl Report {
                     report.addresses = text(all).split_whitespace().map(str::to_owned).collect();
                 }
                 ["process", ref fields @ ..] => report.processes.extend(running(fields)),
+                ["ended", pid] => report.processes.retain(|it| it.process.pid != pid.parse().ok()),
                 ["unit", shown] => report.units.push(text(shown)),
                 ["container", engine, json] => report.containers.push((engine.into(), text(json))),
                 ["file", path, it] => {

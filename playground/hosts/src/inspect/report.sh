@@ -68,7 +68,8 @@ report() {
     field addresses
     echo
     units="etcd.service $*"
-    for pid in $(etcd_pids); do process "$pid"; done
+    pids=$(etcd_pids)
+    for pid in $pids; do process "$pid"; done
     units="$units $(systemctl list-units --all --plain --no-legend 'etcd*.service' 2>/dev/null | cut -d' ' -f1)"
     shown=
     for unit in $units; do
@@ -87,5 +88,10 @@ report() {
             field "$engine" inspect "$id"
             echo
         done
+    done
+    # No unit or container names a process that has ended since, so it would pass for a plain one.
+    for pid in $pids; do
+        read -r stat 2>/dev/null <"/proc/$pid/stat" || stat=Z
+        case ${stat##*) } in [ZX]*) echo "ended $pid" ;; esac
     done
 }

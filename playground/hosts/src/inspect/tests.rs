@@ -99,6 +99,36 @@ fn processes_of_other_hosts_and_of_one_step_are_no_members() {
 }
 
 #[test]
+fn a_unit_whose_process_ends_during_the_report_is_no_plain_process() {
+    let script = format!(
+        r#"{}
+        {}
+        (ETCD_NAME=a exec -a etcd bash -s) <&0 >/dev/null 2>&1 &
+        member=$!
+        until read -r -d '' word <"/proc/$member/cmdline" && [ "$word" = etcd ]; do :; done
+        etcd_pids() {{ echo "$member"; }}
+        systemctl() {{
+            [ "$1" = show ] || return
+            kill -KILL "$member"
+            while [ -n "$(started "$member")" ]; do :; done
+            printf '%s\n' MainPID=0 Id=etcd.service LoadState=loaded 'ExecStart=argv[]=etcd --name=a'
+        }}
+        report"#,
+        include_str!("../functions.sh"),
+        include_str!("report.sh"),
+    );
+    let (input, _keeps_it_open) = std::io::pipe().unwrap();
+    let mut shell = std::process::Command::new("bash");
+    let output = shell.args(["-c", &script]).stdin(input).output().unwrap().stdout;
+    let output = String::from_utf8(output).unwrap();
+    assert!(output.contains("\nprocess "), "{output}");
+    let found = host(&[output]);
+    let found = found.find(&member(1, "http://h:1"), true).unwrap();
+    assert_eq!(found.runs, Runs::Systemd { unit: "etcd.service".into() });
+    assert!(found.process.is_none());
+}
+
+#[test]
 fn a_report_that_is_cut_anywhere_is_read() {
     let whole = process(7, "y y", "etcd --name a", "A=1", 1)
         + &file(MANIFEST, "spec: {containers: [{command: [etcd]}]}");
