@@ -107,10 +107,12 @@ impl File {
         on_backend!(self, |file| Ok(posix_fallocate(file, 0, length)?), file.allocate(bytes))
     }
 
-    /// Asks the kernel to write the file now and to drop it from the page cache. It makes nothing
-    /// durable.
-    pub(crate) fn start_writeback(&self) {
-        self.uncache(0);
+    /// Asks the kernel to write `range` now, and to drop what it has written of it before from the
+    /// page cache. It makes nothing durable.
+    pub(crate) fn start_writeback(&self, range: Range<usize>) {
+        if !range.is_empty() {
+            self.advise(range, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+        }
     }
 
     /// The same for the first `bytes`; 0 stands for all.

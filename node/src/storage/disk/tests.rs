@@ -156,7 +156,7 @@ fn real_files_and_directories_belong_to_their_owner_only() {
     let root = tempfile::tempdir().unwrap();
     let (directory, path) = (root.path().join("a/b"), root.path().join("a/b/file"));
     create_dir_all(&directory).unwrap();
-    write_durably(&path, b"x").start_writeback();
+    write_durably(&path, b"x").start_writeback(0..1);
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&directory), mode(&path)), (0o700, 0o600));
     assert!(free_bytes(&directory).unwrap() > 0);

@@ -28,6 +28,8 @@ use crate::util::pieces::Pieces;
 /// connections that send nothing.
 const OPEN_TRIES: u32 = 300;
 const OPEN_PAUSE: Duration = Duration::from_millis(50);
+/// A growing file goes to disk in steps of this size, because a sync of the log waits behind each.
+const STEP_BYTES: usize = 256 << 10;
 
 /// Bytes for the end of a file; at offset 0 they create it.
 pub(in crate::storage) struct FileWrite {
@@ -36,6 +38,16 @@ pub(in crate::storage) struct FileWrite {
     pub bytes: Pieces,
     /// Whether the file ends with these bytes for good.
     pub is_last: bool,
+}
+
+impl FileWrite {
+    /// The steps of the file that this write completes.
+    fn completed(&self) -> Range<usize> {
+        let step_of = |offset: usize| offset - offset % STEP_BYTES;
+        let end = self.offset + self.bytes.size();
+        let end = if self.is_last { end } else { step_of(end) };
+        step_of(self.offset)..end
+    }
 }
 
 /// The record files of one database, or those of the snapshots, by their ids.
@@ -54,16 +66,14 @@ impl RecordFiles {
         disk::create_dir_all(&self.dir).map_err(|error| StoreError::io("create", &self.dir, error))
     }
 
-    /// Starts the writeback of a complete file. The kernel would otherwise collect gigabytes and
+    /// Starts the writeback of each complete step. The kernel would otherwise collect gigabytes and
     /// write them at once, and syncs of the log would wait for more than a second.
     pub fn write(&self, write: &FileWrite) -> Result<(), StoreError> {
         let path = self.path(write.id);
         let open = if write.offset == 0 { File::create_new } else { File::open_rw };
         let written = with_descriptor(|| open(&path)).and_then(|file| {
             file.write_parts_at(&Vec::from_iter(write.bytes.slices()), write.offset as u64)?;
-            if write.is_last {
-                file.start_writeback();
-            }
+            file.start_writeback(write.completed());
             Ok(())
         });
         written.map_err(|error| StoreError::io("write", &path, error))
@@ -196,6 +206,20 @@ mod tests {
     use nix::libc::{EACCES, EIO, ENOENT, ENOMEM, ENOSPC};
 
     use super::*;
+
+    #[test]
+    fn each_byte_of_a_growing_file_goes_to_disk_once_and_within_a_step() {
+        let sizes = [1, STEP_BYTES - 1, 100, 3 * STEP_BYTES, 100, 100];
+        let (mut offset, mut on_disk) = (0, 0);
+        for (at, size) in sizes.into_iter().enumerate() {
+            let is_last = at == sizes.len() - 1;
+            let write = FileWrite { id: 1, offset, bytes: vec![0; size].into(), is_last };
+            assert_eq!(write.completed().start, on_disk);
+            (offset, on_disk) = (offset + size, write.completed().end);
+            assert!(offset - on_disk < STEP_BYTES && (is_last || on_disk % STEP_BYTES == 0));
+        }
+        assert_eq!(on_disk, offset);
+    }
 
     #[test]
     fn only_a_lack_of_descriptors_is_waited_out() {
