@@ -86,7 +86,11 @@ pub struct TestWrites {
 impl TestWrites {
     fn ask(&mut self) -> Next {
         let Some((name, endpoint)) = self.left.front().cloned() else {
-            return Next::Done(format!("{} accept writes", self.accepted.join(", ")));
+            return match &self.accepted[..] {
+                [] => Next::Failed("no voter answers, so no write was tried".to_owned()),
+                [name] => Next::Done(format!("{name} accepts writes")),
+                names => Next::Done(format!("{} accept writes", names.join(", "))),
+            };
         };
         let request = Maintenance::TestWrite { endpoint };
         Next::Ask(request, format!("asks {name}"))
@@ -172,5 +176,17 @@ impl Step for HasRoom {
 
     fn writes(&self) -> bool {
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_work_only_if_a_member_has_accepted_one() {
+        let end = |accepted| TestWrites { accepted, ..TestWrites::default() }.ask();
+        assert!(matches!(end(vec![]), Next::Failed(_)));
+        assert_eq!(end(vec!["n1".to_owned()]), Next::Done("n1 accepts writes".to_owned()));
     }
 }
