@@ -372,6 +372,19 @@ mod tests {
     }
 
     #[test]
+    fn a_clock_is_set_back_by_a_time_with_or_without_a_unit() {
+        for (line, expected) in [
+            ("clock -1h --cluster c", "clock -3600"),
+            ("clock --cluster c -90", "clock -90"),
+            ("--cluster c clock -- -2m", "clock -120"),
+            ("none --cluster c", "none"),
+        ] {
+            let Command::Fault(it) = parse(&format!("etcd-tui fault n1 {line}")) else { panic!() };
+            assert_eq!([it.parsed().unwrap().to_string(), it.nodes.of.cluster], [expected, "c"]);
+        }
+    }
+
+    #[test]
     fn connect_is_read_only_by_default() {
         for (line, write) in [
             ("etcd-tui connect --endpoints a:1", false),
