@@ -107,9 +107,10 @@ impl File {
         on_backend!(self, |file| Ok(posix_fallocate(file, 0, length)?), file.allocate(bytes))
     }
 
-    /// Asks the kernel to write `range` now, and to drop what it has written of it before from the
-    /// page cache. It makes nothing durable.
+    /// Asks the kernel to write `range` now. Pages that are on disk already leave the page cache. It
+    /// makes nothing durable.
     pub(crate) fn start_writeback(&self, range: Range<usize>) {
+        // To the kernel, a length of 0 means the rest of the file.
         if !range.is_empty() {
             self.advise(range, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
         }

@@ -89,7 +89,7 @@ report() {
             echo
         done
     done
-    # No unit or container names a process that has ended since, so it would pass for a plain one.
+    # A process may have ended since it was listed. Its unit no longer names it, so it would look plain.
     for pid in $pids; do
         read -r stat 2>/dev/null <"/proc/$pid/stat" || stat=Z
         case ${stat##*) } in [ZX]*) echo "ended $pid" ;; esac
