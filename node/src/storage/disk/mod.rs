@@ -21,7 +21,7 @@ use std::{fs, io};
 use text::order::Order as _;
 
 pub(crate) use file::File;
-pub(crate) use rest::rest_after;
+pub(crate) use rest::{REST_PER_STEP, rest_after};
 #[cfg(test)]
 pub(crate) use simulated::SimulatedDisk;
 

@@ -11,12 +11,12 @@ use std::time::Duration;
 use crate::util::simulated;
 
 /// A rest is so many times as long as the step before it.
-const REST_PER_STEP: usize = 7;
+pub(crate) const REST_PER_STEP: u32 = 7;
 const REST_MAX: Duration = Duration::from_millis(50);
 
 /// Rests after a step that took this long, and returns the length of the rest.
 pub(crate) fn rest_after(step: Duration) -> Duration {
-    let rest = REST_MAX.min(step * simulated::size(REST_PER_STEP, 0) as u32);
+    let rest = REST_MAX.min(step * simulated::size(REST_PER_STEP as usize, 0) as u32);
     std::thread::sleep(rest);
     rest
 }

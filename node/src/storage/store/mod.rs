@@ -22,7 +22,7 @@
 //!
 //! # Modules
 //! `cell`: format of sled entries · `engine`: access to sled · `directory`: directories of the
-//! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`, `debt`:
+//! databases · `queue`: unwritten batches · `writer`, `timing`: the writer thread · `compaction`, `debt`:
 //! physical compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
 //! `run`, `record_files`: format and files of records · `sealed`: the runs for a snapshot ·
 //! `defragmentation` · `open`, `load`, `panics`: the startup ·
@@ -51,6 +51,7 @@ mod simulated_db;
 mod stepped;
 #[cfg(test)]
 mod tests;
+mod timing;
 mod writer;
 
 use std::collections::HashSet;

@@ -17,6 +17,7 @@ use super::directory::StoreDirectory;
 use super::engine::Engine;
 use super::queue::Shared;
 use super::run::Packer;
+use super::timing::Timing;
 use super::writer::Writer;
 use super::{Handle, Loaded, Store, StoreError, StoreOptions, cell, panics};
 
@@ -158,6 +159,7 @@ fn start(
         compaction_scan: None,
         next_compaction: None,
         compact_at: Instant::now(),
+        timing: Timing::new(shared.options.linger, Instant::now()),
         unflushed: 0,
     };
     #[cfg(test)]

@@ -23,9 +23,10 @@ use super::corruption::CorruptionNotice;
 use super::defragmentation::FreshDatabase;
 use super::directory::StoreDirectory;
 use super::engine::Engine;
-use super::record_files::RecordFiles;
+use super::record_files::{RecordFiles, STEP_BYTES};
 use super::run::RunCell;
 use super::sealed::Sealed;
+use super::timing::Timing;
 use super::{AppliedMark, Batch, Compaction, StoreError, StoreOptions};
 use crate::state::MetaRow;
 
@@ -250,8 +251,8 @@ impl Shared {
         state.pending.push_back(Arc::new(pending));
         // The writer waits after the first batch until there is enough for one write. Waking it for
         // every batch would cost more than the write.
-        let portion = self.options.batch_bytes;
-        if before.0 || (before.1 < portion && state.pending_bytes >= portion) {
+        let reaches = |size| before.1 < size && state.pending_bytes >= size;
+        if before.0 || reaches(STEP_BYTES) || reaches(self.options.batch_bytes) {
             self.work.notify_one();
         }
         Ok(())
@@ -371,9 +372,8 @@ impl Shared {
     }
 
     /// Waits for work.
-    pub(super) fn next_work(&self, step: Option<NextStep>) -> Work {
+    pub(super) fn next_work(&self, step: Option<NextStep>, timing: &mut Timing) -> Work {
         let mut state = self.state.lock();
-        let mut linger_until = None;
         loop {
             if state.commands.front().is_some_and(|(after, _)| *after <= state.written)
                 && let Some((_, command)) = state.commands.pop_front()
@@ -385,22 +385,21 @@ impl Shared {
                 state.stepping = true;
                 return Work::CompactionStep;
             }
-            if state.pending.is_empty() {
-                if state.stopping {
-                    return Work::Stop;
-                }
-            } else {
-                let until = *linger_until.get_or_insert_with(|| now + self.options.linger);
-                if now >= until || state.is_urgent(self.options.batch_bytes) {
-                    return Work::Write(state.take(self.options.batch_bytes));
-                }
+            if state.pending.is_empty() && state.stopping {
+                return Work::Stop;
+            }
+            let write_at =
+                (!state.pending.is_empty()).then(|| timing.write_at(state.pending_bytes, now));
+            if write_at.is_some_and(|due| now >= due || state.is_urgent(self.options.batch_bytes)) {
+                timing.take();
+                return Work::Write(state.take(self.options.batch_bytes));
             }
             let compact_at = step.map(|step| step.at);
             if compact_at.is_some_and(|due| now >= due) {
                 state.stepping = true;
                 return Work::CompactionStep;
             }
-            match [linger_until, compact_at].into_iter().flatten().min() {
+            match [write_at, compact_at].into_iter().flatten().min() {
                 Some(until) => {
                     let time = until.saturating_duration_since(now).max(Duration::from_micros(50));
                     self.work.wait_for(&mut state, time);

@@ -29,7 +29,7 @@ use crate::util::pieces::Pieces;
 const OPEN_TRIES: u32 = 300;
 const OPEN_PAUSE: Duration = Duration::from_millis(50);
 /// A growing file goes to disk in steps of this size, because a sync of the log waits behind each.
-const STEP_BYTES: usize = 256 << 10;
+pub(super) const STEP_BYTES: usize = 256 << 10;
 
 /// Bytes for the end of a file; at offset 0 they create it.
 pub(in crate::storage) struct FileWrite {
@@ -42,7 +42,7 @@ pub(in crate::storage) struct FileWrite {
 
 impl FileWrite {
     /// The steps of the file that this write completes.
-    fn completed(&self) -> Range<usize> {
+    pub(super) fn completed(&self) -> Range<usize> {
         let step_of = |offset: usize| offset - offset % STEP_BYTES;
         let end = self.offset + self.bytes.size();
         let end = if self.is_last { end } else { step_of(end) };

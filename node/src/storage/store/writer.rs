@@ -30,6 +30,7 @@ use super::engine::Engine;
 use super::queue::{Adoption, Command, NextStep, PendingBatch, Shared, Work};
 use super::run::{Changes, Packer};
 use super::sealed::Sealed;
+use super::timing::Timing;
 use super::{Compaction, StoreError};
 use crate::state::MetaRow;
 
@@ -58,6 +59,7 @@ pub(super) struct Writer {
     pub(super) compaction_scan: Option<CompactionScan>,
     pub(super) next_compaction: Option<Arc<Compaction>>,
     pub(super) compact_at: Instant,
+    pub(super) timing: Timing,
     pub(super) unflushed: u64,
 }
 
@@ -81,7 +83,7 @@ impl Writer {
 
     /// Waits for the next task and does it. Returns whether to go on.
     pub(super) fn work_once(&mut self, step: Option<NextStep>) -> bool {
-        let work = self.shared.next_work(step);
+        let work = self.shared.next_work(step, &mut self.timing);
         let is_last = matches!(work, Work::Stop);
         let done = match work {
             Work::Write(batches) => self.write(&batches),
@@ -143,9 +145,28 @@ impl Writer {
             scan.debt.add_write(sums.bytes);
         }
         let begin = Instant::now();
-        self.engine.write(changes, Some(&self.mark))?;
+        self.write_changes(changes)?;
         self.shared.options.writes.observe(begin.elapsed());
         self.flush_after(written)
+    }
+
+    /// Writes the changes and the current position. If there is time, it syncs the files that have
+    /// grown by a step.
+    fn write_changes(&mut self, changes: Changes) -> Result<(), StoreError> {
+        let grown = changes.file_writes.iter().filter(|write| !write.completed().is_empty());
+        let grown: Vec<u64> = grown.map(|write| write.id).collect();
+        self.engine.write(changes, Some(&self.mark))?;
+        // The simulation must not depend on the clock, and a power loss takes more without syncs.
+        #[cfg(test)]
+        if disk::is_simulated(self.engine.dir()) {
+            return Ok(());
+        }
+        let began = Instant::now();
+        if self.timing.may_sync(began) {
+            grown.into_iter().try_for_each(|id| self.engine.files.sync(id))?;
+            self.timing.synced(began, Instant::now());
+        }
+        Ok(())
     }
 
     pub(super) fn flush_after(&mut self, bytes: u64) -> Result<(), StoreError> {
@@ -261,7 +282,7 @@ impl Writer {
             self.close_run();
         }
         if step.done || !step.changes.cells.is_empty() {
-            self.engine.write(step.changes, Some(&self.mark))?;
+            self.write_changes(step.changes)?;
         }
         self.flush_after(step.written)?;
         self.shared.stepped(self.mark.sums.bytes, step.dropped, self.mark.compacted);
