@@ -29,7 +29,7 @@ const HEADER_CHAIN: Chain = Chain { epoch: 0, previous: 0 };
 /// looks at all blocks of a folio.
 const ZERO_CHUNK_BYTES: usize = 32 << 10;
 /// Zeros are synced in steps, so that a sync of the log never waits for a whole file.
-const STEP_BYTES: u64 = 1 << 20;
+const STEP_BYTES: u64 = 256 << 10;
 
 /// The numbers in the name of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
