@@ -16,7 +16,7 @@ use etcd_log::crc32c;
 
 use super::StoreError;
 use super::cell::{self, BODY_LIMIT, Checksums, Kind, Write};
-use super::record_files::{FileWrite, RecordFiles};
+use super::record_files::{FileWrite, RecordFiles, STEP_BYTES};
 use crate::state::mvcc::{Record, RecordKind, Revision};
 use crate::storage::codec::{CodecError, Decoder, put_number, put_signed};
 use crate::storage::record_codec::{self, RecordView};
@@ -163,26 +163,38 @@ impl RunCell {
 
     /// Reads and verifies the run, or a part of it.
     pub fn read(&self, files: &RecordFiles, part: Option<Part>) -> Result<Run, StoreError> {
-        self.read_into(Vec::new(), files, part)
-    }
-
-    /// The same in the [`Run::bytes`] of an earlier run, which saves finding and clearing memory.
-    pub(super) fn read_into(
-        &self,
-        buffer: Vec<u8>,
-        files: &RecordFiles,
-        part: Option<Part>,
-    ) -> Result<Run, StoreError> {
         let Some(mut index) = self.index()? else {
             let blocks = std::iter::once(0..self.body.len()).collect();
             return Ok(Run { last: self.last, file: None, bytes: self.body.clone(), blocks });
         };
         let last = part.and_then(|part| index.narrow_to(part)).unwrap_or(self.last);
-        let bytes = files.read(index.id, index.range.clone(), buffer)?;
+        let bytes = files.read(index.id, index.range.clone(), Vec::new())?;
         if part.is_none() && bytes.len() >= UNCACHED_BYTES_MIN {
             files.uncache(index.id);
         }
         index.verify(last, bytes)
+    }
+
+    /// Finds the same damage as a read of the whole run, in small steps that share `buffer`.
+    pub(super) fn verify_in_steps(
+        &self,
+        files: &RecordFiles,
+        buffer: &mut Vec<u8>,
+        mut after_step: impl FnMut(),
+    ) -> Result<(), StoreError> {
+        let Some(mut rest) = self.index()? else { return Ok(()) };
+        let (id, size) = (rest.id, rest.range.end);
+        // The file may end with a gap, which no step reads.
+        files.read(id, size..size, Vec::new())?;
+        while let Some(step) = rest.take_step() {
+            let bytes = files.read(id, step.range.clone(), std::mem::take(buffer))?;
+            *buffer = step.verify(self.last, bytes)?.bytes;
+            after_step();
+        }
+        if size >= UNCACHED_BYTES_MIN {
+            files.uncache(id);
+        }
+        Ok(())
     }
 }
 
@@ -214,6 +226,12 @@ struct Block {
     last: Revision,
     range: Range<usize>,
     checksum: u32,
+}
+
+/// The part of a file that holds these blocks.
+fn span(blocks: &[Block]) -> Range<usize> {
+    let ranges = blocks.iter().map(|block| block.range.clone());
+    ranges.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)).unwrap_or(0..0)
 }
 
 /// Divides records into blocks.
@@ -300,9 +318,16 @@ impl FileIndex {
             kept = kept.saturating_add(if is_wanted { block.range.len() } else { 0 });
             is_wanted
         });
-        let ranges = self.blocks.iter().map(|block| block.range.clone());
-        self.range = ranges.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)).unwrap_or(0..0);
+        self.range = span(&self.blocks);
         self.blocks.last().map(|block| block.last)
+    }
+
+    /// Takes the first block, and those that end within a step of its start.
+    fn take_step(&mut self) -> Option<Self> {
+        let end = self.blocks.first()?.range.start.saturating_add(STEP_BYTES);
+        let count = self.blocks.iter().take_while(|block| block.range.end <= end).count();
+        let blocks: Vec<Block> = self.blocks.drain(..count.max(1)).collect();
+        Some(Self { id: self.id, range: span(&blocks), blocks })
     }
 
     /// Verifies `bytes`, which were read from [`FileIndex::range`].

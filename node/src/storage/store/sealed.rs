@@ -66,16 +66,18 @@ impl SealedRuns {
             for cell in &cells {
                 let file = cell.file().map_err(StoreError::from)?;
                 if let Some(id) = file.filter(|id| !shared.contains(id)) {
-                    let began = Instant::now();
+                    let mut began = Instant::now();
+                    let rest = || {
+                        let changed = store.shared().logical_bytes().abs_diff(sums.bytes);
+                        if rested < RESTS_MAX && changed < HURRY_AFTER_BYTES {
+                            rested += disk::rest_after(began.elapsed());
+                        }
+                        began = Instant::now();
+                    };
                     // In this order, because only synced pages can leave the page cache.
                     store.report_damage(engine.files.sync(id))?;
-                    buffer =
-                        store.report_damage(cell.read_into(buffer, &engine.files, None))?.bytes;
+                    store.report_damage(cell.verify_in_steps(&engine.files, &mut buffer, rest))?;
                     files.share(&engine.files, id)?;
-                    let changed = store.shared().logical_bytes().abs_diff(sums.bytes);
-                    if rested < RESTS_MAX && changed < HURRY_AFTER_BYTES {
-                        rested += disk::rest_after(began.elapsed());
-                    }
                 }
                 f(cell)?;
                 // Under heavy writes snapshots follow each other, so whole pauses would starve compaction.

@@ -104,6 +104,32 @@ fn damage_anywhere_in_the_file_is_never_served() {
 }
 
 #[test]
+fn a_snapshot_finds_damage_in_each_step_of_a_file() {
+    let home = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(home.path(), quick()).unwrap();
+    let step = record_files::STEP_BYTES;
+    let sizes = [step / 3, step / 3, step / 2, 2 * step, 10_000];
+    let records = (2..).zip(sizes).map(|(main, size)| put(main, 0, size));
+    store.enqueue(batch(1, records.collect())).unwrap();
+    let sealed = store.seal().unwrap().wait().unwrap();
+    let cells = sealed.engine.read_cells(Revision::default()..=sealed.last).unwrap();
+    let ([cell], [path]) = (&cells[..], &record_files(home.path())[..]) else { panic!("one run") };
+    let (whole, mut buffer) = (fs::read(path).unwrap(), Vec::new());
+    let mut steps_with = |bytes: &[u8]| {
+        fs::write(path, bytes).unwrap();
+        let mut steps = 0;
+        cell.verify_in_steps(&sealed.engine.files, &mut buffer, || steps += 1).map(|()| steps)
+    };
+    assert_eq!(steps_with(&whole).unwrap(), 4);
+    for at in (0..whole.len()).step_by(step / 4).chain([whole.len() - 1]) {
+        let mut flipped = whole.clone();
+        flipped[at] ^= 1;
+        assert!(matches!(steps_with(&flipped), Err(StoreError::Damaged(_))), "flipped at {at}");
+        assert!(matches!(steps_with(&whole[..at]), Err(StoreError::Damaged(_))), "cut at {at}");
+    }
+}
+
+#[test]
 fn only_the_newest_damaged_database_is_kept() {
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join("state");
