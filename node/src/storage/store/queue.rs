@@ -391,7 +391,7 @@ impl Shared {
             let write_at =
                 (!state.pending.is_empty()).then(|| timing.write_at(state.pending_bytes, now));
             if write_at.is_some_and(|due| now >= due || state.is_urgent(self.options.batch_bytes)) {
-                timing.take();
+                timing.take(state.pending_bytes >= self.options.batch_bytes, now);
                 return Work::Write(state.take(self.options.batch_bytes));
             }
             let compact_at = step.map(|step| step.at);

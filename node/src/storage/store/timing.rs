@@ -19,7 +19,7 @@ pub(super) struct Timing {
     /// How long less than a step waits for more.
     linger: Duration,
     write_at: Option<Instant>,
-    /// The end of the rest after the last sync.
+    /// Until then, it neither syncs nor writes a step early.
     rested_at: Instant,
 }
 
@@ -37,9 +37,13 @@ impl Timing {
         *self.write_at.insert(at)
     }
 
-    /// The batches are taken.
-    pub(super) fn take(&mut self) {
+    /// The batches are taken. If they fill a write, the disk's bandwidth counts more than the time
+    /// of a sync, and steps would waste some.
+    pub(super) fn take(&mut self, is_full: bool, now: Instant) {
         self.write_at = None;
+        if is_full {
+            self.rested_at = self.rested_at.max(now + self.linger);
+        }
     }
 
     pub(super) fn may_sync(&self, now: Instant) -> bool {
@@ -64,8 +68,19 @@ mod tests {
         let mut due = |bytes, ms| timing.write_at(bytes, start + ms * MS) - start;
         assert_eq!([due(1, 0), due(STEP_BYTES - 1, 20)], [100 * MS; 2]);
         assert_eq!([due(STEP_BYTES, 30), due(2 * STEP_BYTES, 33)], [45 * MS; 2]);
-        timing.take();
+        timing.take(false, start + 40 * MS);
         assert_eq!(timing.write_at(1, start + 40 * MS), start + 140 * MS);
+    }
+
+    #[test]
+    fn full_writes_that_follow_each_other_have_no_steps_or_syncs_between_them() {
+        let start = Instant::now();
+        let mut timing = Timing::new(100 * MS, start);
+        for now in (0..5).map(|write| start + write * 90 * MS) {
+            timing.take(true, now);
+            assert!(!timing.may_sync(now + 99 * MS) && timing.may_sync(now + 100 * MS));
+            assert_eq!(timing.write_at(STEP_BYTES, now + MS), now + 100 * MS);
+        }
     }
 
     #[test]
