@@ -30,6 +30,8 @@ const HEADER_CHAIN: Chain = Chain { epoch: 0, previous: 0 };
 const ZERO_CHUNK_BYTES: usize = 32 << 10;
 /// Zeros are synced in steps, so that a sync of the log never waits for a whole file.
 const STEP_BYTES: u64 = 256 << 10;
+/// The step for a file that is needed soon, because each sync costs time.
+const HURRIED_STEP_BYTES: u64 = 1 << 20;
 
 /// The numbers in the name of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,6 +157,10 @@ pub(super) struct Pace {
 }
 
 impl Pace {
+    fn step_bytes(&self) -> u64 {
+        if self.has_time.load(Ordering::Relaxed) { STEP_BYTES } else { HURRIED_STEP_BYTES }
+    }
+
     /// Rests after a step that took this long, if there is time.
     pub(super) fn rest_after(&self, step: Duration) {
         if self.has_time.load(Ordering::Relaxed) && !self.stop.load(Ordering::Relaxed) {
@@ -215,7 +221,7 @@ fn fill(file: &File, bytes: u64, options: WalOptions, pace: &Pace) -> io::Result
         let length = (zeros.len() as u64).min(bytes - at);
         file.write_all_at(&zeros[..length as usize], at)?;
         at += length;
-        if at - synced >= STEP_BYTES && !options.unsafe_no_fsync {
+        if at - synced >= pace.step_bytes() && !options.unsafe_no_fsync {
             file.sync_data()?;
             pace.rest_after(began.elapsed());
             (synced, began) = (at, Instant::now());
