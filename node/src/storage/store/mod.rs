@@ -88,7 +88,7 @@ const BATCH_BYTES: usize = writer::PIECE_BYTES as usize / 4 * 3;
 pub struct StoreOptions {
     /// Size of sled's page cache.
     pub cache_bytes: u64,
-    /// How long the first batch waits for others before it is written.
+    /// How long the first batch waits for others at most, before it is written.
     pub linger: Duration,
     /// Size of one write. When this much is enqueued, it is written at once.
     pub batch_bytes: usize,

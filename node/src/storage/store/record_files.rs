@@ -8,8 +8,8 @@
 //! # Invariant
 //! Bytes are in their file before an index in sled names them, and a file is removed after the
 //! removal of its index was flushed. So a killed process can leave orphans only, which the next
-//! startup removes. A file is synced when a snapshot takes it. After a power loss the checksums of
-//! newer files may fail, and the store is rebuilt as after any other damage.
+//! startup removes. A file is synced at the latest when a snapshot takes it. After a power loss the
+//! checksums of newer files may fail, and the store is rebuilt as after any other damage.
 
 use std::collections::HashSet;
 use std::io;
@@ -28,7 +28,7 @@ use crate::util::pieces::Pieces;
 /// connections that send nothing.
 const OPEN_TRIES: u32 = 300;
 const OPEN_PAUSE: Duration = Duration::from_millis(50);
-/// A growing file goes to disk in steps of this size, because a sync of the log waits behind each.
+/// A file is written back and verified in steps of this size, because clients wait behind each.
 pub(super) const STEP_BYTES: usize = 256 << 10;
 
 /// Bytes for the end of a file; at offset 0 they create it.
