@@ -245,6 +245,9 @@ impl Worker {
         if let Err(error) = &zeroed {
             // The incomplete file may occupy the space that is missing.
             let _ = disk::remove_file(&path);
+            if self.shared.pace.stop.load(Ordering::Relaxed) {
+                return;
+            }
             if state.ready.is_none() {
                 tracing::warn!(
                     %error,
@@ -284,5 +287,20 @@ impl Worker {
         for path in self.reusable.drain(..).chain(zeroed) {
             let _ = disk::remove_file(&path);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_preparation_that_a_stop_interrupts_is_no_failure() {
+        let (home, shared) = (tempfile::tempdir().unwrap(), Arc::<Shared>::default());
+        shared.pace.stop.store(true, Ordering::Relaxed);
+        let (dir, options) = (home.path().to_owned(), WalOptions::default());
+        Worker { dir, options, shared: shared.clone(), reusable: Vec::new(), made: 0 }.prepare();
+        assert!(shared.state.lock().ready.is_none());
+        assert_eq!(disk::list(home.path()).unwrap().len(), 0);
     }
 }
