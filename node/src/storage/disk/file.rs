@@ -138,12 +138,18 @@ impl File {
 
     /// Makes contents and metadata durable, but not the name.
     pub(crate) fn sync_all(&self) -> io::Result<()> {
-        on_backend!(self, |file| file.sync_all(), file.sync())
+        self.after_sync(on_backend!(self, |file| file.sync_all(), file.sync()))
     }
 
     /// Makes contents and length durable, but not the name.
     pub(crate) fn sync_data(&self) -> io::Result<()> {
-        on_backend!(self, |file| file.sync_data(), file.sync())
+        self.after_sync(on_backend!(self, |file| file.sync_data(), file.sync()))
+    }
+
+    /// After a failure, a later sync may succeed although bytes were lost, also in a later process.
+    /// Their pages in the cache must not hide that from the checksums.
+    fn after_sync(&self, synced: io::Result<()>) -> io::Result<()> {
+        synced.inspect_err(|_| self.uncache(0))
     }
 
     /// Fills `buffer` from `offset`, and leaves the position of `Read` and `Write` alone.

@@ -117,10 +117,7 @@ impl RecordFiles {
     pub fn sync(&self, id: u64) -> Result<(), StoreError> {
         let path = self.path(id);
         let file = with_descriptor(|| File::open(&path)).map_err(|it| unreadable(&path, it))?;
-        // A later sync may succeed although bytes were lost. Their pages must not hide that from the
-        // checksums.
-        let synced = file.sync_data().inspect_err(|_| file.uncache(0));
-        synced.map_err(|error| StoreError::io("sync", &path, error))
+        file.sync_data().map_err(|error| StoreError::io("sync", &path, error))
     }
 
     /// Makes the names of all files, and of their directory, durable.
