@@ -150,13 +150,13 @@ pub(super) enum Zeros {
 
 /// What another thread asks of a preparation.
 #[derive(Debug, Default)]
-pub(super) struct Pace {
+pub(super) struct Urgency {
     pub stop: AtomicBool,
     /// The file is not needed soon. Zeros at full speed would slow down the syncs of the log.
     pub has_time: AtomicBool,
 }
 
-impl Pace {
+impl Urgency {
     fn step_bytes(&self) -> u64 {
         if self.has_time.load(Ordering::Relaxed) { STEP_BYTES } else { HURRIED_STEP_BYTES }
     }
@@ -184,7 +184,7 @@ impl ZeroedFile {
         path: PathBuf,
         options: WalOptions,
         zeros: Zeros,
-        pace: &Pace,
+        urgency: &Urgency,
     ) -> Result<Self, WalError> {
         let bytes = options.segment_bytes;
         let file = match File::open_rw(&path) {
@@ -193,37 +193,39 @@ impl ZeroedFile {
         };
         let file = file.map_err(WalError::io("create", &path))?;
         let filled = match zeros {
-            Zeros::Written => file.set_len(bytes).and_then(|()| fill(&file, bytes, options, pace)),
-            Zeros::Allocated => allocate(&file, bytes, options, pace),
+            Zeros::Written => {
+                file.set_len(bytes).and_then(|()| fill(&file, bytes, options, urgency))
+            }
+            Zeros::Allocated => allocate(&file, bytes, options, urgency),
         };
         filled.map_err(WalError::io("fill with zeros", &path))?;
         Ok(Self { file, path, bytes })
     }
 }
 
-fn allocate(file: &File, bytes: u64, options: WalOptions, pace: &Pace) -> io::Result<()> {
+fn allocate(file: &File, bytes: u64, options: WalOptions, urgency: &Urgency) -> io::Result<()> {
     // A recycled file loses its old records.
-    file.empty(|step| pace.rest_after(step))?;
+    file.empty(|step| urgency.rest_after(step))?;
     if file.allocate(bytes).is_err() {
         // Not every file system can do it, and a full disk fails again.
-        return fill(file, bytes, options, pace);
+        return fill(file, bytes, options, urgency);
     }
     if options.unsafe_no_fsync { Ok(()) } else { file.sync_all() }
 }
 
-fn fill(file: &File, bytes: u64, options: WalOptions, pace: &Pace) -> io::Result<()> {
+fn fill(file: &File, bytes: u64, options: WalOptions, urgency: &Urgency) -> io::Result<()> {
     let zeros = vec![0; ZERO_CHUNK_BYTES.min(bytes as usize)];
     let (mut at, mut synced, mut began) = (0, 0, Instant::now());
     while at < bytes {
-        if pace.stop.load(Ordering::Relaxed) {
+        if urgency.stop.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::Interrupted.into());
         }
         let length = (zeros.len() as u64).min(bytes - at);
         file.write_all_at(&zeros[..length as usize], at)?;
         at += length;
-        if at - synced >= pace.step_bytes() && !options.unsafe_no_fsync {
+        if at - synced >= urgency.step_bytes() && !options.unsafe_no_fsync {
             file.sync_data()?;
-            pace.rest_after(began.elapsed());
+            urgency.rest_after(began.elapsed());
             (synced, began) = (at, Instant::now());
         }
     }

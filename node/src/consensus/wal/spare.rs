@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use super::segment::{Pace, ZeroedFile, Zeros, sync_directory};
+use super::segment::{Urgency, ZeroedFile, Zeros, sync_directory};
 use super::{WalError, WalOptions};
 use crate::storage::disk::{self, File};
 
@@ -47,7 +47,7 @@ pub(super) struct Spares {
 struct Shared {
     state: Mutex<SpareState>,
     changed: Condvar,
-    pace: Pace,
+    urgency: Urgency,
     /// Set once [`SpareState::failure`] is set.
     failed: AtomicBool,
 }
@@ -116,7 +116,7 @@ impl Spares {
 
     /// Says whether files can be prepared and removed slowly.
     pub(super) fn set_has_time(&self, has_time: bool) {
-        self.shared.pace.has_time.store(has_time, Ordering::Relaxed);
+        self.shared.urgency.has_time.store(has_time, Ordering::Relaxed);
     }
 
     /// Returns the prepared file; waits for it if necessary. `next` applies to the file after it.
@@ -169,7 +169,7 @@ impl Drop for Spares {
             // Set under the lock. Otherwise the thread could miss the change between checking and
             // waiting.
             let _state = self.shared.state.lock();
-            self.shared.pace.stop.store(true, Ordering::Relaxed);
+            self.shared.urgency.stop.store(true, Ordering::Relaxed);
         }
         self.shared.changed.notify_all();
         #[cfg(test)]
@@ -221,7 +221,7 @@ impl Worker {
             if let Some(path) = state.retired.pop_front() {
                 return Task::Retire(path);
             }
-            if self.shared.pace.stop.load(Ordering::Relaxed) {
+            if self.shared.urgency.stop.load(Ordering::Relaxed) {
                 return Task::Stop;
             }
             match &state.ready {
@@ -240,12 +240,12 @@ impl Worker {
     fn prepare(&mut self) {
         let path = self.reusable.pop().unwrap_or_else(|| self.temporary_name());
         let zeros = self.shared.state.lock().zeros;
-        let zeroed = ZeroedFile::prepare(path.clone(), self.options, zeros, &self.shared.pace);
+        let zeroed = ZeroedFile::prepare(path.clone(), self.options, zeros, &self.shared.urgency);
         let mut state = self.shared.state.lock();
         if let Err(error) = &zeroed {
             // The incomplete file may occupy the space that is missing.
             let _ = disk::remove_file(&path);
-            if self.shared.pace.stop.load(Ordering::Relaxed) {
+            if self.shared.urgency.stop.load(Ordering::Relaxed) {
                 return;
             }
             if state.ready.is_none() {
@@ -270,7 +270,7 @@ impl Worker {
             return Ok(());
         }
         // If this fails, the removal frees the space at once.
-        let rest = |step| self.shared.pace.rest_after(step);
+        let rest = |step| self.shared.urgency.rest_after(step);
         let _ = File::open_rw(&retired).and_then(|file| file.empty(rest));
         disk::remove_file(&retired).map_err(WalError::io("remove", &retired))
     }
@@ -297,7 +297,7 @@ mod tests {
     #[test]
     fn a_preparation_that_a_stop_interrupts_is_no_failure() {
         let (home, shared) = (tempfile::tempdir().unwrap(), Arc::<Shared>::default());
-        shared.pace.stop.store(true, Ordering::Relaxed);
+        shared.urgency.stop.store(true, Ordering::Relaxed);
         let (dir, options) = (home.path().to_owned(), WalOptions::default());
         Worker { dir, options, shared: shared.clone(), reusable: Vec::new(), made: 0 }.prepare();
         assert!(shared.state.lock().ready.is_none());
