@@ -15,6 +15,8 @@ const LONG_RUN: usize = 10;
 
 /// From this share of stolen time on, it is reported.
 const STOLEN_MIN: f64 = 0.1;
+/// The same for a single second. Linux counts in steps of 10 ms, so less may be from earlier seconds.
+const STOLEN_SECOND_MIN: f64 = 0.01;
 
 /// The result of [`crate::compare()`].
 #[derive(Clone, Debug, Serialize)]
@@ -106,6 +108,12 @@ fn rate_ratio([first, second]: &[Report; 2]) -> Option<f64> {
     ratio(first.calls_per_second, second.calls_per_second)
 }
 
+/// Whether the first engine has the higher p99. A second without an answer is the slowest.
+fn is_slower(both: &[Second; 2]) -> bool {
+    let [first, second] = both.map(|it| it.p99_us.unwrap_or(f64::INFINITY));
+    first > second
+}
+
 fn shown(ratio: Option<f64>) -> String {
     ratio.map_or("-".to_owned(), |ratio| format!("{ratio:.1}"))
 }
@@ -159,8 +167,7 @@ impl Row {
             (text::number(calls), short(p99_us / 1000.0))
         };
         let ((calls, p99), (other_calls, other_p99)) = (worst(0), worst(1));
-        let p99_us = |second: Second| second.p99_us.unwrap_or(f64::INFINITY);
-        let slower = all.iter().filter(|[first, second]| p99_us(*first) > p99_us(*second)).count();
+        let slower = all.iter().filter(|both| is_slower(both)).count();
         let mut text = format!(
             "{}: fewest calls in a second {calls} / {other_calls}, highest p99 of a second {p99} / \
              {other_p99} ms. Of {} seconds, {engine} had the higher p99 in {slower}",
@@ -172,7 +179,17 @@ impl Row {
             let fewer = all.iter().filter(|[first, second]| first.calls < second.calls).count();
             text += &format!(" and fewer calls in {fewer}");
         }
-        Some(text + ".")
+        text += ".";
+        let disturbed: Vec<_> =
+            all.iter().filter(|it| it[0].stolen >= Some(STOLEN_SECOND_MIN)).collect();
+        let slower = disturbed.iter().filter(|both| is_slower(both)).count();
+        if slower > 0 {
+            text += &format!(
+                " The host of this machine took processor time from it in {}, {slower} of them with the higher p99.",
+                text::count(disturbed.len(), "second")
+            );
+        }
+        Some(text)
     }
 
     /// With a rate both engines answer as many calls, so only their latencies differ.
@@ -292,6 +309,18 @@ mod tests {
             "put: fewest calls in a second 0 / 3, highest p99 of a second 2.00 / 4.00 ms. \
              Of 10 seconds, a had the higher p99 in 1 and fewer calls in 1."
         );
+    }
+
+    #[test]
+    fn slower_seconds_in_which_the_host_took_time_are_named_and_still_count() {
+        let mut stalls = report(&[0, 0, 0, 9, 9, 9, 9, 9, 9, 9], 2);
+        for (at, stolen) in [(0, 0.2), (1, 0.005), (5, 0.01)] {
+            stalls.each_second[at].stolen = Some(stolen);
+        }
+        let row = Row::new("put".to_owned(), vec![[stalls, report(&[3; 10], 4)]]).unwrap();
+        let text = row.seconds("a").unwrap();
+        assert!(text.contains("had the higher p99 in 3 "), "{text}");
+        assert!(text.ends_with("from it in 2 seconds, 1 of them with the higher p99."), "{text}");
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::keys::Keys;
 use crate::pacer::Pacer;
 use crate::progress::{Progress, Stage};
 use crate::recorder::Recorder;
-use crate::usage::{GeneratorTime, MembersUsage};
+use crate::usage::{GeneratorTime, MembersUsage, stolen_so_far};
 use crate::workload::Options;
 
 /// Pause of a client after an error, if no rate sets the pace. A closed port refuses at once, and
@@ -73,6 +73,18 @@ impl Measurement {
             generator: now.generator.since(before.generator),
             members: members.map(|(now, before)| now.since(before)),
         }
+    }
+
+    /// Notes the stolen time at each full second of the run. Never ends.
+    pub async fn follow_stolen(&self) {
+        for second in (1..).map(Duration::from_secs) {
+            self.note_stolen();
+            tokio::time::sleep(second.saturating_sub(self.pacer.elapsed())).await;
+        }
+    }
+
+    pub fn note_stolen(&self) {
+        self.recorder.lock().stolen.push(stolen_so_far());
     }
 
     /// Waits for an answer, at most as long as the options allow.

@@ -11,11 +11,13 @@ use crate::latency::Latencies;
 const KINDS_MAX: usize = 20;
 
 /// The calls that were answered in one second.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Second {
     pub calls: u64,
     /// Unknown without calls.
     pub p99_us: Option<f64>,
+    /// The share of the processors' time that the host of a virtual machine took, if it is known.
+    pub stolen: Option<f64>,
 }
 
 /// The results so far. Times are since the start of the run.
@@ -37,6 +39,8 @@ pub struct Recorder {
     pub failovers: Vec<Duration>,
     /// The compactions during the run, each with its defragmentations.
     pub compactions: u64,
+    /// The stolen time of the machine at the start, and at the end of each second.
+    pub stolen: Vec<Option<Duration>>,
     /// The seconds before that of the last answer, and the latencies in that one.
     seconds: Vec<Second>,
     second: Latencies,
@@ -63,13 +67,17 @@ impl Recorder {
 
     fn last_second(&self) -> Second {
         let calls = self.second.count();
-        Second { calls, p99_us: (calls > 0).then(|| self.second.quantile_us(0.99)) }
+        Second { calls, p99_us: (calls > 0).then(|| self.second.quantile_us(0.99)), stolen: None }
     }
 
     /// The whole seconds of a run in which calls were sent for this time.
     pub fn seconds(&self, length: Duration) -> Vec<Second> {
         let mut seconds = [&self.seconds[..], &[self.last_second()]].concat();
-        seconds.resize(length.as_secs() as usize, Second { calls: 0, p99_us: None });
+        seconds.resize(length.as_secs() as usize, Second::default());
+        for (second, ends) in seconds.iter_mut().zip(self.stolen.windows(2)) {
+            second.stolen =
+                ends[0].zip(ends[1]).map(|(from, to)| to.saturating_sub(from).as_secs_f64());
+        }
         seconds
     }
 
@@ -128,6 +136,15 @@ mod tests {
         let calls = |ms| recorder.seconds(at(ms)).iter().map(|it| it.calls).collect::<Vec<_>>();
         assert_eq!((calls(2600), calls(4000)), (vec![2, 0], vec![2, 0, 1, 0]));
         assert_eq!(recorder.seconds(at(2000))[1].p99_us, None);
+    }
+
+    #[test]
+    fn a_second_has_the_time_that_was_stolen_in_it_if_both_its_ends_are_known() {
+        let mut recorder = Recorder::new(1);
+        recorder.stolen =
+            [Some(50), Some(50), Some(300), None].map(|it| it.map(Duration::from_millis)).into();
+        let stolen = recorder.seconds(Duration::from_secs(4)).into_iter().map(|it| it.stolen);
+        assert_eq!(Vec::from_iter(stolen), [Some(0.0), Some(0.25), None, None]);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use client::Wire;
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, OptionFuture, join, join_all};
 use playground::{Client, PlaygroundError, probe};
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::request_op::Request;
@@ -266,24 +266,28 @@ async fn open_line(connection: &Connection, sender: Sender) -> Result<Line, Benc
     }
 }
 
-/// Runs `sending` to its end. With `upkeep` in the options, the cluster is compacted during it.
+/// Runs `sending` to its end, and notes the stolen time. With `upkeep` in the options, the cluster is
+/// compacted during it.
 async fn with_upkeep<T>(
     run: &Measurement,
     connections: &[Connection],
     sending: impl Future<Output = T>,
 ) -> T {
-    let Some(upkeep) = run.options.upkeep else { return sending.await };
     // The connections go to the members in turn.
     let is_new =
         |(at, it): &(usize, &Connection)| *at == 0 || it.endpoint != connections[0].endpoint;
     let members: Vec<&Wire> =
         connections.iter().enumerate().take_while(is_new).map(|(_, it)| &it.wire).collect();
-    let mut keeping: BoxFuture<'_, ()> = Box::pin(upkeep::keep_up(run, upkeep, &members));
+    let keeping = run.options.upkeep.map(|upkeep| upkeep::keep_up(run, upkeep, &members));
+    let beside: BoxFuture<'_, _> = Box::pin(join(OptionFuture::from(keeping), run.follow_stolen()));
     let mut sending = std::pin::pin!(sending);
-    tokio::select! {
+    let sent = tokio::select! {
         sent = &mut sending => sent,
-        () = &mut keeping => sending.await,
-    }
+        _ = beside => sending.await,
+    };
+    // The last answer may come just before the end of the last second.
+    run.note_stolen();
+    sent
 }
 
 /// Creates the keys that the workload needs, and at least one, which shows whether this user may

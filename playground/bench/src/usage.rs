@@ -32,8 +32,12 @@ impl GeneratorTime {
         let text = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
         let mut nanos = text.split_whitespace().filter_map(|field| field.parse().ok());
         let mut next = || Duration::from_nanos(nanos.next().unwrap_or(0));
-        let stolen = fs::read_to_string("/proc/stat").ok().and_then(|text| stolen(&text));
-        Self { process, thread: next(), waiting: next(), stolen: stolen.unwrap_or_default() }
+        Self {
+            process,
+            thread: next(),
+            waiting: next(),
+            stolen: stolen_so_far().unwrap_or_default(),
+        }
     }
 
     /// The time since an earlier moment.
@@ -45,6 +49,11 @@ impl GeneratorTime {
             stolen: self.stolen.saturating_sub(earlier.stolen),
         }
     }
+}
+
+/// The time that the host of a virtual machine has taken from the average processor.
+pub fn stolen_so_far() -> Option<Duration> {
+    stolen(&fs::read_to_string("/proc/stat").ok()?)
 }
 
 /// The first line has the sums of all processors, and each processor has a line after it.
