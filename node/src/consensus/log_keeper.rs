@@ -65,7 +65,7 @@ pub struct Prune {
 /// See the module's documentation.
 pub struct LogKeeper {
     pub wal: Wal,
-    store: Store,
+    pub store: Store,
     sizes: LogSizes,
     /// The newest snapshot that this member has made or installed, and the size of its own file.
     newest: Place,

@@ -13,6 +13,7 @@ use super::cluster::{Event, SimulatedCluster};
 use crate::consensus::inputs::{Input, LogJob};
 use crate::consensus::log_keeper::LogKeeper;
 use crate::consensus::wal::WalError;
+use crate::storage::disk::Pace;
 
 /// The jobs of the log that are not done.
 #[derive(Default)]
@@ -123,7 +124,11 @@ impl SimulatedCluster {
             return Ok(());
         };
         self.interrupt_sometimes(node, 10, 6);
-        match self.machine(node).directories.snapshots.prune(prune.newest, prune.log_first) {
+        match self.machine(node).directories.snapshots.prune(
+            prune.newest,
+            prune.log_first,
+            &mut Pace::full_speed(),
+        ) {
             Ok(true) => self.log_job(node, LogJob::Pruned(prune)),
             Ok(false) => {}
             Err(error) => self.explain(node, &error, error.is_damage())?,

@@ -6,7 +6,7 @@
 use std::fs;
 use std::io::{self, IoSlice, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ use nix::sys::uio::pwritev;
 use super::simulated::{Access, SimulatedFile};
 
 /// Space that is freed at once.
-const FREED_BYTES_MAX: u64 = 2 << 20;
+const FREED_BYTES_MAX: u64 = 1 << 20;
 /// The kernel refuses a write of more parts (`IOV_MAX`).
 const PARTS_MAX: usize = 1024;
 
@@ -83,6 +83,11 @@ impl File {
         on_backend!(self, |file| Ok(file.metadata()?.len()), file.size())
     }
 
+    /// Whether it is known that all names of the file are removed.
+    pub(super) fn has_no_name(&self) -> bool {
+        on_backend!(self, |_file| _file.metadata().is_ok_and(|it| it.nlink() == 0), false)
+    }
+
     /// Cuts the file, or extends it with zeros.
     pub(crate) fn set_len(&self, bytes: u64) -> io::Result<()> {
         on_backend!(self, |file| file.set_len(bytes))
@@ -91,7 +96,7 @@ impl File {
     /// Frees the space of the file in steps. A disk that discards freed space takes tens of
     /// milliseconds for 64 MiB, and a sync of the log would wait for that.
     /// `after_step` gets the time that a step took.
-    pub(crate) fn empty(&self, after_step: impl Fn(Duration)) -> io::Result<()> {
+    pub(crate) fn empty(&self, mut after_step: impl FnMut(Duration)) -> io::Result<()> {
         for step in (0..self.size()?.div_ceil(FREED_BYTES_MAX)).rev() {
             let began = Instant::now();
             self.set_len(step * FREED_BYTES_MAX)?;

@@ -8,7 +8,7 @@
 //! unless its name says so.
 
 mod file;
-mod rest;
+mod pace;
 #[cfg(test)]
 mod simulated;
 #[cfg(test)]
@@ -21,7 +21,7 @@ use std::{fs, io};
 use text::order::Order as _;
 
 pub(crate) use file::File;
-pub(crate) use rest::{REST_PER_STEP, rest_after};
+pub(crate) use pace::{Pace, REST_PER_STEP, rest_after};
 #[cfg(test)]
 pub(crate) use simulated::SimulatedDisk;
 
@@ -91,6 +91,19 @@ pub(crate) fn hard_link(original: &Path, link: &Path) -> io::Result<()> {
 pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
     if_simulated!(path, |disk| disk.remove_file(path));
     fs::remove_file(path)
+}
+
+/// Like [`remove_file`]. If that was the last name, it frees the space in steps, and the file does not
+/// stay readable.
+pub(crate) fn remove_in_steps(path: &Path, pace: &mut Pace) -> io::Result<()> {
+    let file = pace.wants_steps().then(|| File::open_rw(path).ok()).flatten();
+    remove_file(path)?;
+    if let Some(file) = file.filter(File::has_no_name) {
+        // If this fails, closing the file frees the space at once.
+        let _ = file.empty(|_| pace.after_step());
+    }
+    pace.after_step();
+    Ok(())
 }
 
 /// Removes `directory` with all that is in it, one entry after the other.

@@ -6,6 +6,7 @@
 use std::sync::atomic::Ordering;
 
 use super::{Error, Place, Snapshots};
+use crate::storage::disk::Pace;
 use crate::storage::snapshot_file;
 use crate::storage::store::Store;
 
@@ -16,7 +17,7 @@ const SPARE_BYTES_MAX: u64 = 1 << 20;
 impl Snapshots {
     /// Removes what is older than `newest`, a snapshot with a durable marker in the log. `log_first`
     /// is the first index in the log. Returns false if something was in use, and is left.
-    pub fn prune(&self, newest: Place, log_first: u64) -> Result<bool, Error> {
+    pub fn prune(&self, newest: Place, log_first: u64, pace: &mut Pace) -> Result<bool, Error> {
         let written = self.written.load(Ordering::SeqCst);
         let mut needed = self.open(newest)?.contents()?.files;
         let mut is_done = true;
@@ -31,12 +32,15 @@ impl Snapshots {
                 }
             }
         }
-        // The lock keeps a new snapshot from beginning while files are removed.
+        // The lock keeps a new snapshot from beginning while files lose their ids.
         let users = self.users.lock();
         if users.contains(&None) || self.written.load(Ordering::SeqCst) != written {
             return Ok(false);
         }
-        self.files.remove_all_except(&needed)?;
+        let retired = self.files.retire_all_except(&needed)?;
+        drop(users);
+        pace.resume();
+        retired.remove(pace)?;
         Ok(is_done)
     }
 

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::state::mvcc::Revision;
+use crate::storage::disk::Pace;
 use crate::util::simulated;
 
 use super::cell::Checksums;
@@ -88,10 +89,14 @@ impl CompactionScan {
     }
 
     /// Processes the next runs.
-    pub(super) fn step(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
-        let step = match self.pass_by_index(engine)? {
+    pub(super) fn step(
+        &mut self,
+        engine: &Engine,
+        pace: &mut Pace,
+    ) -> Result<CompactionStep, StoreError> {
+        let step = match self.pass_by_index(engine, pace)? {
             Some(step) => step,
-            None => self.read_and_filter(engine)?,
+            None => self.read_and_filter(engine, pace)?,
         };
         self.debt.add_step(step.read.max(step.dropped), step.removed.bytes);
         Ok(step)
@@ -99,7 +104,11 @@ impl CompactionScan {
 
     /// Passes the next files, as long as their index shows that they need not be read whole. Writes
     /// wait for a step, and the disk may be slow.
-    fn pass_by_index(&mut self, engine: &Engine) -> Result<Option<CompactionStep>, StoreError> {
+    fn pass_by_index(
+        &mut self,
+        engine: &Engine,
+        pace: &mut Pace,
+    ) -> Result<Option<CompactionStep>, StoreError> {
         let (mut step, mut packer) = (CompactionStep::default(), Packer::default());
         for cell in engine.read_some_cells(self.next, UNREAD_FILES_MAX)? {
             let Some(records) = cell.large_records()? else { break };
@@ -109,11 +118,15 @@ impl CompactionScan {
             if are_few(&kept, &records) {
                 packer.changes.remove_cell(cell.last);
                 packer.changes.old_files.push(records.file);
-                engine.files.start_reading(records.file, kept.iter().map(|it| it.1.clone()));
+                if !pace.wants_steps() {
+                    engine.files.start_reading(records.file, kept.iter().map(|it| it.1.clone()));
+                }
                 for (from, _) in kept {
                     let run = cell.read(&engine.files, Some(Part { from, bytes: 0 }))?;
-                    run.records()?.iter().for_each(|stored| packer.copy(&run, stored));
+                    packer.copy(&run, &run.records()?, pace);
                 }
+                // A snapshot may keep the file for some time.
+                engine.files.uncache(records.file);
                 step.removed.add(records.sums);
                 step.dropped += records.file_bytes as u64;
             } else if stays {
@@ -133,8 +146,12 @@ impl CompactionScan {
         Ok(step.reached.map(|_| CompactionStep { changes, written: written.bytes, ..step }))
     }
 
-    fn read_and_filter(&mut self, engine: &Engine) -> Result<CompactionStep, StoreError> {
-        let mut read = engine.read_runs(self.next, step_bytes())?;
+    fn read_and_filter(
+        &mut self,
+        engine: &Engine,
+        pace: &mut Pace,
+    ) -> Result<CompactionStep, StoreError> {
+        let mut read = engine.read_runs(self.next, step_bytes(), pace)?;
         let older = read.runs.partition_point(|run| run.last.main <= self.revision());
         let done = read.next.is_none() || older < read.runs.len();
         // The run after the older ones may begin before the revision.
@@ -148,7 +165,7 @@ impl CompactionScan {
             match group {
                 [one] if !one.has_changed => {}
                 [one] if !one.needs_packing() => one.replace_index(&mut packer.changes),
-                _ => dropped += repack(group, &mut packer),
+                _ => dropped += repack(group, &mut packer, pace),
             }
         }
         let (changes, written) = packer.finish();
@@ -203,11 +220,11 @@ fn are_few(kept: &[(Revision, Range<usize>)], records: &LargeRecords) -> bool {
 }
 
 /// Replaces neighbouring runs by new ones; returns the size of their files.
-fn repack(group: &[Remainder<'_>], packer: &mut Packer) -> u64 {
+fn repack(group: &[Remainder<'_>], packer: &mut Packer, pace: &mut Pace) -> u64 {
     for remainder in group {
         packer.changes.remove_cell(remainder.run.last);
         packer.changes.old_files.extend(remainder.run.file);
-        remainder.kept.iter().for_each(|stored| packer.copy(remainder.run, stored));
+        packer.copy(remainder.run, &remainder.kept, pace);
     }
     packer.end_run();
     group.iter().map(|remainder| remainder.run.file_bytes()).sum()

@@ -7,6 +7,8 @@
 //! Copied runs do not change in the old database: compaction is paused, and no reset runs.
 //! The new database becomes the current one only if its checksums equal those of the old one.
 
+use std::time::Duration;
+
 use super::applied_index::StoredMark;
 use super::cell::{self, Checksums};
 use super::engine::Engine;
@@ -16,11 +18,13 @@ use super::writer::{PIECE_CELLS, remove};
 use super::{Store, StoreError};
 use crate::state::MetaRow;
 use crate::state::mvcc::Revision;
-use crate::storage::disk;
+use crate::storage::disk::{self, Pace};
 use crate::util::simulated;
 
 /// After a pass over at most this many bytes, the writer takes over.
 const LAST_PASS_BYTES: usize = 4 << 20;
+/// It rests for at most this long in all, because etcdctl waits only 5 s for it.
+const RESTS_MAX: Duration = Duration::from_secs(1);
 
 /// A new database that is being filled.
 pub(super) struct FreshDatabase {
@@ -51,10 +55,11 @@ fn move_to(store: &Store, generation: u64) -> Result<(), StoreError> {
         Engine::open(&shared.directory.generation(generation), shared.options.cache_bytes)?;
     let (packer, sums, next) = Default::default();
     let mut fresh = Box::new(FreshDatabase { generation, engine, dropped: 0, packer, sums, next });
-    let mut previous = u64::MAX;
+    let (mut previous, mut pace) = (u64::MAX, store.pace(RESTS_MAX));
     loop {
         let (sealed, before) = (store.seal()?.wait()?, fresh.sums.bytes);
-        fresh.copy_runs(&sealed.engine, sealed.last)?;
+        pace.resume();
+        fresh.copy_runs(&sealed.engine, sealed.last, &mut pace)?;
         let copied = fresh.sums.bytes - before;
         // The passes must shrink. Compaction is paused, so endless passes would fill the quota.
         if copied <= simulated::size(LAST_PASS_BYTES, 200) as u64 || copied > previous / 4 * 3 {
@@ -67,21 +72,28 @@ fn move_to(store: &Store, generation: u64) -> Result<(), StoreError> {
     let old = shared.engine();
     shared.run(|reply| Command::MoveTo(fresh, reply))?;
     drop(pause);
-    remove(&old);
+    pace.resume();
+    remove(&old, &mut pace);
     Ok(())
 }
 
 impl FreshDatabase {
     /// Shares the dense files up to `last`, and packs the other runs anew.
-    fn copy_runs(&mut self, old: &Engine, last: Revision) -> Result<(), StoreError> {
+    fn copy_runs(
+        &mut self,
+        old: &Engine,
+        last: Revision,
+        pace: &mut Pace,
+    ) -> Result<(), StoreError> {
         loop {
             let cells = old.read_cells(self.next..=last)?;
             let Some(end) = cells.last() else { return Ok(()) };
             self.next = end.last.successor();
             for cell in &cells {
-                self.copy_run(old, cell)?;
+                self.copy_run(old, cell, pace)?;
+                pace.after_step();
                 if !self.packer.changes.file_writes.is_empty() {
-                    self.engine.write(std::mem::take(&mut self.packer.changes), None)?;
+                    self.engine.write_with(std::mem::take(&mut self.packer.changes), None, pace)?;
                 }
             }
             self.engine.write(std::mem::take(&mut self.packer.changes), None)?;
@@ -89,19 +101,24 @@ impl FreshDatabase {
         }
     }
 
-    fn copy_run(&mut self, old: &Engine, cell: &RunCell) -> Result<(), StoreError> {
+    fn copy_run(
+        &mut self,
+        old: &Engine,
+        cell: &RunCell,
+        pace: &mut Pace,
+    ) -> Result<(), StoreError> {
         if let Some(records) = cell.large_records()?.filter(LargeRecords::is_dense) {
             self.sums.add(records.sums);
             return self.share(old, cell, records.file);
         }
-        let run = cell.read(&old.files, None)?;
+        let run = cell.read_with(&old.files, None, pace)?;
         let records = run.records()?;
         records.iter().for_each(|stored| self.sums.add(stored.sums()));
         if let Some(id) = run.file.filter(|_| run.is_dense()) {
             return self.share(old, cell, id);
         }
         self.dropped += run.file_bytes();
-        records.iter().for_each(|stored| self.packer.copy(&run, stored));
+        self.packer.copy(&run, &records, pace);
         Ok(())
     }
 
@@ -112,9 +129,14 @@ impl FreshDatabase {
     }
 
     /// Copies the last runs and the meta rows. Only the writer calls it, so `old` does not change.
-    pub(super) fn complete(&mut self, old: &Engine, mark: &StoredMark) -> Result<(), StoreError> {
-        self.copy_runs(old, mark.last)?;
-        self.engine.write(std::mem::take(&mut self.packer).finish().0, None)?;
+    pub(super) fn complete(
+        &mut self,
+        old: &Engine,
+        mark: &StoredMark,
+        pace: &mut Pace,
+    ) -> Result<(), StoreError> {
+        self.copy_runs(old, mark.last, pace)?;
+        self.engine.write_with(std::mem::take(&mut self.packer).finish().0, None, pace)?;
         if self.sums != mark.sums {
             return Err(StoreError::Damaged("records are missing or duplicated".into()));
         }

@@ -25,7 +25,7 @@ use sled::{Batch, Db, Iter};
 
 use crate::state::MetaRow;
 use crate::state::mvcc::{Record, Revision};
-use crate::storage::disk::{self, File};
+use crate::storage::disk::{self, File, Pace};
 use crate::storage::files::blames_the_machine;
 
 use super::StoreError;
@@ -128,14 +128,24 @@ impl Engine {
     /// Writes all changes and the applied position, or nothing.
     pub(super) fn write(
         &self,
+        changes: Changes,
+        mark: Option<&StoredMark>,
+    ) -> Result<(), StoreError> {
+        self.write_with(changes, mark, &mut Pace::full_speed())
+    }
+
+    /// The same, at this pace. Readers do not wait for its rests.
+    pub(super) fn write_with(
+        &self,
         Changes { cells, file_writes, old_files }: Changes,
         mark: Option<&StoredMark>,
+        pace: &mut Pace,
     ) -> Result<(), StoreError> {
         #[cfg(test)]
         self.largest_write.fetch_max(cells.len(), std::sync::atomic::Ordering::Relaxed);
         let count = cells.len();
         let mut batch = Batch::default();
-        file_writes.into_iter().try_for_each(|write| self.files.write(&write))?;
+        file_writes.into_iter().try_for_each(|write| self.files.write(&write, pace))?;
         for (key, value) in cells {
             match value {
                 Some(value) => batch.insert(key, value),
@@ -153,7 +163,7 @@ impl Engine {
         if !old_files.is_empty() {
             self.flush()?;
         }
-        old_files.into_iter().try_for_each(|id| self.files.remove(id))
+        old_files.into_iter().try_for_each(|id| self.files.remove(id, pace))
     }
 
     /// Waits until sled has passed everything to the operating system.
@@ -230,13 +240,24 @@ impl Engine {
 
     /// The runs with records at or after `from`, in order, until about `limit` bytes are collected.
     /// Returns at least one if there is any. The first may also have earlier records.
-    pub(super) fn read_runs(&self, from: Revision, limit: u64) -> Result<Runs, StoreError> {
-        self.read_up_to(from, limit, None)
+    /// Writes wait for it, so `pace` should have no rests.
+    pub(super) fn read_runs(
+        &self,
+        from: Revision,
+        limit: u64,
+        pace: &mut Pace,
+    ) -> Result<Runs, StoreError> {
+        self.read_up_to(from, limit, None, pace)
     }
 
     /// The same, but of each run only about `limit` bytes from `from` on.
     pub(super) fn read_parts(&self, from: Revision, limit: u64) -> Result<Runs, StoreError> {
-        self.read_up_to(from, limit, Some(Part { from, bytes: limit as usize }))
+        self.read_up_to(
+            from,
+            limit,
+            Some(Part { from, bytes: limit as usize }),
+            &mut Pace::full_speed(),
+        )
     }
 
     fn read_up_to(
@@ -244,12 +265,13 @@ impl Engine {
         from: Revision,
         limit: u64,
         part: Option<Part>,
+        pace: &mut Pace,
     ) -> Result<Runs, StoreError> {
         let _still = self.whole.read();
         guarded(|| {
             let (mut runs, mut collected) = (Vec::new(), 0);
             for cell in self.cells_from(from) {
-                let run = self.run_cell(cell)?.read(&self.files, part)?;
+                let run = self.run_cell(cell)?.read_with(&self.files, part, pace)?;
                 let next = Some(run.last.successor());
                 collected += run.bytes.len() as u64;
                 runs.push(run);

@@ -8,6 +8,7 @@ use super::record_files::{FileWrite, RecordFiles};
 use super::run::{Part, RunCell};
 use crate::state::mvcc::Revision;
 use crate::storage::codec::{Decoder, put_number};
+use crate::storage::disk::Pace;
 use crate::storage::record_codec;
 use crate::util::fuzz::parts;
 
@@ -58,7 +59,10 @@ fn read(cell: &RunCell, file: &[u8]) -> Result<(), StoreError> {
     let files = RecordFiles::of(directory.path());
     if let Some(id) = cell.file()? {
         let write = FileWrite { id, offset: 0, bytes: file.to_vec().into(), is_last: false };
-        files.create_directory().and_then(|()| files.write(&write)).expect("a record file");
+        files
+            .create_directory()
+            .and_then(|()| files.write(&write, &mut Pace::full_speed()))
+            .expect("a record file");
     }
     let part = |bytes| Some(Part { from: Revision::new(3, 0), bytes });
     for only in [None, part(0), part(usize::MAX)] {

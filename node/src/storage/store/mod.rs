@@ -25,7 +25,7 @@
 //! databases · `queue`: unwritten batches · `writer`, `timing`: the writer thread · `compaction`, `debt`:
 //! physical compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
 //! `run`, `record_files`: format and files of records · `sealed`: the runs for a snapshot ·
-//! `defragmentation` · `open`, `load`, `panics`: the startup ·
+//! `defragmentation` · `traffic`: the pace of such work · `open`, `load`, `panics`: the startup ·
 //! `simulated_db`, `stepped`: on a simulated disk.
 
 mod applied_index;
@@ -52,6 +52,7 @@ mod stepped;
 #[cfg(test)]
 mod tests;
 mod timing;
+mod traffic;
 mod writer;
 
 use std::collections::HashSet;
@@ -67,6 +68,7 @@ use crate::metrics::{CompactionCounts, Histogram};
 use crate::state::MetaRow;
 use crate::state::mvcc::{History, HistoryError, KeyValue, Kv, Record, RecordKind, Revision};
 use crate::storage::codec::CodecError;
+use crate::storage::disk::Pace;
 use crate::util::planted::{Bug, is_planted};
 
 pub use applied_index::AppliedMark;
@@ -412,6 +414,11 @@ impl Store {
     /// Moves the live data into a new database and removes the old one. Reads and writes continue.
     pub fn defragment(&self) -> Result<(), StoreError> {
         defragmentation::defragment(self)
+    }
+
+    /// The pace for work beside the writes of clients. Its rests take at most `limit` in all.
+    pub fn pace(&self, limit: Duration) -> Pace {
+        self.handle.shared.pace(limit)
     }
 
     /// Size of the files.

@@ -20,6 +20,7 @@ use super::run::Packer;
 use super::timing::Timing;
 use super::writer::Writer;
 use super::{Handle, Loaded, Store, StoreError, StoreOptions, cell, panics};
+use crate::storage::disk::Pace;
 
 /// Number of meta rows to read while the lock is held once.
 const ROWS_AT_ONCE: usize = 4096;
@@ -93,7 +94,8 @@ fn read(
 ) -> Result<Option<Opened>, StoreError> {
     let engine = Engine::open(&directory.generation(generation), options.cache_bytes)?;
     let Some((mut mark, has_digest)) = engine.mark()? else {
-        let empty = engine.read_runs(Default::default(), 0)?.runs.is_empty();
+        let empty =
+            engine.read_runs(Default::default(), 0, &mut Pace::full_speed())?.runs.is_empty();
         return match empty && engine.read_rows(&[], 1)?.entries.is_empty() {
             true => Ok(None),
             false => Err(StoreError::Damaged("the applied position is missing".into())),
@@ -160,6 +162,7 @@ fn start(
         next_compaction: None,
         compact_at: Instant::now(),
         timing: Timing::new(shared.options.linger, Instant::now()),
+        pace: Pace::full_speed(),
         unflushed: 0,
     };
     #[cfg(test)]

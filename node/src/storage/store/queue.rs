@@ -27,8 +27,10 @@ use super::record_files::{RecordFiles, STEP_BYTES};
 use super::run::RunCell;
 use super::sealed::Sealed;
 use super::timing::Timing;
+use super::traffic::Traffic;
 use super::{AppliedMark, Batch, Compaction, StoreError, StoreOptions};
 use crate::state::MetaRow;
+use crate::storage::disk::Pace;
 
 /// Estimated overhead in memory of a record or row in the queue.
 const OVERHEAD: usize = 64;
@@ -116,6 +118,7 @@ pub(super) struct QueueState {
     commands: VecDeque<(u64, Command)>,
     /// For each pause of compaction, the revision up to which its reader is done.
     pauses: Vec<i64>,
+    traffic: Traffic,
     stepping: bool,
     stopping: bool,
 }
@@ -160,6 +163,7 @@ impl Shared {
             awaited: 0,
             commands: VecDeque::new(),
             pauses: Vec::new(),
+            traffic: Traffic::default(),
             stepping: false,
             stopping: false,
         };
@@ -223,6 +227,23 @@ impl Shared {
         self.state.lock().pending_bytes <= self.options.pending_limit
     }
 
+    /// See [`Store::pace`](super::Store::pace). It does not keep the store open.
+    pub(super) fn pace(self: &Arc<Self>, limit: Duration) -> Pace {
+        // The simulation must not depend on the clock.
+        #[cfg(test)]
+        if crate::storage::disk::is_simulated(self.engine().dir()) {
+            return Pace::full_speed();
+        }
+        let shared = Arc::downgrade(self);
+        Pace::new(limit, move || shared.upgrade().is_some_and(|shared| shared.has_time()))
+    }
+
+    fn has_time(&self) -> bool {
+        let state = self.state.lock();
+        let is_awaited = state.is_ending() || state.awaited > state.written;
+        !is_awaited && state.traffic.is_light(Instant::now())
+    }
+
     /// Adds a batch; waits only while the queue is full.
     pub(super) fn enqueue(&self, batch: Batch) -> Result<(), StoreError> {
         let mut state = self.state.lock();
@@ -245,6 +266,10 @@ impl Shared {
         state.last = last;
         state.pending_bytes += bytes;
         state.enqueued += 1;
+        if batch.compaction.is_none() {
+            let is_full = state.pending_bytes >= self.options.batch_bytes;
+            state.traffic.add_batch(is_full, Instant::now());
+        }
         let Batch { mark, records, meta_rows, compaction } = batch;
         let compaction = compaction.map(Arc::new);
         let pending = PendingBatch { mark, records, meta_rows, compaction, last, bytes };

@@ -20,16 +20,20 @@ use std::time::Duration;
 use nix::libc::{EMFILE, ENFILE};
 
 use super::StoreError;
-use crate::storage::disk::{self, File};
+use crate::storage::disk::{self, File, Pace};
 use crate::storage::files::blames_the_machine;
 use crate::util::pieces::Pieces;
+use crate::util::simulated;
 
 /// Attempts and pause while connections have taken all file descriptors. Together they outlast
 /// connections that send nothing.
 const OPEN_TRIES: u32 = 300;
 const OPEN_PAUSE: Duration = Duration::from_millis(50);
-/// A file is written back and verified in steps of this size, because clients wait behind each.
+/// A file is written and read in steps of this size, because clients wait behind each.
 pub(super) const STEP_BYTES: usize = 256 << 10;
+/// A file of this size leaves the page cache when it is read whole or written in steps: current values
+/// are in memory, history is seldom read, and the kernel reuses these pages faster than it finds new ones.
+pub(super) const UNCACHED_BYTES_MIN: usize = 1 << 20;
 
 /// Bytes for the end of a file; at offset 0 they create it.
 pub(in crate::storage) struct FileWrite {
@@ -47,6 +51,24 @@ impl FileWrite {
         let end = self.offset + self.bytes.size();
         let end = if self.is_last { end } else { step_of(end) };
         step_of(self.offset)..end
+    }
+
+    fn in_steps(&self, file: &File, pace: &mut Pace) -> io::Result<()> {
+        let (mut at, mut synced) = (self.offset, self.offset);
+        for part in self.bytes.slices().flat_map(|slice| slice.chunks(STEP_BYTES)) {
+            file.write_all_at(part, at as u64)?;
+            at += part.len();
+            if at - synced >= STEP_BYTES && pace.wants_steps() {
+                pace.sync_step(|| file.sync_data())?;
+                if at >= UNCACHED_BYTES_MIN {
+                    file.uncache(at);
+                }
+                pace.after_step();
+                synced = at;
+            }
+        }
+        file.start_writeback(synced..self.completed().end);
+        Ok(())
     }
 }
 
@@ -68,10 +90,14 @@ impl RecordFiles {
 
     /// Starts the writeback of each complete step. The kernel would otherwise collect gigabytes and
     /// write them at once, and syncs of the log would wait for more than a second.
-    pub fn write(&self, write: &FileWrite) -> Result<(), StoreError> {
+    /// If `pace` wants steps, it syncs each, so that the log's next sync does not pay for them.
+    pub fn write(&self, write: &FileWrite, pace: &mut Pace) -> Result<(), StoreError> {
         let path = self.path(write.id);
         let open = if write.offset == 0 { File::create_new } else { File::open_rw };
         let written = with_descriptor(|| open(&path)).and_then(|file| {
+            if write.bytes.size() > STEP_BYTES && pace.wants_steps() {
+                return write.in_steps(&file, pace);
+            }
             file.write_parts_at(&Vec::from_iter(write.bytes.slices()), write.offset as u64)?;
             file.start_writeback(write.completed());
             Ok(())
@@ -85,6 +111,7 @@ impl RecordFiles {
         id: u64,
         range: Range<usize>,
         mut bytes: Vec<u8>,
+        pace: &mut Pace,
     ) -> Result<Vec<u8>, StoreError> {
         let path = self.path(id);
         let read = with_descriptor(|| File::open(&path)).and_then(|file| {
@@ -92,8 +119,14 @@ impl RecordFiles {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             bytes.reserve_exact(range.len().saturating_sub(bytes.len()));
-            bytes.resize(range.len(), 0);
-            file.read_exact_at(&mut bytes, range.start as u64)?;
+            bytes.truncate(range.len());
+            let step = if pace.wants_steps() { STEP_BYTES } else { range.len().max(1) };
+            for start in (0..range.len()).step_by(step) {
+                let end = range.len().min(start + step);
+                bytes.resize(bytes.len().max(end), 0);
+                file.read_exact_at(&mut bytes[start..end], (range.start + start) as u64)?;
+                pace.after_step();
+            }
             Ok(bytes)
         });
         read.map_err(|error| unreadable(&path, error))
@@ -146,9 +179,8 @@ impl RecordFiles {
         })
     }
 
-    pub fn remove(&self, id: u64) -> Result<(), StoreError> {
-        let path = self.path(id);
-        disk::remove_file(&path).map_err(|error| StoreError::io("remove", &path, error))
+    pub fn remove(&self, id: u64, pace: &mut Pace) -> Result<(), StoreError> {
+        remove(&self.path(id), pace)
     }
 
     /// The ids of all files.
@@ -156,13 +188,34 @@ impl RecordFiles {
         Ok(self.paths()?.iter().filter_map(|path| id_of(path)).collect())
     }
 
+    pub(super) fn remove_all(&self, pace: &mut Pace) -> Result<(), StoreError> {
+        Retired(self.paths()?).remove(pace)
+    }
+
     /// Removes the orphans.
     pub fn remove_all_except(&self, used: &HashSet<u64>) -> Result<(), StoreError> {
+        Retired(self.orphans(used)?).remove(&mut Pace::full_speed())
+    }
+
+    /// Takes the ids from the orphans, which is faster than removing them. The ids can be used again
+    /// at once.
+    pub fn retire_all_except(&self, used: &HashSet<u64>) -> Result<Retired, StoreError> {
+        let mut retired = Vec::new();
+        for path in self.orphans(used)? {
+            let name = self.dir.join(format!("{:016x}.old", simulated::random_number()));
+            match disk::rename(&path, &name) {
+                Ok(()) => retired.push(name),
+                // A full disk may have no room for a name.
+                Err(_) => remove(&path, &mut Pace::full_speed())?,
+            }
+        }
+        Ok(Retired(retired))
+    }
+
+    fn orphans(&self, used: &HashSet<u64>) -> Result<Vec<PathBuf>, StoreError> {
         let mut unused = self.paths()?;
         unused.retain(|path| id_of(path).is_none_or(|id| !used.contains(&id)));
-        unused.iter().try_for_each(|path| {
-            disk::remove_file(path).map_err(|error| StoreError::io("remove", path, error))
-        })
+        Ok(unused)
     }
 
     fn paths(&self) -> Result<Vec<PathBuf>, StoreError> {
@@ -175,6 +228,20 @@ impl RecordFiles {
     fn path(&self, id: u64) -> PathBuf {
         self.dir.join(format!("{id:016x}"))
     }
+}
+
+/// Files that nothing uses any more. If they are not removed, they are orphans.
+#[must_use]
+pub(in crate::storage) struct Retired(Vec<PathBuf>);
+
+impl Retired {
+    pub fn remove(self, pace: &mut Pace) -> Result<(), StoreError> {
+        self.0.iter().try_for_each(|path| remove(path, pace))
+    }
+}
+
+fn remove(path: &Path, pace: &mut Pace) -> Result<(), StoreError> {
+    disk::remove_in_steps(path, pace).map_err(|error| StoreError::io("remove", path, error))
 }
 
 fn id_of(path: &Path) -> Option<u64> {
@@ -219,6 +286,65 @@ mod tests {
             assert!(offset - on_disk < STEP_BYTES && (is_last || on_disk % STEP_BYTES == 0));
         }
         assert_eq!(on_disk, offset);
+    }
+
+    fn in_steps() -> Pace {
+        Pace::new(Duration::ZERO, || true)
+    }
+
+    fn files_with(bytes: &[u8]) -> (tempfile::TempDir, RecordFiles) {
+        let home = tempfile::tempdir().unwrap();
+        let files = RecordFiles::of(home.path());
+        files.create_directory().unwrap();
+        std::fs::write(files.path(1), bytes).unwrap();
+        (home, files)
+    }
+
+    #[test]
+    fn steps_write_and_read_the_same_bytes() {
+        let whole: Vec<u8> = (0..5 * STEP_BYTES + 7).map(|at| (at % 251) as u8).collect();
+        let ((_home, files), mut bytes) = (files_with(&whole[..9]), Pieces::default());
+        for part in [9..100, 100..3 * STEP_BYTES, 3 * STEP_BYTES..whole.len()] {
+            bytes.share(whole[part].to_vec().into());
+        }
+        files
+            .write(&FileWrite { id: 1, offset: 9, bytes, is_last: true }, &mut in_steps())
+            .unwrap();
+        assert!(std::fs::read(files.path(1)).unwrap() == whole);
+        for range in [0..whole.len(), 5..5, 5..STEP_BYTES + 5, 5..STEP_BYTES + 6] {
+            for buffer in [vec![], vec![1; 2 * STEP_BYTES]] {
+                let read = files.read(1, range.clone(), buffer, &mut in_steps()).unwrap();
+                assert!(read == whole[range.clone()], "{range:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_file_is_freed_in_steps_only_with_its_last_name() {
+        let (home, files) = files_with(b"records");
+        let other = RecordFiles::of(&home.path().join("other"));
+        other.create_directory().unwrap();
+        other.share(&files, 1).unwrap();
+        let open = File::open(&files.path(1)).unwrap();
+        let size_after = |files: RecordFiles| {
+            files.remove(1, &mut in_steps()).unwrap();
+            open.size().unwrap()
+        };
+        assert_eq!([files, other].map(size_after), [7, 0]);
+    }
+
+    #[test]
+    fn a_retired_file_gives_up_its_id_and_is_an_orphan_until_it_is_removed() {
+        let (_home, files) = files_with(b"old");
+        // The process ends before the removal.
+        drop(files.retire_all_except(&HashSet::new()).unwrap());
+        assert_eq!((files.ids().unwrap().len(), files.paths().unwrap().len()), (0, 1));
+        std::fs::write(files.path(1), b"older").unwrap();
+        let retired = files.retire_all_except(&HashSet::new()).unwrap();
+        std::fs::write(files.path(1), b"new").unwrap();
+        retired.remove(&mut in_steps()).unwrap();
+        assert_eq!(files.paths().unwrap(), [files.path(1)]);
+        assert_eq!(std::fs::read(files.path(1)).unwrap(), b"new");
     }
 
     #[test]

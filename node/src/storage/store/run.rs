@@ -16,9 +16,10 @@ use etcd_log::crc32c;
 
 use super::StoreError;
 use super::cell::{self, BODY_LIMIT, Checksums, Kind, Write};
-use super::record_files::{FileWrite, RecordFiles, STEP_BYTES};
+use super::record_files::{FileWrite, RecordFiles, STEP_BYTES, UNCACHED_BYTES_MIN};
 use crate::state::mvcc::{Record, RecordKind, Revision};
 use crate::storage::codec::{CodecError, Decoder, put_number, put_signed};
+use crate::storage::disk::Pace;
 use crate::storage::record_codec::{self, RecordView};
 use crate::util::pieces::Pieces;
 use crate::util::simulated;
@@ -30,9 +31,6 @@ const FILE_BYTES: usize = 512 << 10;
 /// The size at which a file of records that are larger than a block ends. With files of 512 KiB,
 /// heavy writes spend a fifth of their CPU time on creating, syncing and linking them.
 pub(super) const LARGE_FILE_BYTES: usize = 4 << 20;
-/// A file of this size leaves the page cache when it is read whole: current values are in memory,
-/// history is seldom read, and the kernel reuses these pages faster than it finds new ones.
-const UNCACHED_BYTES_MIN: usize = 1 << 20;
 /// Limit of blocks in one file, so that its index always fits into a cell.
 const BLOCKS_MAX: usize = 200;
 // So every full file of large records leaves the page cache.
@@ -163,12 +161,22 @@ impl RunCell {
 
     /// Reads and verifies the run, or a part of it.
     pub fn read(&self, files: &RecordFiles, part: Option<Part>) -> Result<Run, StoreError> {
+        self.read_with(files, part, &mut Pace::full_speed())
+    }
+
+    /// The same, at this pace.
+    pub(super) fn read_with(
+        &self,
+        files: &RecordFiles,
+        part: Option<Part>,
+        pace: &mut Pace,
+    ) -> Result<Run, StoreError> {
         let Some(mut index) = self.index()? else {
             let blocks = std::iter::once(0..self.body.len()).collect();
             return Ok(Run { last: self.last, file: None, bytes: self.body.clone(), blocks });
         };
         let last = part.and_then(|part| index.narrow_to(part)).unwrap_or(self.last);
-        let bytes = files.read(index.id, index.range.clone(), Vec::new())?;
+        let bytes = files.read(index.id, index.range.clone(), Vec::new(), pace)?;
         if part.is_none() && bytes.len() >= UNCACHED_BYTES_MIN {
             files.uncache(index.id);
         }
@@ -184,10 +192,11 @@ impl RunCell {
     ) -> Result<(), StoreError> {
         let Some(mut rest) = self.index()? else { return Ok(()) };
         let (id, size) = (rest.id, rest.range.end);
+        let pace = &mut Pace::full_speed();
         // The file may end with a gap, which no step reads.
-        files.read(id, size..size, Vec::new())?;
+        files.read(id, size..size, Vec::new(), pace)?;
         while let Some(step) = rest.take_step() {
-            let bytes = files.read(id, step.range.clone(), std::mem::take(buffer))?;
+            let bytes = files.read(id, step.range.clone(), std::mem::take(buffer), pace)?;
             *buffer = step.verify(self.last, bytes)?.bytes;
             after_step();
         }
@@ -442,9 +451,12 @@ impl Packer {
         self.count(revision, start);
     }
 
-    /// Adds a record of another run.
-    pub fn copy(&mut self, run: &Run, stored: &Stored<'_>) {
-        self.push_encoded(stored.record.revision, run.encoded(stored));
+    /// Adds records of another run.
+    pub(super) fn copy(&mut self, run: &Run, records: &[Stored<'_>], pace: &mut Pace) {
+        for stored in records {
+            self.push_encoded(stored.record.revision, run.encoded(stored));
+            pace.after_step();
+        }
     }
 
     /// Prepares the buffer for a further record.

@@ -6,7 +6,7 @@
 //! last reader is done.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crossbeam_channel::Receiver;
 
@@ -16,12 +16,9 @@ use super::record_files::RecordFiles;
 use super::run::RunCell;
 use super::{CompactionPause, StoreError};
 use crate::state::mvcc::Revision;
-use crate::storage::disk;
 
 /// A snapshot rests for at most this long in all, because a follower may wait for it.
 const RESTS_MAX: Duration = Duration::from_millis(500);
-/// It stops resting when the store has changed by this size, because the log grows until it is done.
-const HURRY_AFTER_BYTES: u64 = 8 << 20;
 
 /// The writer's answer to a request to seal.
 pub(super) struct Sealed {
@@ -58,7 +55,7 @@ impl SealedRuns {
         let store = self.pause.store.clone();
         let Sealed { engine, last, sums } = self.wait()?;
         let (mut next, mut buffer) = (Revision::default(), Vec::new());
-        let mut rested = Duration::ZERO;
+        let mut pace = store.pace(RESTS_MAX);
         loop {
             let cells = store.report_damage(engine.read_cells(next..=last))?;
             let Some(end) = cells.last() else { break };
@@ -66,14 +63,7 @@ impl SealedRuns {
             for cell in &cells {
                 let file = cell.file().map_err(StoreError::from)?;
                 if let Some(id) = file.filter(|id| !shared.contains(id)) {
-                    let mut began = Instant::now();
-                    let rest = || {
-                        let changed = store.shared().logical_bytes().abs_diff(sums.bytes);
-                        if rested < RESTS_MAX && changed < HURRY_AFTER_BYTES {
-                            rested += disk::rest_after(began.elapsed());
-                        }
-                        began = Instant::now();
-                    };
+                    let rest = || pace.after_step();
                     // In this order, because only synced pages can leave the page cache.
                     store.report_damage(engine.files.sync(id))?;
                     store.report_damage(cell.verify_in_steps(&engine.files, &mut buffer, rest))?;

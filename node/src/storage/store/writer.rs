@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::state::mvcc::Revision;
-use crate::storage::disk;
+use crate::storage::disk::{self, Pace};
 
 use super::applied_index::StoredMark;
 use super::cell::{self, Write};
@@ -60,6 +60,8 @@ pub(super) struct Writer {
     pub(super) next_compaction: Option<Arc<Compaction>>,
     pub(super) compact_at: Instant,
     pub(super) timing: Timing,
+    /// That of the running compaction. It has no rests, because writes would collect during them.
+    pub(super) pace: Pace,
     pub(super) unflushed: u64,
 }
 
@@ -155,7 +157,7 @@ impl Writer {
     fn write_changes(&mut self, changes: Changes) -> Result<(), StoreError> {
         let grown = changes.file_writes.iter().filter(|write| !write.completed().is_empty());
         let grown: Vec<u64> = grown.map(|write| write.id).collect();
-        self.engine.write(changes, Some(&self.mark))?;
+        self.engine.write_with(changes, Some(&self.mark), &mut self.pace)?;
         // The simulation must not depend on the clock, and a power loss takes more without syncs.
         #[cfg(test)]
         if disk::is_simulated(self.engine.dir()) {
@@ -253,6 +255,7 @@ impl Writer {
             self.shared.with(|state| state.compacted = state.compacted.max(done));
         } else if self.compaction_scan.is_none() {
             self.compaction_scan = Some(CompactionScan::new(compaction));
+            self.renew_pace();
             self.compact_at = Instant::now();
         } else if self.next_compaction.as_ref().is_none_or(|c| c.revision < compaction.revision) {
             // A newer compaction removes everything that an older one would.
@@ -260,10 +263,17 @@ impl Writer {
         }
     }
 
+    fn renew_pace(&mut self) {
+        self.pace = match self.compaction_scan {
+            Some(_) => self.shared.pace(Duration::ZERO),
+            None => Pace::full_speed(),
+        };
+    }
+
     fn compaction_step(&mut self) -> Result<(), StoreError> {
         let Some(compaction_scan) = &mut self.compaction_scan else { return Ok(()) };
         let began = Instant::now();
-        let step = compaction_scan.step(&self.engine)?;
+        let step = compaction_scan.step(&self.engine, &mut self.pace)?;
         self.mark.sums.subtract(step.removed);
         let counts = self.shared.options.compactions.clone();
         counts.keys.fetch_add(step.removed.count, Ordering::Relaxed);
@@ -290,12 +300,16 @@ impl Writer {
         let now = Instant::now();
         counts.pause.observe_ms(now - began);
         self.compact_at = now + (now - began);
+        if step.done {
+            self.renew_pace();
+        }
         Ok(())
     }
 
     /// Ends a defragmentation. Its caller removes the old database.
     fn move_to(&mut self, mut fresh: FreshDatabase) -> Result<(), StoreError> {
-        fresh.complete(&self.engine, &self.mark)?;
+        // In steps, but without rests, because writes wait.
+        fresh.complete(&self.engine, &self.mark, &mut self.shared.pace(Duration::ZERO))?;
         self.shared.directory.publish(fresh.generation)?;
         self.swap(fresh.generation, fresh.engine);
         self.shared.with(|state| state.dropped_bytes += fresh.dropped);
@@ -315,6 +329,7 @@ impl Writer {
         self.row_cells.clear();
         self.compaction_scan = None;
         self.next_compaction = None;
+        self.renew_pace();
         self.unflushed = 0;
         let old = self.swap(generation, fresh);
         self.shared.with(|state| {
@@ -328,7 +343,7 @@ impl Writer {
                 let kept = directory.set_aside(old_generation)?;
                 tracing::warn!(reason, kept = %kept.display(), "a damaged applied state was set aside");
             }
-            None => remove(&old),
+            None => remove(&old, &mut Pace::full_speed()),
         }
         Ok(())
     }
@@ -351,13 +366,15 @@ fn cost(cells: &[Write]) -> u64 {
 
 /// Removes the files of a replaced database after its last read. If that fails, the next open
 /// removes them.
-pub(super) fn remove(engine: &Arc<Engine>) {
+pub(super) fn remove(engine: &Arc<Engine>, pace: &mut Pace) {
     // A read takes milliseconds, and would report a missing file of a record as damage.
     while Arc::strong_count(engine) > 1 {
         #[cfg(test)]
         assert!(!disk::is_simulated(engine.dir()), "the wait would not end");
         std::thread::sleep(Duration::from_millis(1));
     }
+    // What this leaves goes with the directory.
+    let _ = engine.files.remove_all(pace);
     if let Err(error) = disk::remove_dir_all(engine.dir()) {
         tracing::warn!(%error, "an old applied state could not be removed");
     }

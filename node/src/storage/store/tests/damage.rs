@@ -292,7 +292,7 @@ fn a_record_file_without_an_index_is_removed_at_the_start() {
     let used = record_files(home.path());
     let bytes = b"written before a kill".to_vec().into();
     let orphan = record_files::FileWrite { id: 7, offset: 0, bytes, is_last: true };
-    store.handle.shared.engine().files.write(&orphan).unwrap();
+    store.handle.shared.engine().files.write(&orphan, &mut Pace::full_speed()).unwrap();
     drop(store);
     assert_eq!(load(&Store::open(home.path(), quick()).unwrap().0).unwrap(), [put(2, 0, 70_000)]);
     assert_eq!(record_files(home.path()), used);
