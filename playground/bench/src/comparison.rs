@@ -180,13 +180,14 @@ impl Row {
             text += &format!(" and fewer calls in {fewer}");
         }
         text += ".";
-        let disturbed: Vec<_> =
-            all.iter().filter(|it| it[0].stolen >= Some(STOLEN_SECOND_MIN)).collect();
-        let slower = disturbed.iter().filter(|both| is_slower(both)).count();
-        if slower > 0 {
+        let disturbed =
+            |at: usize| all.iter().filter(move |it| it[at].stolen >= Some(STOLEN_SECOND_MIN));
+        let [ours, other] = [0, 1].map(|at| disturbed(at).count());
+        if ours + other > 0 {
             text += &format!(
-                " The host of this machine took processor time from it in {}, {slower} of them with the higher p99.",
-                text::count(disturbed.len(), "second")
+                " The host of this machine took processor time in {ours} / {other} seconds; \
+                 {engine} had the higher p99 in {} of its {ours}.",
+                disturbed(0).filter(|both| is_slower(both)).count()
             );
         }
         Some(text)
@@ -320,7 +321,7 @@ mod tests {
         let row = Row::new("put".to_owned(), vec![[stalls, report(&[3; 10], 4)]]).unwrap();
         let text = row.seconds("a").unwrap();
         assert!(text.contains("had the higher p99 in 3 "), "{text}");
-        assert!(text.ends_with("from it in 2 seconds, 1 of them with the higher p99."), "{text}");
+        assert!(text.ends_with("in 2 / 0 seconds; a had the higher p99 in 1 of its 2."), "{text}");
     }
 
     #[test]
