@@ -23,8 +23,6 @@ use crate::util::mailbox::Receiver;
 /// Pause before a removal of old snapshots is repeated, because one was in use, or after an error.
 const PRUNE_PAUSE: Duration = Duration::from_secs(1);
 const PRUNE_PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
-/// The removal rests for at most this long in all, because the disk may need the space.
-const PRUNE_RESTS_MAX: Duration = Duration::from_secs(20);
 
 /// The state of the thread.
 pub struct LogThread {
@@ -89,7 +87,7 @@ impl LogThread {
     fn prune_snapshots(&mut self) {
         let Some(prune) = self.keeper.prune().filter(|_| self.pruning.is_none()) else { return };
         let snapshots = self.transport.snapshots.clone();
-        let mut pace = self.keeper.store.pace(PRUNE_RESTS_MAX);
+        let mut pace = snapshots.prune_pace(&self.keeper.store);
         let work = move || {
             std::thread::sleep(match snapshots.prune(prune.newest, prune.log_first, &mut pace) {
                 Ok(true) => return Some(LogJob::Pruned(prune)),

@@ -59,6 +59,11 @@ impl Pace {
         Ok(())
     }
 
+    /// The time that is left for such syncs.
+    pub(crate) fn syncs_left(&self) -> Duration {
+        self.syncs_left
+    }
+
     /// Begins a step, after a time that was no work.
     pub(crate) fn resume(&mut self) {
         self.step_began = Instant::now();

@@ -4,15 +4,20 @@
 //! Nothing is removed unless the snapshot that replaces it can be read.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use super::{Error, Place, Snapshots};
-use crate::storage::disk::Pace;
+use crate::storage::disk::{self, Pace};
 use crate::storage::snapshot_file;
 use crate::storage::store::Store;
 
 /// An old snapshot with its own records is kept up to this size, as long as the log continues it.
 /// The two are a copy of all data that shares no file with the store.
 const SPARE_BYTES_MAX: u64 = 1 << 20;
+/// A removal rests for at most this long in all.
+const RESTS_MAX: Duration = Duration::from_secs(20);
+/// More than light writes add to log and store in that time.
+const FREE_BYTES_MIN: u64 = 2 << 30;
 
 impl Snapshots {
     /// Removes what is older than `newest`, a snapshot with a durable marker in the log. `log_first`
@@ -44,6 +49,16 @@ impl Snapshots {
         Ok(is_done)
     }
 
+    /// The pace for [`Snapshots::prune`]. It is slow only if the disk has room for the writes during it,
+    /// and for a backup.
+    pub fn prune_pace(&self, store: &Store) -> Pace {
+        let needed = FREE_BYTES_MIN + 2 * store.logical_bytes();
+        match disk::free_bytes(&self.dir) {
+            Ok(free) if free >= needed => store.pace(RESTS_MAX),
+            _ => Pace::full_speed(),
+        }
+    }
+
     /// Removes what an interrupted transfer has left with a member that has no data yet.
     pub fn remove_unnamed_files(&self) -> Result<(), Error> {
         Ok(self.files.remove_all_except(&Default::default())?)
@@ -57,7 +72,7 @@ impl Snapshots {
     fn is_spare(&self, place: Place, log_first: u64) -> bool {
         let path = snapshot_file::path(&self.dir, place.0, place.1);
         place.0 + 1 >= log_first
-            && crate::storage::disk::size(&path).is_ok_and(|size| size <= SPARE_BYTES_MAX)
+            && disk::size(&path).is_ok_and(|size| size <= SPARE_BYTES_MAX)
             && self.open(place).is_ok_and(|snapshot| snapshot.holds_records())
     }
 

@@ -5,7 +5,8 @@
 //! small steps and syncs them itself. Nothing depends on these syncs.
 //!
 //! # Invariant
-//! They take at most an eighth of the writer's time, however slow the disk is.
+//! They take at most an eighth of the writer's time, however slow the disk is. The syncs that the
+//! pace of a compaction adds have a limit of their own.
 
 use std::time::{Duration, Instant};
 

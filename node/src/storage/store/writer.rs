@@ -60,7 +60,8 @@ pub(super) struct Writer {
     pub(super) next_compaction: Option<Arc<Compaction>>,
     pub(super) compact_at: Instant,
     pub(super) timing: Timing,
-    /// That of the running compaction. It has no rests, because writes would collect during them.
+    /// The pace of the running compaction, and of the writes between its steps. It has no rests,
+    /// because more writes would collect during them.
     pub(super) pace: Pace,
     pub(super) unflushed: u64,
 }
@@ -272,7 +273,7 @@ impl Writer {
 
     fn compaction_step(&mut self) -> Result<(), StoreError> {
         let Some(compaction_scan) = &mut self.compaction_scan else { return Ok(()) };
-        let began = Instant::now();
+        let (began, syncs_left) = (Instant::now(), self.pace.syncs_left());
         let step = compaction_scan.step(&self.engine, &mut self.pace)?;
         self.mark.sums.subtract(step.removed);
         let counts = self.shared.options.compactions.clone();
@@ -299,7 +300,8 @@ impl Writer {
         // Half speed: a pause as long as the step leaves CPU time for consensus.
         let now = Instant::now();
         counts.pause.observe_ms(now - began);
-        self.compact_at = now + (now - began);
+        // The syncs of its pace count as a part of the pause.
+        self.compact_at = now + (now - began).saturating_sub(syncs_left - self.pace.syncs_left());
         if step.done {
             self.renew_pace();
         }
