@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::state::mvcc::{Fields, Record, RecordKind, Revision};
-use crate::storage::disk::Pace;
+use crate::storage::disk::{Pace, SimulatedDisk};
 use crate::storage::snapshot_file::SnapshotWriter;
 use crate::storage::store::{Batch, Compaction, Store};
 
@@ -152,6 +152,23 @@ fn a_snapshot_can_begin_while_old_files_are_freed() {
     let mut pace = Pace::new(Default::default(), move || send.send(users.is_locked()).is_ok());
     assert!(member.snapshots.prune(member.take(), 1, &mut pace).unwrap());
     assert_eq!((was_locked.try_iter().max(), member.values_on_disk()), (Some(false), 4));
+}
+
+#[test]
+fn old_files_are_freed_slowly_only_with_room_for_writes_and_a_backup() {
+    const GIB: u64 = 1 << 30;
+    for (free, is_slow) in [(GIB, false), (2 * GIB + VALUE_BYTES as u64, false), (3 * GIB, true)] {
+        let (mut member, disk) = (Member::new(), SimulatedDisk::new());
+        disk.set_capacity(Some(free));
+        let snapshots = Snapshots::new(disk.root());
+        // A write counts only for a moment, which a busy machine can miss.
+        let has_steps = (0..10).any(|_| {
+            member.store.drain().unwrap();
+            member.put(1);
+            snapshots.prune_pace(&member.store).wants_steps()
+        });
+        assert_eq!(has_steps, is_slow, "{free} bytes free");
+    }
 }
 
 #[test]

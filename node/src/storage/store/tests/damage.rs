@@ -130,6 +130,29 @@ fn a_snapshot_finds_damage_in_each_step_of_a_file() {
 }
 
 #[test]
+fn a_snapshot_and_a_read_both_find_a_cut_in_the_gap_at_the_end_of_a_file() {
+    let home = tempfile::tempdir().unwrap();
+    let (store, _) = Store::open(home.path(), quick()).unwrap();
+    store.enqueue(batch(1, (2..=11).map(|main| put(main, 0, 100_000)).collect())).unwrap();
+    store.drain().unwrap();
+    let [path] = &record_files(home.path())[..] else { panic!("one file") };
+    let whole = fs::read(path).unwrap();
+    let keep = (2..11).map(|main| Revision::new(main, 0)).collect();
+    let compaction = Some(Compaction { revision: 11, keep });
+    store.enqueue(Batch { compaction, ..batch(2, vec![]) }).unwrap();
+    store.wait_compacted(11).unwrap();
+    assert!(all(&store).len() == 9 && fs::read(path).unwrap() == whole);
+
+    let engine = store.handle.shared.engine();
+    let cells = engine.read_cells(Revision::default()..=Revision::new(11, 0)).unwrap();
+    let verify = || cells[0].verify_in_steps(&engine.files, &mut Vec::new(), || ());
+    verify().unwrap();
+    fs::write(path, &whole[..whole.len() - 1]).unwrap();
+    assert!(matches!(cells[0].read(&engine.files, None), Err(StoreError::Damaged(_))));
+    assert!(matches!(verify(), Err(StoreError::Damaged(_))));
+}
+
+#[test]
 fn only_the_newest_damaged_database_is_kept() {
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join("state");
