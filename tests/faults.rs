@@ -15,9 +15,10 @@ mod support;
 
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::kv_client::KvClient;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use support::client::{Client, Member};
+use support::client::{Client, Member, Refusal};
 use support::cluster::Cluster;
 use support::eventually;
 use support::harness::main;
@@ -61,7 +62,63 @@ on_ours_and_etcd!(
     three_grow_to_five_through_learners,
     a_removed_member_stays_out,
     a_connection_outlives_a_stall,
+    a_member_that_catches_up_applies_a_transaction_that_reads_the_past,
 );
+
+fn range_at(revision: i64) -> pb::RangeRequest {
+    pb::RangeRequest { key: "k".into(), revision, serializable: true, ..Default::default() }
+}
+
+/// Reads `k` at `revision` and writes it, in one transaction. Returns the revision that it read.
+fn read_and_write(client: &Client, revision: i64) -> Result<i64, Refusal> {
+    use pb::request_op::Request::{RequestPut, RequestRange};
+    let put = pb::PutRequest { key: "k".into(), value: "txn".into(), ..Default::default() };
+    let ops = [RequestRange(range_at(revision)), RequestPut(put)];
+    let success = ops.map(|op| pb::RequestOp { request: Some(op) }).into();
+    let request = pb::TxnRequest { success, ..Default::default() };
+    match client.wait(KvClient::new(client.channel()).txn(request))?.responses.remove(0).response {
+        Some(pb::response_op::Response::ResponseRange(range)) => Ok(range.kvs[0].mod_revision),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Such a member applies the entries together, so the old version is not in its store yet.
+fn a_member_that_catches_up_applies_a_transaction_that_reads_the_past(engine: Engine) {
+    let mut cluster = Cluster::start(engine, 3, &[]);
+    let (client, follower) = (cluster.client(cluster.leader()), cluster.follower());
+    cluster.nodes[follower].kill();
+    let old = client.put("k", "1").unwrap();
+    client.put("k", "2").unwrap();
+    assert_eq!(read_and_write(&client, old), Ok(old));
+    cluster.restart(follower);
+    cluster.catch_up();
+    assert_eq!(cluster.client(follower).get("k", true).unwrap().unwrap(), "txn");
+}
+
+/// Every revision changes `k`, and the clients ask for those that are being applied.
+#[test]
+fn a_revision_can_be_read_and_hashed_as_soon_as_it_exists() {
+    let cluster = Cluster::start(Engine::Ours, 1, &[]);
+    let check = |found: Result<i64, Refusal>, revision: i64| match found {
+        Err(refusal) if refusal.code == tonic::Code::OutOfRange => {}
+        found => assert_eq!(found, Ok(revision)),
+    };
+    let run = |client: Client| {
+        for ahead in (0..6).cycle().take(90) {
+            let next = client.put("k", "v").unwrap() + ahead;
+            check(read_and_write(&client, next), next);
+            check(client.range(range_at(next + 4)).map(|it| it.kvs[0].mod_revision), next + 4);
+            let mut maintenance = MaintenanceClient::new(client.channel());
+            let now = client.wait(maintenance.hash_kv(pb::HashKvRequest::default())).unwrap();
+            assert_eq!(client.hash_kv(now.hash_revision).unwrap().0, now.hash);
+        }
+    };
+    std::thread::scope(|scope| {
+        for client in (0..WRITERS).map(|_| cluster.client(0)) {
+            scope.spawn(move || run(client));
+        }
+    });
+}
 
 /// A member that was paused receives requests whose clients have given up. It must not treat them
 /// as an attack: the other calls on the connection continue.

@@ -11,6 +11,10 @@
 //! This thread also creates and installs snapshots, since both need a state that does not change
 //! in that time. To create one it copies only the small tables; a thread of its own then links the
 //! store's files. To install one it frees the old key space first, so that two are never in memory.
+//!
+//! # Invariant
+//! Whoever sees a revision in the state can read its records. The store gets them before the lock is
+//! released, and the commands of the same round find them in [`RoundHistory`].
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -31,10 +35,10 @@ use crate::metrics::op_name;
 use crate::state::MetaRow;
 use crate::state::apply::{self, ApplyError, LeaseEvent, Reply};
 use crate::state::auth::AuthEvent;
-use crate::state::mvcc::{Change, RecordKind, check};
+use crate::state::mvcc::{Change, History, HistoryError, KeyValue, RecordKind, Revision, check};
 use crate::state::v2;
 use crate::storage::snapshots::{self, SnapshotJob};
-use crate::storage::store::{AppliedMark, Batch, Compaction};
+use crate::storage::store::{AppliedMark, Batch, Compaction, Store};
 use crate::util::mailbox::{Receiver, Sender};
 use crate::util::sharded::WriteGuard;
 
@@ -93,6 +97,25 @@ impl Round {
     }
 }
 
+/// The history during a round: the store, and the changes that it does not have yet.
+struct RoundHistory<'a> {
+    store: &'a Store,
+    changes: &'a [Vec<Change>],
+}
+
+impl History for RoundHistory<'_> {
+    fn put_at(&self, revision: Revision) -> Result<Option<KeyValue>, HistoryError> {
+        let main = |changes: &Vec<Change>| changes.first().map(|it| it.record.revision.main);
+        let Ok(at) = self.changes.binary_search_by_key(&Some(revision.main), main) else {
+            return self.store.put_at(revision);
+        };
+        Ok(match self.changes[at].get(revision.sub as usize).map(|it| &it.record.kind) {
+            Some(RecordKind::Put(version)) => Some(version.clone()),
+            Some(RecordKind::Tombstone(_)) | None => None,
+        })
+    }
+}
+
 impl Applier {
     /// Runs until [`ApplyJob::Stop`]. An error of the store ends the process: the state in memory
     /// would otherwise diverge from the one on disk.
@@ -144,6 +167,8 @@ impl Applier {
     fn commands(&self, entries: Vec<Entry>) {
         let mut entries = entries.iter();
         while entries.len() > 0 {
+            // Under the lock, this wait would stop all reads.
+            self.member.store.wait_for_room();
             self.round(self.member.state.write(), &mut entries);
         }
     }
@@ -162,9 +187,10 @@ impl Applier {
             state.applied.term = entry.term;
             self.command(state, entry, &mut round);
         }
-        let mark = snapshots::mark(state);
+        let index = state.applied.index;
+        self.store(&mut round, snapshots::mark(state));
         drop(locked);
-        self.finish(round, mark);
+        self.publish(round, index);
     }
 
     fn command(&self, state: &mut apply::State, entry: &Entry, round: &mut Round) {
@@ -173,7 +199,7 @@ impl Applier {
         }
         let (origin, id) = entry_origin(entry);
         let applied = match Command::decode(entry.data.clone()) {
-            Ok(command) => self.timed(state, command),
+            Ok(command) => self.timed(state, command, round),
             Err(_) => return self.reply(round, origin, id, Err(ApplyError::Unknown), state),
         };
         applied.changes.into_iter().for_each(|changes| round.add(changes));
@@ -188,10 +214,11 @@ impl Applier {
         self.reply(round, origin, id, applied.reply, state);
     }
 
-    fn timed(&self, state: &mut apply::State, command: Command) -> apply::Applied {
+    fn timed(&self, state: &mut apply::State, command: Command, round: &Round) -> apply::Applied {
         let op = command.kind.as_ref().map_or("Unknown", op_name);
         let begin = Instant::now();
-        let applied = apply::apply(state, &self.member.store, command);
+        let history = RoundHistory { store: &self.member.store, changes: &round.changes };
+        let applied = apply::apply(state, &history, command);
         self.member.metrics.applied(op, &applied, begin.elapsed());
         applied
     }
@@ -248,7 +275,8 @@ impl Applier {
             self.reply(&mut round, origin, id, reply, &state);
             snapshots::mark(&state)
         };
-        self.finish(round, mark);
+        self.store(&mut round, mark);
+        self.publish(round, entry.index);
         self.member.members_changed();
         if let Some((_, change)) = change.filter(|_| accepted) {
             self.log_change(&change, before);
@@ -309,9 +337,8 @@ impl Applier {
         conf_state.recv().ok().flatten()
     }
 
-    /// Passes a round's changes to the store, then publishes them.
-    fn finish(&self, round: Round, mark: AppliedMark) {
-        let index = mark.index;
+    /// Passes a round's changes to the store.
+    fn store(&self, round: &mut Round, mark: AppliedMark) {
         if let Some(revision) = round.compacted {
             // Before records are deleted: watchers that still need them are cancelled.
             self.member.watchers.compacted(revision);
@@ -319,12 +346,16 @@ impl Applier {
         let batch = Batch {
             mark,
             records: round.changes.iter().flatten().map(|change| change.record.clone()).collect(),
-            meta_rows: round.meta_rows,
-            compaction: round.compaction,
+            meta_rows: std::mem::take(&mut round.meta_rows),
+            compaction: round.compaction.take(),
         };
         if let Err(error) = self.member.store.enqueue(batch) {
             fatal(&error.to_string());
         }
+    }
+
+    /// Tells watchers, clients and raft about a round that ended with the entry `index`.
+    fn publish(&self, round: Round, index: u64) {
         self.member.publish(&round.changes, &round.leases, &round.auth);
         self.member.v2.publish(&round.v2);
         self.applied.send_replace(index);

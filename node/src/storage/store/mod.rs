@@ -304,6 +304,11 @@ impl Store {
         self.shared().has_room()
     }
 
+    /// Waits until the next [`Store::enqueue`] will return at once.
+    pub fn wait_for_room(&self) {
+        drop(self.shared().wait_for_room());
+    }
+
     /// Calls `f` with the records from `from` up to and including the main revision
     /// `to_main_inclusive`, in order.
     pub fn scan(

@@ -244,12 +244,18 @@ impl Shared {
         !is_awaited && state.traffic.is_light(Instant::now())
     }
 
-    /// Adds a batch; waits only while the queue is full.
-    pub(super) fn enqueue(&self, batch: Batch) -> Result<(), StoreError> {
+    /// Waits while the queue is full.
+    pub(super) fn wait_for_room(&self) -> MutexGuard<'_, QueueState> {
         let mut state = self.state.lock();
         while state.pending_bytes > self.options.pending_limit && state.failed.is_none() {
             self.await_progress(&mut state);
         }
+        state
+    }
+
+    /// Adds a batch; waits only while the queue is full.
+    pub(super) fn enqueue(&self, batch: Batch) -> Result<(), StoreError> {
+        let mut state = self.wait_for_room();
         state.check()?;
         let mut last = state.last;
         for record in &batch.records {
