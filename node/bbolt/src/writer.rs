@@ -48,7 +48,7 @@ impl Item {
 }
 
 impl<F: Write + Seek> Writer<F> {
-    /// Starts a file; `file` must be empty.
+    /// Starts a file; `file` must be empty, and should have a buffer.
     pub fn new(mut file: F) -> Result<Self, Error> {
         let meta_pages = [0; 2 * PAGE_BYTES];
         file.write_all(&meta_pages).map_err(|error| Error::Io("write", error))?;
@@ -83,7 +83,7 @@ impl<F: Write + Seek> Writer<F> {
             self.put(&mut tree, Item { flags: ELEMENT_BUCKET, key: name, value })?;
         }
         let root = self.finish_tree(tree)?;
-        let freelist = self.page(FLAG_FREELIST, 0, Vec::new())?;
+        let freelist = self.page(FLAG_FREELIST, 0, &[])?;
         let end = self.next_page;
         for transaction in [0, 1] {
             let page_size = PAGE_BYTES as u32;
@@ -184,9 +184,9 @@ impl<F: Write + Seek> Writer<F> {
 
     fn leaf(&mut self, items: &[Item]) -> Result<u64, Error> {
         let mut elements = Vec::new();
-        let mut data = Vec::new();
+        let mut data_bytes = 0;
         for (at, item) in items.iter().enumerate() {
-            let position = (items.len() - at) * ELEMENT + data.len();
+            let position = (items.len() - at) * ELEMENT + data_bytes;
             for number in [position, item.key.len(), item.value.len()] {
                 if elements.len() % ELEMENT == 0 {
                     elements.extend_from_slice(&item.flags.to_le_bytes());
@@ -194,11 +194,11 @@ impl<F: Write + Seek> Writer<F> {
                 // All three are below 2^31, because a large item has a page of its own.
                 elements.extend_from_slice(&(number as u32).to_le_bytes());
             }
-            data.extend_from_slice(&item.key);
-            data.extend_from_slice(&item.value);
+            data_bytes += item.key.len() + item.value.len();
         }
-        elements.append(&mut data);
-        self.page(FLAG_LEAF, items.len(), elements)
+        let mut parts: Vec<&[u8]> = vec![&elements];
+        parts.extend(items.iter().flat_map(|item| [&item.key[..], &item.value]));
+        self.page(FLAG_LEAF, items.len(), &parts)
     }
 
     fn branch(&mut self, children: &[(Vec<u8>, u64)]) -> Result<u64, Error> {
@@ -211,22 +211,23 @@ impl<F: Write + Seek> Writer<F> {
             elements.extend_from_slice(&id.to_le_bytes());
             data.extend_from_slice(key);
         }
-        elements.append(&mut data);
-        self.page(FLAG_BRANCH, children.len(), elements)
+        self.page(FLAG_BRANCH, children.len(), &[&elements, &data])
     }
 
     /// Writes a page with its overflow pages.
-    fn page(&mut self, flags: u16, count: usize, contents: Vec<u8>) -> Result<u64, Error> {
+    fn page(&mut self, flags: u16, count: usize, contents: &[&[u8]]) -> Result<u64, Error> {
         let id = self.next_page;
-        let pages = (PAGE_HEADER + contents.len()).div_ceil(PAGE_BYTES);
-        let mut page = Vec::with_capacity(pages * PAGE_BYTES);
+        let bytes = contents.iter().fold(PAGE_HEADER, |bytes, part| bytes + part.len());
+        let pages = bytes.div_ceil(PAGE_BYTES);
+        let mut header = Vec::with_capacity(PAGE_HEADER);
         // The casts are lossless: a page has at most some hundred elements, and less than 2^31
         // bytes.
         PageHeader { id, flags, count: count as u16, overflow: (pages - 1) as u32 }
-            .encode(&mut page);
-        page.extend_from_slice(&contents);
-        page.resize(pages * PAGE_BYTES, 0);
-        self.file.write_all(&page).map_err(|error| Error::Io("write", error))?;
+            .encode(&mut header);
+        let padding = &[0; PAGE_BYTES][..pages * PAGE_BYTES - bytes];
+        for part in [&header[..]].iter().chain(contents).chain([&padding]) {
+            self.file.write_all(part).map_err(|error| Error::Io("write", error))?;
+        }
         self.next_page += pages as u64;
         Ok(id)
     }

@@ -12,7 +12,6 @@ use std::time::Instant;
 use bytes::Bytes;
 use proto::etcdserverpb::SnapshotResponse;
 use sha2::{Digest, Sha256};
-use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -26,8 +25,8 @@ use crate::util::turns;
 
 /// etcd's chunk size; clients rely on it.
 const CHUNK_BYTES: usize = 32 << 10;
-/// Chunks that are buffered for a slow client.
-const CHUNKS_AHEAD: usize = 4;
+/// Chunks that are buffered for a slow client. As many are read and hashed at once, on another thread.
+const CHUNKS_AHEAD: usize = 16;
 /// A backup is refused if it would leave less on the disk: the member ends when it cannot write.
 const FREE_BYTES_MIN: u64 = 16 << 20;
 
@@ -54,34 +53,39 @@ async fn send(
     member.wait_installed().await;
     let (begin, making) = (Instant::now(), member.clone());
     let (file, total) = task::spawn_blocking(move || write(&making)).await??;
-    let mut file = tokio::fs::File::from_std(file);
-    let sent = send_file(&mut file, total, version, chunks).await;
+    let file = Arc::new(disk::File::from(file));
+    let sent = send_file(&file, total, version, chunks).await;
     if matches!(sent, Ok(true)) {
         member.metrics.backup.observe(begin.elapsed());
     }
     // Closing it here would free all its space on the thread of clients.
-    let file = disk::File::from(file.into_std().await);
     let _ = task::spawn_blocking(move || file.empty(|_| ())).await;
     Ok(sent.map(drop)?)
 }
 
 /// Returns false if the client has gone.
 async fn send_file(
-    file: &mut tokio::fs::File,
+    file: &Arc<disk::File>,
     total: u64,
     version: &str,
     chunks: &mpsc::Sender<Result<SnapshotResponse, Status>>,
 ) -> std::io::Result<bool> {
-    file.rewind().await?;
     let mut hash = Sha256::new();
     let mut left = total;
     while left > 0 {
-        let mut data = vec![0; CHUNK_BYTES.min(usize::try_from(left).unwrap_or(CHUNK_BYTES))];
-        file.read_exact(&mut data).await?;
-        hash.update(&data);
-        left -= data.len() as u64;
-        if chunks.send(Ok(chunk(left, Bytes::from(data), version))).await.is_err() {
-            return Ok(false);
+        let (file, length) = (file.clone(), left.min((CHUNKS_AHEAD * CHUNK_BYTES) as u64));
+        let read = task::spawn_blocking(move || {
+            let mut data = vec![0; length as usize];
+            file.read_exact_at(&mut data, total - left)?;
+            std::io::Result::Ok((hash.chain_update(&data), Bytes::from(data)))
+        });
+        let data: Bytes;
+        (hash, data) = read.await??;
+        for part in data.chunks(CHUNK_BYTES) {
+            left -= part.len() as u64;
+            if chunks.send(Ok(chunk(left, data.slice_ref(part), version))).await.is_err() {
+                return Ok(false);
+            }
         }
     }
     let sum = Bytes::copy_from_slice(&hash.finalize());

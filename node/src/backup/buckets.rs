@@ -102,9 +102,7 @@ pub(super) fn parse_revision_key(key: &[u8]) -> Result<(Revision, bool), Error> 
 /// Encodes an mvcc record as a row.
 pub(super) fn record_row(record: &Record) -> (Vec<u8>, Vec<u8>) {
     match &record.kind {
-        RecordKind::Put(kv) => {
-            (revision_key(record.revision, false), kv.to_proto().encode_to_vec())
-        }
+        RecordKind::Put(kv) => (revision_key(record.revision, false), kv.encoded().to_vec()),
         RecordKind::Tombstone(key) => {
             let key = Bytes::copy_from_slice(key);
             let value = mvccpb::KeyValue { key, ..Default::default() };
