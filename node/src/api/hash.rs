@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use etcd_log::crc32c;
 
 use crate::context::ServerContext;
-use crate::state::mvcc::{KvError, Record};
+use crate::state::mvcc::KvError;
 use crate::storage::record_codec;
 use crate::storage::store::StoreError;
 
@@ -86,12 +86,12 @@ pub fn hash_kv(
     // Starts with a constant, as etcd's does: JSON would omit the hash 0 of an empty store.
     let mut hash = crc32c::crc32c(b"key");
     let mut buffer = Vec::new();
-    pause.scan(revision, &mut |record: Record| {
+    pause.scan(revision, &mut |record| {
         let at = record.revision;
         if at.main > compacted || keep.contains(&at) {
             buffer.clear();
-            record_codec::encode(&record, &mut buffer);
-            hash = crc32c::crc32c_append(hash, &buffer);
+            let value = record_codec::encode_head(record, &mut buffer);
+            hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, &buffer), value);
         }
         ControlFlow::Continue(())
     })?;

@@ -13,11 +13,13 @@ use proto::etcdserverpb::{
 use tonic::{Request, Response, Status};
 
 use super::credentials::Credentials;
+use super::old_versions::find_and_fetch;
 use super::packed::{self, ITEMS_MAX};
 use super::{Service, check_permission, offload, range_stream, unexpected};
+use crate::context::ServerContext;
 use crate::metrics::Metrics;
 use crate::rpc_errors::to_status;
-use crate::state::apply::Reply;
+use crate::state::apply::{Reply, State};
 use crate::state::auth::Caller;
 use crate::state::mvcc::{self, check};
 use crate::util::task;
@@ -84,12 +86,14 @@ impl Service {
         };
         let may_be_slow = !check::is_short_txn(&request);
         let read = move |service: &Self| {
-            let state = service.member.state.read();
-            check_permission(&state, &caller, |permissions| permissions.txn(&request))?;
-            let response =
-                mvcc::read_txn(&state.kv, &service.member.store, &request).map_err(to_status)?;
-            let revision = state.kv.revision();
-            drop(state);
+            let ServerContext { state, store, .. } = &*service.member;
+            let find = |state: &State| {
+                check_permission(state, &caller, |permissions| permissions.txn(&request))?;
+                mvcc::read_txn(&state.kv, &request).map_err(to_status)
+            };
+            let (response, revision) = find_and_fetch(state, store, find, |answer| {
+                answer.map(|answer| answer.into_response(store)).transpose()
+            })?;
             let mut response = response.unwrap_or_default();
             service.member.metrics.read_txn(&response);
             response.header = Some(service.header_at(revision));
@@ -116,14 +120,14 @@ impl Service {
         // Permissions are checked under the same lock as the read, so that a revoked permission
         // never gives access to values written later.
         let read = move |service: &Self| {
-            let query = mvcc::Query::new(&request).map_err(to_status)?;
-            let (found, revision) = {
-                let state = service.member.state.read();
-                check_permission(&state, &caller, |permissions| permissions.range(&request))?;
-                let found = state.kv.find(&query, &service.member.store).map_err(to_status)?;
-                (found, state.kv.revision())
+            let ServerContext { state, store, .. } = &*service.member;
+            let find = |state: &State| {
+                let query = mvcc::Query::new(&request).map_err(to_status)?;
+                check_permission(state, &caller, |permissions| permissions.range(&request))?;
+                state.kv.find(query).map_err(to_status)
             };
-            let result = found.into_result();
+            let (result, revision) =
+                find_and_fetch(state, store, find, |page| page.into_result(store))?;
             Ok((service.header_at(revision), result.encoded_len(), result))
         };
         if many {
@@ -250,6 +254,9 @@ impl Kv for Service {
                 response.header = Some(self.header_at(revision));
                 let keys = keys_in(&response);
                 self.answer(response, keys).await
+            }
+            (Reply::Unreadable(error), _) => {
+                Err(Status::data_loss(format!("the transaction was applied, but {error}")))
             }
             (other, _) => Err(unexpected(&other)),
         }

@@ -36,6 +36,7 @@ pub mod memory_pressure;
 mod message_count;
 mod metrics_page;
 pub mod offload;
+mod old_versions;
 mod packed;
 pub mod peer;
 mod peer_queries;

@@ -11,7 +11,7 @@ use std::ops::ControlFlow;
 use super::Error;
 use super::buckets::{self, Rows};
 use crate::state::apply::State;
-use crate::state::mvcc::{Record, Revision};
+use crate::state::mvcc::Revision;
 use crate::storage::store::CompactionPause;
 
 const BUFFER_BYTES: usize = 256 << 10;
@@ -48,12 +48,12 @@ impl BackupJob {
         let mut writer = bbolt::Writer::new(file)?;
         let mut keys = writer.begin(buckets::KEY.as_bytes());
         let mut failed = None;
-        self.pause.scan(self.revision, &mut |record: Record| {
+        self.pause.scan(self.revision, &mut |record| {
             let at = record.revision;
             if at.main <= self.compacted && !self.keep.contains(&at) {
                 return ControlFlow::Continue(());
             }
-            let (key, value) = buckets::record_row(&record);
+            let (key, value) = buckets::record_row(&record.to_record());
             match keys.put(key, value) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(error) => {

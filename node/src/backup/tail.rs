@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 
 use etcd_log::{Damage, Entry, Reader, SegmentName, Summary};
 use proto::command::{MemberAttributes, MemberChange, member_change};
-use proto::mvccpb;
 use text::order::Order as _;
 
 use super::Error;
@@ -20,7 +19,7 @@ use super::file::Backup;
 use super::request::{self, Request};
 use crate::state::apply::{self, State};
 use crate::state::membership::ClusterError;
-use crate::state::mvcc::{History, HistoryError, KeyValue, Kv, Record, Revision};
+use crate::state::mvcc::{EmptyHistory, Kv, Record};
 use crate::storage::snapshots;
 
 /// What the log has added to a database.
@@ -158,7 +157,7 @@ pub(super) fn replay(state: &mut State, log: &Log) -> (Tail, Vec<Record>) {
         }
         match request::decode(entry) {
             Some(Request::Command(command)) => {
-                let changes = apply::apply(state, &Unread, command).changes;
+                let changes = apply::apply(state, &EmptyHistory, command).changes;
                 records.extend(changes.into_iter().flatten().map(|change| change.record));
             }
             Some(Request::Members(change, attributes)) => {
@@ -190,15 +189,6 @@ fn change_members(state: &mut State, change: &MemberChange, attributes: &MemberA
         if change.kind() == member_change::Kind::Add {
             state.members.publish(attributes);
         }
-    }
-}
-
-/// Only the answer of a transaction needs old values, and a replay discards that answer.
-struct Unread;
-
-impl History for Unread {
-    fn put_at(&self, _: Revision) -> Result<Option<KeyValue>, HistoryError> {
-        Ok(Some(KeyValue::from(&mvccpb::KeyValue::default())))
     }
 }
 

@@ -98,7 +98,7 @@ fn records(state: &State, store: &Store) -> Vec<Record> {
     store
         .scan(Revision::default(), i64::MAX, &mut |record| {
             if record.revision.main > compacted || keep.contains(&record.revision) {
-                records.push(record);
+                records.push(record.to_record());
             }
             std::ops::ControlFlow::Continue(())
         })

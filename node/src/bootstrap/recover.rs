@@ -25,6 +25,7 @@ use crate::consensus::wal::{Recovered, Wal};
 use crate::context::Directories;
 use crate::state::MetaRow;
 use crate::state::apply::{self, Position, State, meta_rows};
+use crate::state::mvcc::EmptyHistory;
 use crate::storage::snapshots::{self, Place, Snapshots};
 use crate::storage::store::{Batch, Compaction, Loaded, Store, StoreError, StoreOptions};
 use crate::util::planted::{Bug, is_planted};
@@ -239,7 +240,7 @@ pub(crate) fn replay(
             (state.applied.index, state.applied.term) = (entry.index, entry.term);
             let mut batch = Batch::default();
             if !is_change(entry) {
-                batch = command(state, store, entry);
+                batch = command(state, entry);
             } else if wanted(entry) {
                 batch.meta_rows = change(state, entry);
             }
@@ -266,10 +267,10 @@ pub(crate) fn replay_if_alone(
     Ok(())
 }
 
-fn command(state: &mut State, store: &Store, entry: &Entry) -> Batch {
+fn command(state: &mut State, entry: &Entry) -> Batch {
     let command = Command::decode(entry.data.clone()).ok().filter(|_| !entry.data.is_empty());
     let Some(command) = command else { return Batch::default() };
-    let applied = apply::apply(state, store, command);
+    let applied = apply::apply(state, &EmptyHistory, command);
     Batch {
         records: applied.changes.into_iter().flatten().map(|change| change.record).collect(),
         meta_rows: applied.meta_rows,

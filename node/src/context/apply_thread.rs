@@ -35,7 +35,7 @@ use crate::metrics::op_name;
 use crate::state::MetaRow;
 use crate::state::apply::{self, ApplyError, LeaseEvent, Reply};
 use crate::state::auth::AuthEvent;
-use crate::state::mvcc::{Change, History, HistoryError, KeyValue, RecordKind, Revision, check};
+use crate::state::mvcc::{Change, History, HistoryError, OnPut, RecordKind, Revision, check};
 use crate::state::v2;
 use crate::storage::snapshots::{self, SnapshotJob};
 use crate::storage::store::{AppliedMark, Batch, Compaction, Store};
@@ -104,15 +104,17 @@ struct RoundHistory<'a> {
 }
 
 impl History for RoundHistory<'_> {
-    fn put_at(&self, revision: Revision) -> Result<Option<KeyValue>, HistoryError> {
+    fn puts_at(&self, revisions: &[Revision], found: OnPut<'_>) -> Result<(), HistoryError> {
         let main = |changes: &Vec<Change>| changes.first().map(|it| it.record.revision.main);
-        let Ok(at) = self.changes.binary_search_by_key(&Some(revision.main), main) else {
-            return self.store.put_at(revision);
-        };
-        Ok(match self.changes[at].get(revision.sub as usize).map(|it| &it.record.kind) {
-            Some(RecordKind::Put(version)) => Some(version.clone()),
-            Some(RecordKind::Tombstone(_)) | None => None,
-        })
+        for (position, revision) in revisions.iter().enumerate() {
+            if let Ok(at) = self.changes.binary_search_by_key(&Some(revision.main), main)
+                && let Some(change) = self.changes[at].get(revision.sub as usize)
+                && let RecordKind::Put(version) = &change.record.kind
+            {
+                found(position, version.fields());
+            }
+        }
+        self.store.puts_at(revisions, found)
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 pub use super::codec::CodecError;
 use super::codec::{Decoder, put_bytes, put_number, put_signed};
 use crate::state::copy;
-use crate::state::mvcc::{Fields, Record, RecordKind, Revision};
+use crate::state::mvcc::{Fields, KeyValue, Record, RecordKind, Revision};
 
 const PUT: u8 = 1;
 const TOMBSTONE: u8 = 2;
@@ -21,15 +21,14 @@ pub(crate) fn is_in_range(revision: Revision) -> bool {
 
 /// Appends `record` to `out`.
 pub fn encode(record: &Record, out: &mut Vec<u8>) {
-    let value = encode_head(record, out);
+    let value = encode_head(record.into(), out);
     copy::append(out, value);
 }
 
 /// Appends all of `record` but its last bytes, those of its value, and returns them.
-pub(super) fn encode_head<'a>(record: &'a Record, out: &mut Vec<u8>) -> &'a [u8] {
-    match &record.kind {
-        RecordKind::Put(kv) => {
-            let kv = kv.fields();
+pub fn encode_head<'a>(record: RecordView<'a>, out: &mut Vec<u8>) -> &'a [u8] {
+    match record.put() {
+        Some(kv) => {
             out.push(PUT);
             put_signed(out, record.revision.main);
             put_signed(out, record.revision.sub);
@@ -42,32 +41,62 @@ pub(super) fn encode_head<'a>(record: &'a Record, out: &mut Vec<u8>) -> &'a [u8]
             put_number(out, kv.value.len() as u64);
             kv.value
         }
-        RecordKind::Tombstone(key) => {
+        None => {
             out.push(TOMBSTONE);
             put_signed(out, record.revision.main);
             put_signed(out, record.revision.sub);
-            put_bytes(out, key);
+            put_bytes(out, record.key());
             &[]
         }
     }
 }
 
-/// A record whose key and value still are in the encoded bytes.
+/// A record that borrows its key and value, from the encoded bytes or from a [`Record`].
+#[derive(Clone, Copy)]
 pub struct RecordView<'a> {
     pub revision: Revision,
     kind: KindView<'a>,
 }
 
+#[derive(Clone, Copy)]
 enum KindView<'a> {
     Put(Fields<'a>),
+    SharedPut(&'a KeyValue),
     Tombstone(&'a [u8]),
 }
 
-impl RecordView<'_> {
-    /// Copies key and value.
-    pub fn to_record(&self) -> Record {
+impl<'a> From<&'a Record> for RecordView<'a> {
+    fn from(record: &'a Record) -> Self {
+        let kind = match &record.kind {
+            RecordKind::Put(version) => KindView::SharedPut(version),
+            RecordKind::Tombstone(key) => KindView::Tombstone(key),
+        };
+        Self { revision: record.revision, kind }
+    }
+}
+
+impl<'a> RecordView<'a> {
+    pub fn key(&self) -> &'a [u8] {
+        match self.kind {
+            KindView::Put(Fields { key, .. }) | KindView::Tombstone(key) => key,
+            KindView::SharedPut(version) => version.key(),
+        }
+    }
+
+    /// `None` for a tombstone.
+    pub fn put(&self) -> Option<Fields<'a>> {
+        match self.kind {
+            KindView::Put(fields) => Some(fields),
+            KindView::SharedPut(version) => Some(version.fields()),
+            KindView::Tombstone(_) => None,
+        }
+    }
+
+    /// Copies key and value, unless they can be shared.
+    pub fn to_record(self) -> Record {
         let kind = match self.kind {
             KindView::Put(fields) => RecordKind::Put(fields.pack()),
+            KindView::SharedPut(version) => RecordKind::Put(version.clone()),
             KindView::Tombstone(key) => RecordKind::Tombstone(Arc::from(key)),
         };
         Record { revision: self.revision, kind }

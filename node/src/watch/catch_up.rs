@@ -37,6 +37,9 @@ pub struct CatchUp {
     to: i64,
     /// Slots, each with the serial number of its watcher: a slot may be reused meanwhile.
     watchers: Vec<(Slot, u64)>,
+    /// The same watchers by their keys, and those of them that asked for `prev_kv`.
+    all: Index,
+    with_previous: Index,
 }
 
 impl CatchUp {
@@ -44,6 +47,16 @@ impl CatchUp {
     /// the job can then be finished at once, without changes.
     pub fn read(&self) -> Option<(i64, i64)> {
         (self.from <= self.to).then_some((self.from, self.to))
+    }
+
+    /// Whether the job needs the changes of `key`.
+    pub fn needs(&self, key: &[u8]) -> bool {
+        self.all.is_watched(key)
+    }
+
+    /// Whether the job needs the versions that the changes of `key` replaced.
+    pub fn needs_previous(&self, key: &[u8]) -> bool {
+        self.with_previous.is_watched(key)
     }
 
     /// Ends the job at `revision`, because enough bytes were read. All changes of that revision
@@ -83,15 +96,22 @@ impl Hub {
         let group = self.waiting.range((round, from, first)..=(round, last, Slot::LAST));
         let group: Vec<_> = group.take(self.limits.job_watchers.max(1)).copied().collect();
         let mut watchers = Vec::with_capacity(group.len());
+        let (mut all, mut with_previous) = (Index::default(), Index::default());
         for (_, next, slot) in group {
-            watchers.extend(self.watchers.get(slot).map(|watcher| (slot, watcher.serial)));
+            if let Some(watcher) = self.watchers.get(slot) {
+                watchers.push((slot, watcher.serial));
+                all.insert(&watcher.range, slot);
+                if watcher.prev_kv {
+                    with_previous.insert(&watcher.range, slot);
+                }
+            }
             self.set_sync_state(slot, Some(SyncState::Reading(next)));
         }
-        Some(CatchUp { from, to, watchers })
+        Some(CatchUp { from, to, watchers, all, with_previous })
     }
 
-    /// Delivers the result of a job. `changes` are all changes of the revisions that the job names,
-    /// in order; compacted ones may be missing.
+    /// Delivers the result of a job. `changes` are the changes of its revisions that it needs, in
+    /// order; compacted ones may be missing.
     pub fn finish_catch_up(&mut self, job: CatchUp, changes: &[Change], woken: &mut Vec<StreamId>) {
         let group = self.reading_of(&job);
         let mut index = Index::default();

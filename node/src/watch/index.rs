@@ -56,6 +56,12 @@ impl Index {
         self.ranges.covering(key, &mut found);
     }
 
+    pub(super) fn is_watched(&self, key: &[u8]) -> bool {
+        let mut is_watched = false;
+        self.watching(key, |_| is_watched = true);
+        is_watched
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.keys.is_empty() && self.ranges.is_empty()
     }

@@ -33,6 +33,7 @@ mod ids;
 mod index;
 mod interval;
 mod limits;
+pub(crate) mod past_changes;
 mod range;
 mod recent;
 pub mod service;

@@ -1,27 +1,22 @@
 //! Runs the watch hub on a member: the lock around it, the wakers of the stream tasks, and the
-//! reading of history for catch-up.
+//! loop of catch-up jobs.
 //!
 //! The apply thread reports every change. Each client stream has a [`WatchStream`], from which it
 //! takes its responses. History for unsynced watchers is read outside the lock.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use foldhash::HashMap;
 use parking_lot::{Mutex, MutexGuard};
-use proto::etcdserverpb::RangeRequest;
 use tokio::sync::Notify;
 
-use super::{CatchUp, Counts, Delivery, Hub, Limits, StreamId, WatchRange, WatchSpec};
+use super::{Counts, Delivery, Hub, Limits, StreamId, WatchRange, WatchSpec, past_changes};
 use crate::state::apply::State;
-use crate::state::mvcc::{Change, History, KeyValue, Record, Revision};
+use crate::state::mvcc::Change;
 use crate::storage::store::{Store, StoreError};
 use crate::util::sharded::Sharded;
 use crate::util::signal::Signal;
-
-/// Bytes of history that one catch-up job reads: the maximum size of one response.
-const CATCH_UP_BYTES: usize = 16 << 20;
 
 /// Watchers removed per lock acquisition when a stream closes.
 const CLOSED_AT_ONCE: usize = 500;
@@ -143,7 +138,7 @@ impl Watchers {
     pub fn catch_up(&self, store: &Store, state: &Sharded<State>) -> Result<(), StoreError> {
         loop {
             let Some(mut job) = self.hub.lock().next_catch_up() else { return Ok(()) };
-            match read(&mut job, store, state) {
+            match past_changes::read(&mut job, store, state) {
                 Ok(changes) => {
                     self.with_hub(|hub, woken| hub.finish_catch_up(job, &changes, woken));
                 }
@@ -154,54 +149,6 @@ impl Watchers {
             }
         }
     }
-}
-
-/// Reads the changes for a job, up to a bounded number of bytes.
-pub(crate) fn read(
-    job: &mut CatchUp,
-    store: &Store,
-    state: &Sharded<State>,
-) -> Result<Vec<Change>, StoreError> {
-    let Some((from, to)) = job.read() else { return Ok(Vec::new()) };
-    let epoch = store.epoch();
-    let mut records: Vec<Record> = Vec::new();
-    let mut bytes = 0;
-    let mut stopped = None;
-    store.scan(Revision::new(from, 0), to, &mut |record| {
-        let new_revision =
-            records.last().is_some_and(|last| last.revision.main != record.revision.main);
-        if new_revision && bytes > CATCH_UP_BYTES {
-            stopped = records.last().map(|last| last.revision.main);
-            return ControlFlow::Break(());
-        }
-        bytes += record.key().len() + 64;
-        if let crate::state::mvcc::RecordKind::Put(kv) = &record.kind {
-            bytes += kv.fields().value.len();
-        }
-        records.push(record);
-        ControlFlow::Continue(())
-    })?;
-    if let Some(revision) = stopped {
-        job.stop_after(revision);
-    }
-    let with_previous =
-        |record: Record| Change { previous: previous(&record, store, state), record };
-    let changes = records.into_iter().map(with_previous).collect();
-    store.check_epoch(epoch).map(|()| changes)
-}
-
-/// The version that `record` replaced, if it is not compacted.
-fn previous(record: &Record, store: &dyn History, state: &Sharded<State>) -> Option<KeyValue> {
-    let request = RangeRequest {
-        key: bytes::Bytes::copy_from_slice(record.key()),
-        revision: record.revision.main - 1,
-        ..RangeRequest::default()
-    };
-    if request.revision < 1 {
-        return None;
-    }
-    let found = state.read().kv.range(&request, store).ok()?.kvs.into_iter().next()?;
-    Some(KeyValue::from(&found))
 }
 
 /// One client's watch stream. It is closed when this is dropped.

@@ -267,7 +267,7 @@ fn digest(state: &State, store: &Store) -> Result<u64, StoreError> {
     let Compaction { revision, keep } = Compaction::of(&state.kv);
     store.scan(Revision::default(), i64::MAX, &mut |record| {
         if record.revision.main > revision || keep.contains(&record.revision) {
-            record_codec::encode(&record, &mut bytes);
+            record_codec::encode(&record.to_record(), &mut bytes);
         }
         ControlFlow::Continue(())
     })?;

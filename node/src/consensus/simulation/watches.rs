@@ -13,9 +13,9 @@ use super::checker::Checked;
 use super::cluster::SimulatedCluster;
 use super::threads::command_of;
 use crate::state::apply::{self, State};
-use crate::state::mvcc::{Change, History, HistoryError, KeyValue, RecordKind, Revision};
+use crate::state::mvcc::{Change, EmptyHistory, RecordKind};
 use crate::storage::store::StoreError;
-use crate::watch::{CatchUp, Hub, Limits, StreamId, WatchSpec, service};
+use crate::watch::{CatchUp, Hub, Limits, StreamId, WatchSpec, past_changes};
 
 /// Revision, key, and the value unless it is a deletion.
 pub type KeyEvent = (i64, Vec<u8>, Option<Vec<u8>>);
@@ -61,15 +61,6 @@ impl MemberHub {
     }
 }
 
-/// No command of the simulation reads a past revision.
-struct NoHistory;
-
-impl History for NoHistory {
-    fn put_at(&self, _: Revision) -> Result<Option<KeyValue>, HistoryError> {
-        Ok(None)
-    }
-}
-
 #[derive(Clone, Copy, Default)]
 struct WatchClient {
     /// Member, incarnation and stream.
@@ -92,7 +83,7 @@ impl Watches {
     /// The next entry is committed.
     pub fn committed(&mut self, entry: &Entry) {
         let Some(command) = command_of(entry) else { return };
-        let changes = apply::apply(&mut self.state, &NoHistory, command).changes;
+        let changes = apply::apply(&mut self.state, &EmptyHistory, command).changes;
         for Change { record, .. } in changes.iter().flatten() {
             let value = match &record.kind {
                 RecordKind::Put(version) => Some(version.fields().value.to_vec()),
@@ -178,7 +169,7 @@ impl SimulatedCluster {
         // A job lasts until the next step, so entries and snapshots are applied meanwhile.
         if let Some(mut job) = job.take() {
             let state = crate::util::sharded::Sharded::new(std::mem::take(&mut run.state));
-            let read = service::read(&mut job, &run.store, &state);
+            let read = past_changes::read(&mut job, &run.store, &state);
             run.state = state.into_inner();
             match read {
                 Ok(changes) => hub.finish_catch_up(job, &changes, &mut Vec::new()),

@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::state::mvcc::{Fields, Record, RecordKind, Revision};
 use crate::storage::disk::{Pace, SimulatedDisk};
+use crate::storage::record_codec::RecordView;
 use crate::storage::snapshot_file::SnapshotWriter;
 use crate::storage::store::{Batch, Compaction, Store};
 
@@ -78,8 +79,8 @@ impl Member {
 
     fn records(&self) -> Vec<Record> {
         let mut records = Vec::new();
-        let mut keep = |record| {
-            records.push(record);
+        let mut keep = |record: RecordView<'_>| {
+            records.push(record.to_record());
             ControlFlow::Continue(())
         };
         self.store.scan(Revision::default(), i64::MAX, &mut keep).unwrap();

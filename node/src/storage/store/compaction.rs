@@ -122,7 +122,7 @@ impl CompactionScan {
                     engine.files.start_reading(records.file, kept.iter().map(|it| it.1.clone()));
                 }
                 for (from, _) in kept {
-                    let run = cell.read(&engine.files, Some(Part { from, bytes: 0 }))?;
+                    let run = cell.read(&engine.files, Some(Part::From { from, bytes: 0 }))?;
                     packer.copy(&run, &run.records()?, pace);
                 }
                 // A snapshot may keep the file for some time.

@@ -24,7 +24,7 @@ use parking_lot::RwLock;
 use sled::{Batch, Db, Iter};
 
 use crate::state::MetaRow;
-use crate::state::mvcc::{Record, Revision};
+use crate::state::mvcc::Revision;
 use crate::storage::disk::{self, File, Pace};
 use crate::storage::files::blames_the_machine;
 
@@ -255,7 +255,7 @@ impl Engine {
         self.read_up_to(
             from,
             limit,
-            Some(Part { from, bytes: limit as usize }),
+            Some(Part::From { from, bytes: limit as usize }),
             &mut Pace::full_speed(),
         )
     }
@@ -264,7 +264,7 @@ impl Engine {
         &self,
         from: Revision,
         limit: u64,
-        part: Option<Part>,
+        part: Option<Part<'_>>,
         pace: &mut Pace,
     ) -> Result<Runs, StoreError> {
         let _still = self.whole.read();
@@ -303,15 +303,13 @@ impl Engine {
         guarded(|| self.cells_from(from).take(count).map(|cell| self.run_cell(cell)).collect())
     }
 
-    /// The record at `revision`.
-    pub(super) fn record_at(&self, revision: Revision) -> Result<Option<Record>, StoreError> {
+    /// A part of the run that may have the first of the ascending `revisions`; see [`Part::Around`].
+    pub(super) fn read_around(&self, revisions: &[Revision]) -> Result<Option<Run>, StoreError> {
         let _still = self.whole.read();
         guarded(|| {
-            let Some(cell) = self.cells_from(revision).next() else { return Ok(None) };
-            let run =
-                self.run_cell(cell)?.read(&self.files, Some(Part { from: revision, bytes: 0 }))?;
-            let found = run.records()?.into_iter().find(|it| it.record.revision == revision);
-            Ok(found.map(|stored| stored.record.to_record()))
+            let cell = revisions.first().and_then(|first| self.cells_from(*first).next());
+            let Some(cell) = cell else { return Ok(None) };
+            self.run_cell(cell)?.read(&self.files, Some(Part::Around(revisions))).map(Some)
         })
     }
 

@@ -64,7 +64,7 @@ fn read(cell: &RunCell, file: &[u8]) -> Result<(), StoreError> {
             .and_then(|()| files.write(&write, &mut Pace::full_speed()))
             .expect("a record file");
     }
-    let part = |bytes| Some(Part { from: Revision::new(3, 0), bytes });
+    let part = |bytes| Some(Part::From { from: Revision::new(3, 0), bytes });
     for only in [None, part(0), part(usize::MAX)] {
         for stored in cell.read(&files, only)?.records()? {
             let (record, mut encoded) = (stored.record.to_record(), Vec::new());

@@ -26,7 +26,7 @@
 //! physical compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
 //! `run`, `record_files`: format and files of records · `sealed`: the runs for a snapshot ·
 //! `defragmentation` · `traffic`: the pace of such work · `open`, `load`, `panics`: the startup ·
-//! `simulated_db`, `stepped`: on a simulated disk.
+//! `lookup`: reads by revision · `simulated_db`, `stepped`: on a simulated disk.
 
 mod applied_index;
 mod cell;
@@ -39,6 +39,7 @@ mod engine;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod load;
+mod lookup;
 mod open;
 mod panics;
 mod queue;
@@ -66,9 +67,10 @@ use std::time::Duration;
 
 use crate::metrics::{CompactionCounts, Histogram};
 use crate::state::MetaRow;
-use crate::state::mvcc::{History, HistoryError, KeyValue, Kv, Record, RecordKind, Revision};
+use crate::state::mvcc::{History, HistoryError, Kv, OnPut, Record, Revision};
 use crate::storage::codec::CodecError;
 use crate::storage::disk::Pace;
+use crate::storage::record_codec::RecordView;
 use crate::util::planted::{Bug, is_planted};
 
 pub use applied_index::AppliedMark;
@@ -173,6 +175,8 @@ pub enum StoreError {
     Replaced,
     #[error("the applied state is damaged: {0}")]
     Damaged(String),
+    #[error(transparent)]
+    History(#[from] HistoryError),
     #[error("the applied state could not be written: {0}")]
     WriteFailed(String),
     #[error("the applied state accepts no writes after an error: {0}")]
@@ -315,7 +319,7 @@ impl Store {
         &self,
         from: Revision,
         to_main_inclusive: i64,
-        f: &mut dyn FnMut(Record) -> ControlFlow<()>,
+        f: &mut dyn FnMut(RecordView<'_>) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         self.scan_in(self.epoch(), from, to_main_inclusive, f)
     }
@@ -325,7 +329,7 @@ impl Store {
         epoch: Epoch,
         from: Revision,
         to_main_inclusive: i64,
-        f: &mut dyn FnMut(Record) -> ControlFlow<()>,
+        f: &mut dyn FnMut(RecordView<'_>) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         self.check_epoch(epoch)?;
         self.read_records(from, to_main_inclusive, f)?;
@@ -336,17 +340,18 @@ impl Store {
         &self,
         from: Revision,
         to_main_inclusive: i64,
-        f: &mut dyn FnMut(Record) -> ControlFlow<()>,
+        f: &mut dyn FnMut(RecordView<'_>) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         let mut next = from;
         // Returns whether to continue after this record.
-        let mut give =
-            |record: Record| record.revision.main <= to_main_inclusive && f(record).is_continue();
+        let mut give = |record: RecordView<'_>| {
+            record.revision.main <= to_main_inclusive && f(record).is_continue()
+        };
         while next.main <= to_main_inclusive {
             match self.shared().source(next) {
                 Source::Window(batches) => {
                     let mut records = batches.iter().flat_map(|pending| &pending.records);
-                    records.by_ref().filter(|r| r.revision >= next).all(|r| give(r.clone()));
+                    records.by_ref().filter(|r| r.revision >= next).all(|r| give(r.into()));
                     return Ok(());
                 }
                 Source::Database(engine, first_pending) => {
@@ -356,7 +361,7 @@ impl Store {
                     for run in &read.runs {
                         let records = self.report_damage(run.records())?;
                         let mut wanted = records.iter().filter(|it| it.record.revision >= next);
-                        if !wanted.all(|stored| give(stored.record.to_record())) {
+                        if !wanted.all(|stored| give(stored.record)) {
                             return Ok(());
                         }
                         next = run.last.successor();
@@ -467,18 +472,9 @@ impl Store {
 }
 
 impl History for Store {
-    fn put_at(&self, revision: Revision) -> Result<Option<KeyValue>, HistoryError> {
-        let record = match self.shared().find(revision) {
-            Ok(record) => Some(record),
-            Err(None) => None,
-            Err(Some(engine)) => self
-                .report_damage(engine.record_at(revision))
-                .map_err(|error| HistoryError(error.to_string()))?,
-        };
-        Ok(record.and_then(|record| match record.kind {
-            RecordKind::Put(kv) => Some(kv),
-            RecordKind::Tombstone(_) => None,
-        }))
+    fn puts_at(&self, revisions: &[Revision], found: OnPut<'_>) -> Result<(), HistoryError> {
+        let read = self.report_damage(lookup::puts_at(self.shared(), revisions, found));
+        read.map_err(|error| HistoryError(error.to_string()))
     }
 }
 
@@ -522,7 +518,7 @@ impl CompactionPause {
     pub fn scan(
         &self,
         to: i64,
-        f: &mut dyn FnMut(Record) -> ControlFlow<()>,
+        f: &mut dyn FnMut(RecordView<'_>) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         self.store.scan_in(self.epoch, Revision::default(), to, f)
     }

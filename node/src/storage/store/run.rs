@@ -31,6 +31,8 @@ const FILE_BYTES: usize = 512 << 10;
 /// The size at which a file of records that are larger than a block ends. With files of 512 KiB,
 /// heavy writes spend a fifth of their CPU time on creating, syncing and linking them.
 pub(super) const LARGE_FILE_BYTES: usize = 4 << 20;
+/// Reading across this many bytes costs less than a further read.
+const SKIPPED_BYTES_MAX: usize = 32 << 10;
 /// Limit of blocks in one file, so that its index always fits into a cell.
 const BLOCKS_MAX: usize = 200;
 // So every full file of large records leaves the page cache.
@@ -160,7 +162,7 @@ impl RunCell {
     }
 
     /// Reads and verifies the run, or a part of it.
-    pub fn read(&self, files: &RecordFiles, part: Option<Part>) -> Result<Run, StoreError> {
+    pub fn read(&self, files: &RecordFiles, part: Option<Part<'_>>) -> Result<Run, StoreError> {
         self.read_with(files, part, &mut Pace::full_speed())
     }
 
@@ -168,7 +170,7 @@ impl RunCell {
     pub(super) fn read_with(
         &self,
         files: &RecordFiles,
-        part: Option<Part>,
+        part: Option<Part<'_>>,
         pace: &mut Pace,
     ) -> Result<Run, StoreError> {
         let Some(mut index) = self.index()? else {
@@ -222,11 +224,13 @@ impl LargeRecords {
     }
 }
 
-/// The block that may contain `from`, and further ones until they have `bytes`.
+/// The blocks of a run that a read needs.
 #[derive(Clone, Copy)]
-pub(in crate::storage) struct Part {
-    pub from: Revision,
-    pub bytes: usize,
+pub(in crate::storage) enum Part<'a> {
+    /// The block that may contain `from`, and further ones until they have `bytes`.
+    From { from: Revision, bytes: usize },
+    /// The blocks that may contain these ascending revisions, up to a large gap or a full step.
+    Around(&'a [Revision]),
 }
 
 /// The position of a block in its run, and the revision of its last record.
@@ -320,15 +324,39 @@ impl FileIndex {
     }
 
     /// Keeps only the blocks of `part`; returns the revision of their last record.
-    fn narrow_to(&mut self, Part { from, bytes }: Part) -> Option<Revision> {
+    fn narrow_to(&mut self, part: Part<'_>) -> Option<Revision> {
+        match part {
+            Part::From { from, bytes } => self.keep_from(from, bytes),
+            Part::Around(revisions) => self.keep_around(revisions),
+        }
+        self.range = span(&self.blocks);
+        self.blocks.last().map(|block| block.last)
+    }
+
+    fn keep_from(&mut self, from: Revision, bytes: usize) {
         let mut kept = 0usize;
         self.blocks.retain(|block| {
             let is_wanted = block.last >= from && kept < bytes.max(1);
             kept = kept.saturating_add(if is_wanted { block.range.len() } else { 0 });
             is_wanted
         });
-        self.range = span(&self.blocks);
-        self.blocks.last().map(|block| block.last)
+    }
+
+    fn keep_around(&mut self, mut rest: &[Revision]) {
+        let mut read: Option<Range<usize>> = None;
+        self.blocks.retain(|Block { last, range, .. }| {
+            if rest.first().is_none_or(|wanted| wanted > last) {
+                return false;
+            }
+            let read = read.get_or_insert(range.start..range.start);
+            if range.start.abs_diff(read.end) > SKIPPED_BYTES_MAX || read.len() >= STEP_BYTES {
+                rest = &[];
+                return false;
+            }
+            read.end = range.end;
+            rest = &rest[rest.partition_point(|wanted| wanted <= last)..];
+            true
+        });
     }
 
     /// Takes the first block, and those that end within a step of its start.
@@ -434,7 +462,7 @@ impl Packer {
     pub(super) fn push(&mut self, record: &Record) {
         self.reserve();
         let (start, copied) = (self.blocks.end(), self.bytes.end().len());
-        let value = record_codec::encode_head(record, self.bytes.end());
+        let value = record_codec::encode_head(record.into(), self.bytes.end());
         self.blocks.push(record.revision, start, &[&self.bytes.end()[copied..], value]);
         if let RecordKind::Put(version) = &record.kind {
             self.bytes.append(value, || version.shared().slice_ref(value));

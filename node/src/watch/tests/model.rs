@@ -434,6 +434,10 @@ impl Simulation {
             assert!(to - from < self.limits.job_revisions && to <= self.store.revision);
             let stop = to.min(from + read);
             changes = self.store.history(from, stop);
+            changes.retain(|change| job.needs(change.record.key()));
+            for Change { record, previous } in &mut changes {
+                previous.take_if(|_| !job.needs_previous(record.key()));
+            }
             job.stop_after(stop);
         }
         self.hub.finish_catch_up(job, &changes, &mut woken);

@@ -55,18 +55,10 @@ mod tests {
 
     use super::super::{apply, meta_rows};
     use super::*;
-    use crate::mvcc::{History, HistoryError, KeyValue, Revision};
-
-    struct NoHistory;
-
-    impl History for NoHistory {
-        fn put_at(&self, _revision: Revision) -> Result<Option<KeyValue>, HistoryError> {
-            Ok(None)
-        }
-    }
+    use crate::mvcc::EmptyHistory;
 
     fn run(state: &mut State, kind: Kind) -> Applied {
-        apply(state, &NoHistory, Command { kind: Some(kind), ..Command::default() })
+        apply(state, &EmptyHistory, Command { kind: Some(kind), ..Command::default() })
     }
 
     fn go_down(state: &mut State, target: &str) -> Result<Reply, ApplyError> {

@@ -27,7 +27,7 @@ use crate::auth::{Auth, AuthError, AuthEvent};
 use crate::lease::{LeaseError, Leases};
 use crate::membership::version::{DowngradeError, Version};
 use crate::membership::{Alarms, ClusterError, Members};
-use crate::mvcc::{self, Change, History, Kv, KvError, WriteEffect};
+use crate::mvcc::{self, Change, History, HistoryError, Kv, KvError, WriteEffect};
 use crate::v2;
 
 /// The whole replicated state.
@@ -63,6 +63,8 @@ pub enum Reply {
     Put(PutResponse),
     DeleteRange(DeleteRangeResponse),
     Txn(TxnResponse),
+    /// A transaction was applied, but this member cannot read the old versions for its response.
+    Unreadable(HistoryError),
     Compaction(CompactionResponse),
     LeaseGrant(LeaseGrantResponse),
     Alarm(AlarmResponse),
@@ -160,11 +162,13 @@ pub fn apply(state: &mut State, history: &dyn History, command: Command) -> Appl
     }
     let State { kv, leases, .. } = state;
     match kind {
-        Kind::Put(request) => Applied::of_kv(mvcc::put(kv, leases, history, &request), Reply::Put),
+        Kind::Put(request) => Applied::of_kv(mvcc::put(kv, leases, &request), Reply::Put),
         Kind::DeleteRange(request) => {
-            Applied::of_kv(mvcc::delete_range(kv, leases, history, &request), Reply::DeleteRange)
+            Applied::of_kv(mvcc::delete_range(kv, leases, &request), Reply::DeleteRange)
         }
-        Kind::Txn(request) => Applied::of_kv(mvcc::txn(kv, leases, history, &request), Reply::Txn),
+        Kind::Txn(request) => Applied::of_kv(mvcc::txn(kv, leases, &request), |answer| {
+            answer.into_response(history).map_or_else(Reply::Unreadable, Reply::Txn)
+        }),
         Kind::Compaction(request) => compact(state, &request),
         Kind::LeaseGrant(request) => grant(state, &request),
         Kind::LeaseRevoke(request) => revoke(state, &request),

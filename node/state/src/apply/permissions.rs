@@ -106,19 +106,11 @@ mod tests {
     use super::*;
     use crate::apply::{Applied, Reply, apply, meta_rows};
     use crate::auth::{AuthEvent, ROOT};
-    use crate::mvcc::{History, HistoryError, KeyValue, Revision};
-
-    struct NoHistory;
-
-    impl History for NoHistory {
-        fn put_at(&self, _: Revision) -> Result<Option<KeyValue>, HistoryError> {
-            Ok(None)
-        }
-    }
+    use crate::mvcc::EmptyHistory;
 
     fn done(state: &mut State, command: Command) -> Applied {
         state.applied.index += 1;
-        apply(state, &NoHistory, command)
+        apply(state, &EmptyHistory, command)
     }
 
     fn refused(state: &mut State, command: Command) -> ApplyError {

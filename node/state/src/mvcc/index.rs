@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use super::{KeyValue, RecordKind, Revision};
+use super::{Found, KeyValue, RecordKind, Revision};
 
 /// One change in 12 bytes: main revision, sub revision and whether it is a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +61,16 @@ pub(super) enum Located<'a> {
     Current(&'a KeyValue),
     /// It is an older version, stored under this revision.
     Stored(Revision),
+}
+
+impl Located<'_> {
+    pub(super) fn found(self) -> Option<Found> {
+        match self {
+            Self::Absent => None,
+            Self::Current(version) => Some(Found::InMemory(version.clone())),
+            Self::Stored(at) => Some(Found::Stored(at)),
+        }
+    }
 }
 
 /// The index entry of one key.

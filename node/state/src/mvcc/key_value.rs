@@ -81,7 +81,10 @@ impl KeyValue {
 
     /// The same version with an empty value.
     pub fn without_value(&self) -> Self {
-        Fields { value: &[], ..self.fields() }.pack()
+        match self.fields() {
+            Fields { value: [], .. } => self.clone(),
+            fields => Fields { value: &[], ..fields }.pack(),
+        }
     }
 }
 

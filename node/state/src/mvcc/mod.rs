@@ -13,10 +13,11 @@
 //!
 //! # Invariant
 //! Applying the same requests in the same order gives the same replies and the same state on every
-//! member, however far each member's compaction has progressed on disk.
+//! member, however far each member's compaction has progressed on disk. No write depends on
+//! [`History`], so a disk that fails can spoil a reply, but not the state.
 //!
 //! # Requests
-//! [`check`] validates a request before it is proposed. Reads go to [`Kv::range`] and [`read_txn`].
+//! [`check`] validates a request before it is proposed. Reads go to [`Kv::find`] and [`read_txn`].
 //! The only writers are [`put`], [`delete_range`], [`txn()`] and [`delete_keys`]: each first
 //! decides whether the whole request can be applied, then applies it, and returns its [`Change`]s
 //! in revision order.
@@ -27,6 +28,7 @@
 pub mod check;
 mod compare;
 mod error;
+mod history;
 mod index;
 mod key_range;
 mod key_value;
@@ -42,13 +44,14 @@ mod txn;
 mod write;
 
 pub use error::KvError;
+pub use history::{EmptyHistory, Found, History, HistoryError, OnPut, fetch};
 pub use key_range::KeyRange;
 pub use key_value::{Fields, KeyValue, field_len, put_field};
 pub use range::{Page, Query};
 pub use range_reader::{Chunk, Pin, RangeReader, has_revision_filters, has_sort_order};
 pub use range_result::RangeResult;
 pub use store::Kv;
-pub use txn::{read_txn, txn};
+pub use txn::{TxnAnswer, read_txn, txn};
 pub use write::{LeaseAttachments, WriteEffect, delete_keys, delete_range, put};
 
 use std::sync::Arc;
@@ -117,16 +120,3 @@ pub struct Change {
     /// The replaced version, if the key existed.
     pub previous: Option<KeyValue>,
 }
-
-/// Access to the values of older revisions.
-///
-/// Implementations must return every change applied so far, even if it is not on disk yet.
-pub trait History {
-    /// The put stored at `revision`; `None` if there is none, or a tombstone.
-    fn put_at(&self, revision: Revision) -> Result<Option<KeyValue>, HistoryError>;
-}
-
-/// A stored value could not be read or did not match its checksum.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("reading an old revision from the applied state failed: {0}")]
-pub struct HistoryError(pub String);

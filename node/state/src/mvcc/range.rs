@@ -14,13 +14,16 @@
 
 use std::cmp::Ordering;
 
+use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use proto::etcdserverpb::{RangeRequest, RangeResponse};
 
 use super::index::Located;
 use super::key_range::KeyRange;
 use super::range_result::RangeResult;
-use super::{History, HistoryError, KeyValue, Kv, KvError, Revision};
+use super::{Found, History, HistoryError, KeyValue, Kv, KvError, fetch};
+
+/// A request with a limit and filters fetches at least this many old versions at once.
+const FETCHED_MIN: usize = if cfg!(test) { 2 } else { 256 };
 
 /// A validated range request.
 #[derive(Debug)]
@@ -95,6 +98,21 @@ impl Query {
         self.revision
     }
 
+    /// Number of versions to collect: one more than the limit, to know whether there are more. A
+    /// sorted answer needs all.
+    fn enough(&self) -> usize {
+        match (self.count_only, &self.order, self.limit) {
+            (true, _, _) => 0,
+            (false, None, Some(limit)) => limit.saturating_add(1),
+            (false, Some(order), Some(limit)) if order.within_limit => limit.saturating_add(1),
+            (false, _, _) => usize::MAX,
+        }
+    }
+
+    fn needs_values(&self) -> bool {
+        !self.keys_only || self.order.as_ref().is_some_and(|it| it.target == SortTarget::Value)
+    }
+
     fn admits(&self, version: &KeyValue) -> bool {
         if self.modified.is_open() && self.created.is_open() {
             return true;
@@ -105,105 +123,75 @@ impl Query {
 }
 
 /// Finds the versions for a query, at its revision.
-pub(super) fn find<'q>(
-    kv: &Kv,
-    query: &'q Query,
-    history: &dyn History,
-) -> Result<Page<'q>, KvError> {
-    match query.revision {
-        Some(revision) => past(kv, query, revision, history),
-        None => Ok(find_present(kv, query)),
-    }
+pub(super) fn find(kv: &Kv, query: Query) -> Result<Page, KvError> {
+    let revision = query.revision.unwrap_or(kv.revision());
+    kv.check_readable(revision)?;
+    Ok(if revision == kv.revision() { present(kv, query) } else { past(kv, query, revision) })
 }
 
-/// Answers a query at the current revision, whatever revision it requests.
-pub(super) fn present(kv: &Kv, query: &Query) -> RangeResponse {
-    find_present(kv, query).into_response()
-}
-
-fn find_present<'q>(kv: &Kv, query: &'q Query) -> Page<'q> {
-    let mut page = Page::new(query);
+/// Finds the versions at the current revision, whatever revision the query requests.
+pub(super) fn present(kv: &Kv, query: Query) -> Page {
+    let (enough, mut count, mut found) = (query.enough(), 0, Vec::new());
     for version in kv.key_indexes(&query.keys).filter_map(|key_index| key_index.current()) {
-        page.count += 1;
-        if !page.is_full() {
-            page.offer(version.clone());
+        count += 1;
+        if found.len() < enough {
+            found.extend(query.admits(version).then(|| version.clone()));
         } else if query.keys == KeyRange::All {
-            page.count = kv.key_count();
+            count = kv.key_count();
             break;
         }
     }
-    page
+    Page { query, count, found, candidates: Vec::new() }
 }
 
-fn past<'q>(
-    kv: &Kv,
-    query: &'q Query,
-    revision: i64,
-    history: &dyn History,
-) -> Result<Page<'q>, KvError> {
-    kv.check_readable(revision)?;
-    if revision == kv.revision() {
-        return Ok(find_present(kv, query));
-    }
-    let mut page = Page::new(query);
+fn past(kv: &Kv, query: Query, revision: i64) -> Page {
+    let (mut wanted, mut count, mut candidates) = (query.enough(), 0, Vec::new());
     for located in kv.key_indexes(&query.keys).map(|key_index| key_index.at(revision)) {
-        match located {
+        // The index does not have the create revision of a stored version.
+        let (may_pass, is_certain) = match located {
             Located::Absent => continue,
-            _ if page.is_full() => {}
-            Located::Current(version) => page.offer(version.clone()),
-            Located::Stored(at) => page.offer(stored(history, at)?),
+            _ if wanted == 0 => (false, true),
+            Located::Current(version) => (query.admits(version), true),
+            Located::Stored(at) => (query.modified.admits(at.main), query.created.is_open()),
+        };
+        count += 1;
+        if may_pass {
+            candidates.extend(located.found());
+            wanted -= usize::from(is_certain);
         }
-        page.count += 1;
     }
-    Ok(page)
+    Page { query, count, found: Vec::new(), candidates }
 }
 
-/// Reads the put that the index has at this revision.
-fn stored(history: &dyn History, at: Revision) -> Result<KeyValue, HistoryError> {
-    history
-        .put_at(at)?
-        .ok_or_else(|| HistoryError(format!("there is no put at revision {}.{}", at.main, at.sub)))
-}
-
-/// The versions found for a query. Building the response needs no access to the key space: for many
-/// keys it takes longer than finding them, and can be done after the lock is released.
-pub struct Page<'q> {
-    query: &'q Query,
+/// The versions found for a query. Building the result needs no access to the key space. It takes
+/// longer than finding them and may wait for a disk, so do it after the lock is released.
+#[derive(Debug)]
+pub struct Page {
+    query: Query,
     count: usize,
     found: Vec<KeyValue>,
-    /// Number of versions to collect: one more than the limit, to know whether there are more. A
-    /// sorted answer needs all.
-    enough: usize,
+    /// The versions of a past revision that may pass the filters, in key order.
+    candidates: Vec<Found>,
 }
 
-impl<'q> Page<'q> {
-    fn new(query: &'q Query) -> Self {
-        let enough = match (query.count_only, &query.order, query.limit) {
-            (true, _, _) => 0,
-            (false, None, Some(limit)) => limit.saturating_add(1),
-            (false, Some(order), Some(limit)) if order.within_limit => limit.saturating_add(1),
-            (false, _, _) => usize::MAX,
-        };
-        Self { query, count: 0, found: Vec::new(), enough }
-    }
-
-    fn is_full(&self) -> bool {
-        self.found.len() >= self.enough
-    }
-
-    fn offer(&mut self, version: KeyValue) {
-        if self.query.admits(&version) {
-            self.found.push(version);
+impl Page {
+    fn fetch_candidates(&mut self, history: &dyn History) -> Result<(), HistoryError> {
+        let (enough, mut rest) =
+            (self.query.enough(), std::mem::take(&mut self.candidates).into_iter());
+        while rest.len() > 0 && self.found.len() < enough {
+            let count = enough.max(FETCHED_MIN).min(rest.len());
+            fetch(&mut rest.as_mut_slice()[..count], history, self.query.needs_values())?;
+            for candidate in rest.by_ref().take(count) {
+                let version = candidate.into_version()?;
+                self.found.extend(self.query.admits(&version).then_some(version));
+            }
         }
+        Ok(())
     }
 
-    /// Builds the response, without its header.
-    pub fn into_response(self) -> RangeResponse {
-        self.into_result().to_proto()
-    }
-
-    /// Sorts the versions and applies the limit.
-    pub fn into_result(mut self) -> RangeResult {
+    /// Fetches old versions, sorts and applies the limit. The current revision needs no `history`.
+    pub fn into_result(mut self, history: &dyn History) -> Result<RangeResult, HistoryError> {
+        self.fetch_candidates(history)?;
         if let Some(order) = &self.query.order {
             self.found.sort_by(|left, right| order.compare(left, right));
         }
@@ -213,7 +201,7 @@ impl<'q> Page<'q> {
         if self.query.keys_only {
             self.found.iter_mut().for_each(|version| *version = version.without_value());
         }
-        RangeResult { versions: self.found, more, count: self.count as i64 }
+        Ok(RangeResult { versions: self.found, more, count: self.count as i64 })
     }
 }
 

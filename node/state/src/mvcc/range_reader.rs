@@ -19,10 +19,9 @@ use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::mvccpb;
 
-use super::index::Located;
 use super::key_range::KeyRange;
 use super::range::Order;
-use super::{History, KeyValue, Kv, KvError, Revision};
+use super::{Found, History, KeyValue, Kv, KvError};
 
 /// Maximum number of keys in the first chunk, so that the client gets it quickly.
 const FIRST_KEYS: usize = 10;
@@ -93,13 +92,6 @@ pub fn has_revision_filters(request: &RangeRequest) -> bool {
     [min_mod_revision, max_mod_revision, min_create_revision, max_create_revision]
         .into_iter()
         .any(|revision| *revision != 0)
-}
-
-/// A version found in the range; a stored one still has to be fetched.
-#[derive(Debug)]
-enum Found {
-    Current(KeyValue),
-    Stored(Revision),
 }
 
 /// One chunk of the response, without its header.
@@ -192,16 +184,12 @@ impl RangeReader {
                 self.keys = Some(keys.from(key_index.key()));
                 break;
             }
-            let version = match key_index.at(self.revision) {
-                Located::Absent => continue,
-                Located::Current(version) => Found::Current(version.clone()),
-                Located::Stored(at) => Found::Stored(at),
-            };
+            let Some(version) = key_index.at(self.revision).found() else { continue };
             self.count += 1;
             if self.left > 0 {
                 self.left -= 1;
                 found += 1;
-                if let Found::Current(version) = &version {
+                if let Found::InMemory(version) = &version {
                     bytes += version.key().len() + version.fields().value.len();
                 }
                 self.ahead.push_back(version);
@@ -220,7 +208,7 @@ impl RangeReader {
             && let Some(found) = self.ahead.pop_front()
         {
             let version = match found {
-                Found::Current(version) => version,
+                Found::InMemory(version) => version,
                 // Compacted without a pin, or gone with the store that a snapshot replaced.
                 Found::Stored(at) => history.put_at(at)?.ok_or(KvError::Compacted)?,
             };

@@ -11,14 +11,14 @@
 
 use std::collections::HashSet;
 
-use proto::etcdserverpb::{RangeRequest, RangeResponse};
+use proto::etcdserverpb::RangeRequest;
 
 use super::index::KeyIndex;
 use super::key_range::KeyRange;
 use super::range::{self, Page, Query};
 use super::range_reader::{Pin, Pins};
 use super::tree_index::TreeIndex;
-use super::{History, KeyValue, KvError, Record, RecordKind, Revision};
+use super::{Found, KeyValue, KvError, Record, RecordKind, Revision};
 
 /// Revision of an empty store.
 const EMPTY_REVISION: i64 = 1;
@@ -108,21 +108,15 @@ impl Kv {
         self.index.iter().filter_map(|key_index| key_index.current())
     }
 
-    /// Answers a range request. The caller adds the header.
-    ///
-    /// A read of the current revision never uses `history`.
-    pub fn range(
-        &self,
-        request: &RangeRequest,
-        history: &dyn History,
-    ) -> Result<RangeResponse, KvError> {
-        Ok(self.find(&Query::new(request)?, history)?.into_response())
+    /// Finds the versions for a range request; the response can be built later.
+    pub fn find(&self, query: Query) -> Result<Page, KvError> {
+        range::find(self, query)
     }
 
-    /// Finds the versions for a range request; the response can be built later.
-    pub fn find<'q>(&self, query: &'q Query, history: &dyn History) -> Result<Page<'q>, KvError> {
-        self.check_loaded()?;
-        range::find(self, query, history)
+    /// The version of a key at `revision`; `None` if it had none, or that revision is not readable.
+    pub fn version_at(&self, key: &[u8], revision: i64) -> Option<Found> {
+        self.check_readable(revision).ok()?;
+        self.index.get(key)?.at(revision).found()
     }
 
     /// Whether a range request visits more than `most` keys, deleted ones included.

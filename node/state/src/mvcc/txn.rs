@@ -3,9 +3,9 @@
 //!
 //! Applying has two steps. *Planning* happens before the first write: it evaluates the compares and
 //! refuses the transaction if any operation of the chosen branches could fail. Reads at an explicit
-//! revision may fail on the disk and do not depend on the writes of the transaction, so planning
-//! already executes them. *Running* the plan cannot fail, so a transaction is never partially
-//! applied.
+//! revision do not depend on the writes of the transaction, so planning already finds their versions.
+//! *Running* the plan cannot fail, so a transaction is never partially applied. Neither step reads
+//! the disk: only [`TxnAnswer::into_response`] does.
 //!
 //! # Invariant
 //! All writes share one main revision. A read of the current revision sees the earlier writes of
@@ -14,24 +14,21 @@
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{
-    DeleteRangeRequest, PutRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp,
-    TxnRequest, TxnResponse,
+    DeleteRangeRequest, PutRequest, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 
-use super::range::{self, Query};
+use super::range::{self, Page, Query};
 use super::write::{LeaseAttachments, WriteEffect, Writer, check_put, revision_header};
-use super::{History, Kv, KvError, check, compare, overlap};
+use super::{History, HistoryError, Kv, KvError, check, compare, overlap};
 
 /// Applies a transaction.
 pub fn txn(
     kv: &mut Kv,
     leases: &mut dyn LeaseAttachments,
-    history: &dyn History,
     request: &TxnRequest,
-) -> Result<WriteEffect<TxnResponse>, KvError> {
+) -> Result<WriteEffect<TxnAnswer>, KvError> {
     overlap::check(request)?;
-    let plan =
-        Planner { kv, history, lease_exists: &|lease| leases.exists(lease) }.plan(request)?;
+    let plan = Planner { kv, lease_exists: &|lease| leases.exists(lease) }.plan(request)?;
     let mut writer = Writer::new(kv, leases);
     let response = plan.run(&mut writer);
     Ok(WriteEffect { response, changes: writer.changes })
@@ -39,23 +36,60 @@ pub fn txn(
 
 /// Answers a read-only transaction without a log entry. `None` if it could write, see
 /// [`check::is_read_only`].
-pub fn read_txn(
-    kv: &Kv,
-    history: &dyn History,
-    request: &TxnRequest,
-) -> Result<Option<TxnResponse>, KvError> {
+pub fn read_txn(kv: &Kv, request: &TxnRequest) -> Result<Option<TxnAnswer>, KvError> {
     if !check::is_read_only(request) {
         return Ok(None);
     }
     kv.check_loaded()?;
-    let plan = Planner { kv, history, lease_exists: &|_| false }.plan(request)?;
+    let plan = Planner { kv, lease_exists: &|_| false }.plan(request)?;
     let answer = |step| match step {
-        PlannedOp::Answered(response) => Some(range_op(kv, response)),
-        PlannedOp::Range(query) => Some(range_op(kv, range::present(kv, &query))),
+        PlannedOp::Found(page) => Some(Answer::Range(page, kv.revision())),
+        PlannedOp::Range(query) => Some(present(kv, query)),
         PlannedOp::Put(_) | PlannedOp::Delete(_) | PlannedOp::Txn(_) => None,
     };
-    let responses = plan.steps.into_iter().filter_map(answer).collect();
-    Ok(Some(TxnResponse { header: None, succeeded: plan.succeeded, responses }))
+    let answers = plan.steps.into_iter().filter_map(answer).collect();
+    Ok(Some(TxnAnswer { succeeded: plan.succeeded, answers }))
+}
+
+/// The result of a transaction, before its old versions are fetched.
+#[derive(Debug)]
+pub struct TxnAnswer {
+    succeeded: bool,
+    answers: Vec<Answer>,
+}
+
+#[derive(Debug)]
+enum Answer {
+    Write(Response),
+    /// A read, and the revision of the store at that point of the transaction.
+    Range(Page, i64),
+    Txn(TxnAnswer),
+}
+
+impl TxnAnswer {
+    /// Builds the response, without its header. It needs no access to the key space.
+    pub fn into_response(self, history: &dyn History) -> Result<TxnResponse, HistoryError> {
+        let mut responses = Vec::with_capacity(self.answers.len());
+        for answer in self.answers {
+            let response = match answer {
+                Answer::Write(response) => response,
+                Answer::Range(page, revision) => {
+                    let mut response = page.into_result(history)?.to_proto();
+                    response.header = revision_header(revision);
+                    Response::ResponseRange(response)
+                }
+                Answer::Txn(nested) => {
+                    let mut response = nested.into_response(history)?;
+                    // As in etcd, only the outermost response has a filled header; nested ones have
+                    // an empty one.
+                    response.header = Some(ResponseHeader::default());
+                    Response::ResponseTxn(response)
+                }
+            };
+            responses.push(ResponseOp { response: Some(response) });
+        }
+        Ok(TxnResponse { header: None, succeeded: self.succeeded, responses })
+    }
 }
 
 /// The validated operations of the chosen branch.
@@ -66,8 +100,8 @@ struct Plan<'r> {
 
 /// A validated operation, which cannot fail.
 enum PlannedOp<'r> {
-    /// A read at an explicit revision, already executed.
-    Answered(RangeResponse),
+    /// A read at an explicit revision.
+    Found(Page),
     /// A read of the current revision.
     Range(Query),
     Put(&'r PutRequest),
@@ -78,7 +112,6 @@ enum PlannedOp<'r> {
 /// Plans a transaction against the store as it is before the first write.
 struct Planner<'a> {
     kv: &'a Kv,
-    history: &'a dyn History,
     lease_exists: &'a dyn Fn(i64) -> bool,
 }
 
@@ -101,8 +134,7 @@ impl Planner<'_> {
                 if query.revision().is_none() {
                     return Ok(PlannedOp::Range(query));
                 }
-                let found = range::find(self.kv, &query, self.history)?;
-                Ok(PlannedOp::Answered(found.into_response()))
+                range::find(self.kv, query).map(PlannedOp::Found)
             }
             Some(Request::RequestPut(request)) => {
                 check_put(self.kv, self.lease_exists, request)?;
@@ -131,44 +163,32 @@ impl Planner<'_> {
 }
 
 impl Plan<'_> {
-    fn run(self, writer: &mut Writer<'_>) -> TxnResponse {
-        let responses = self.steps.into_iter().map(|step| step.run(writer)).collect();
-        TxnResponse { header: None, succeeded: self.succeeded, responses }
+    fn run(self, writer: &mut Writer<'_>) -> TxnAnswer {
+        let answers = self.steps.into_iter().map(|step| step.run(writer)).collect();
+        TxnAnswer { succeeded: self.succeeded, answers }
     }
 }
 
 impl PlannedOp<'_> {
-    fn run(self, writer: &mut Writer<'_>) -> ResponseOp {
+    fn run(self, writer: &mut Writer<'_>) -> Answer {
         match self {
-            Self::Answered(response) => range_op(writer.kv(), response),
-            Self::Range(query) => range_op(writer.kv(), range::present(writer.kv(), &query)),
+            Self::Found(page) => Answer::Range(page, writer.kv().revision()),
+            Self::Range(query) => present(writer.kv(), query),
             Self::Put(request) => {
                 let mut response = writer.put(request);
                 response.header = revision_header(writer.kv().revision());
-                op(Response::ResponsePut(response))
+                Answer::Write(Response::ResponsePut(response))
             }
             Self::Delete(request) => {
                 let mut response = writer.delete_range(request);
                 response.header = revision_header(writer.kv().revision());
-                op(Response::ResponseDeleteRange(response))
+                Answer::Write(Response::ResponseDeleteRange(response))
             }
-            Self::Txn(plan) => {
-                let mut response = plan.run(writer);
-                // As in etcd, only the outermost response has a filled header; nested ones have an
-                // empty one.
-                response.header = Some(ResponseHeader::default());
-                op(Response::ResponseTxn(response))
-            }
+            Self::Txn(plan) => Answer::Txn(plan.run(writer)),
         }
     }
 }
 
-/// The response of a read within a transaction; its header has the revision at that point.
-fn range_op(kv: &Kv, mut response: RangeResponse) -> ResponseOp {
-    response.header = revision_header(kv.revision());
-    op(Response::ResponseRange(response))
-}
-
-fn op(response: Response) -> ResponseOp {
-    ResponseOp { response: Some(response) }
+fn present(kv: &Kv, query: Query) -> Answer {
+    Answer::Range(range::present(kv, query), kv.revision())
 }

@@ -16,7 +16,7 @@ use proto::etcdserverpb::{
 };
 
 use super::key_range::KeyRange;
-use super::{Change, Fields, History, KeyValue, Kv, KvError, Record, RecordKind, Revision, check};
+use super::{Change, Fields, KeyValue, Kv, KvError, Record, RecordKind, Revision, check};
 
 /// The key space's interface to the leases.
 pub trait LeaseAttachments {
@@ -36,12 +36,10 @@ pub struct WriteEffect<R> {
     pub changes: Vec<Change>,
 }
 
-/// `history` is not used, because the replaced version is in memory; it is a parameter because all
-/// write requests are applied with the same arguments.
+/// Applies a put.
 pub fn put(
     kv: &mut Kv,
     leases: &mut dyn LeaseAttachments,
-    _history: &dyn History,
     request: &PutRequest,
 ) -> Result<WriteEffect<PutResponse>, KvError> {
     check_put(kv, &|lease| leases.exists(lease), request)?;
@@ -51,12 +49,9 @@ pub fn put(
 }
 
 /// Applies a delete. Deleting nothing succeeds and changes nothing.
-///
-/// `history` is not used, as for [`put`].
 pub fn delete_range(
     kv: &mut Kv,
     leases: &mut dyn LeaseAttachments,
-    _history: &dyn History,
     request: &DeleteRangeRequest,
 ) -> Result<WriteEffect<DeleteRangeResponse>, KvError> {
     check::delete_range(request)?;

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 use super::directory::StoreDirectory;
 use super::engine::Engine;
 use super::*;
-use crate::state::mvcc::Fields;
+use crate::state::mvcc::{Fields, KeyValue, RecordKind};
 
 /// A record of this size fills a file.
 const LARGE: usize = run::LARGE_FILE_BYTES;
@@ -57,7 +57,7 @@ fn all(store: &Store) -> Vec<Record> {
     let mut records = Vec::new();
     store
         .scan(Revision::default(), i64::MAX, &mut |record| {
-            records.push(record);
+            records.push(record.to_record());
             ControlFlow::Continue(())
         })
         .unwrap();
@@ -171,8 +171,8 @@ fn large_records_share_a_large_file_of_which_a_scan_reads_only_its_part() {
     bytes[2_000_000..].fill(0);
     fs::write(file, bytes).unwrap();
     let mut found = Vec::new();
-    let keep = &mut |record| {
-        found.push(record);
+    let keep = &mut |record: RecordView<'_>| {
+        found.push(record.to_record());
         ControlFlow::Continue(())
     };
     store.scan(Revision::new(13, 0), 17, keep).unwrap();
@@ -185,7 +185,7 @@ fn a_scan_during_or_across_a_replacement_fails() {
     let (store, _) = Store::open(home.path(), quick()).unwrap();
     store.enqueue(batch(1, vec![put(2, 0, 20)])).unwrap();
     let is_refused = |scanned| matches!(scanned, Err(StoreError::Replaced));
-    let go_on = &mut |_| ControlFlow::Continue(());
+    let go_on = &mut |_: RecordView<'_>| ControlFlow::Continue(());
     let before = store.pause_compaction();
     let replacement = store.begin_replacement();
     let during = store.pause_compaction();

@@ -269,6 +269,18 @@ impl Check {
             let found = store.put_at(*revision).unwrap();
             assert!(found.is_none() || found == kv_of(record));
         }
+        for stride in [1, 3] {
+            // Each revision twice, and one that does not exist.
+            let asked = |at: &Revision| [*at, *at, Revision::new(at.main, 1 << 30)];
+            let mut revisions: Vec<Revision> =
+                self.model.required.keys().step_by(stride).flat_map(asked).collect();
+            revisions.sort();
+            let mut found = vec![None; revisions.len()];
+            store.puts_at(&revisions, &mut |at, fields| found[at] = Some(fields.pack())).unwrap();
+            assert!(
+                revisions.iter().map(|at| self.model.required.get(at).and_then(kv_of)).eq(found)
+            );
+        }
         let beyond = Revision { main: self.revision + 1, sub: 0 };
         assert_eq!(store.put_at(beyond).unwrap(), None);
         assert_eq!(blob_count(self.home.path()), 0);

@@ -33,8 +33,12 @@ impl MemoryHistory {
 }
 
 impl History for MemoryHistory {
-    fn put_at(&self, revision: Revision) -> Result<Option<KeyValue>, HistoryError> {
-        Ok(self.puts.get(&revision).cloned())
+    fn puts_at(&self, revisions: &[Revision], found: OnPut<'_>) -> Result<(), HistoryError> {
+        assert!(revisions.is_sorted());
+        for (position, revision) in revisions.iter().enumerate() {
+            self.puts.get(revision).inspect(|version| found(position, version.fields()));
+        }
+        Ok(())
     }
 }
 
@@ -42,9 +46,27 @@ impl History for MemoryHistory {
 struct NoHistory;
 
 impl History for NoHistory {
-    fn put_at(&self, _: Revision) -> Result<Option<KeyValue>, HistoryError> {
+    fn puts_at(&self, _: &[Revision], _: OnPut<'_>) -> Result<(), HistoryError> {
         Err(HistoryError("asked".into()))
     }
+}
+
+impl Kv {
+    fn range(
+        &self,
+        request: &RangeRequest,
+        history: &dyn History,
+    ) -> Result<RangeResponse, KvError> {
+        Ok(self.find(Query::new(request)?)?.into_result(history)?.to_proto())
+    }
+}
+
+fn read_txn(
+    kv: &Kv,
+    history: &dyn History,
+    request: &TxnRequest,
+) -> Result<Option<TxnResponse>, KvError> {
+    Ok(super::read_txn(kv, request)?.map(|answer| answer.into_response(history)).transpose()?)
 }
 
 /// Granted leases and their keys. Panics on an inconsistent change.
@@ -127,7 +149,7 @@ impl Store {
     }
 
     fn put(&mut self, request: &PutRequest) -> Result<WriteEffect<PutResponse>, KvError> {
-        let applied = put(&mut self.kv, &mut self.leases, &self.history, request);
+        let applied = put(&mut self.kv, &mut self.leases, request);
         self.taken(applied)
     }
 
@@ -135,13 +157,14 @@ impl Store {
         &mut self,
         request: &DeleteRangeRequest,
     ) -> Result<WriteEffect<DeleteRangeResponse>, KvError> {
-        let applied = delete_range(&mut self.kv, &mut self.leases, &self.history, request);
+        let applied = delete_range(&mut self.kv, &mut self.leases, request);
         self.taken(applied)
     }
 
     fn txn(&mut self, request: &TxnRequest) -> Result<WriteEffect<TxnResponse>, KvError> {
-        let applied = txn(&mut self.kv, &mut self.leases, &self.history, request);
-        self.taken(applied)
+        let WriteEffect { response, changes } = txn(&mut self.kv, &mut self.leases, request)?;
+        let response = response.into_response(&self.history)?;
+        self.taken(Ok(WriteEffect { response, changes }))
     }
 
     fn revoke(&mut self, lease: i64) -> Vec<Change> {

@@ -422,11 +422,24 @@ fn nothing_of_a_refused_transaction_is_applied() {
         assert_eq!(store.txn(&last(op)), Err(error));
         assert_eq!(format!("{:?}", (&store.kv, &store.leases)), before);
     }
-    // A disk error is also found before the first write.
-    let request = last(op_range(RangeRequest { revision: 4, ..range_of("a", "") }));
-    let failed = txn(&mut store.kv, &mut store.leases, &NoHistory, &request);
-    assert!(matches!(failed, Err(KvError::History(_))));
-    assert_eq!(format!("{:?}", (&store.kv, &store.leases)), before);
+}
+
+/// The other members apply it, so this one must not refuse it.
+#[test]
+fn a_disk_error_spoils_the_reply_of_a_transaction_but_not_its_writes() {
+    use proto::command::{Command, command::Kind};
+
+    use crate::apply::{Reply, State, apply};
+    let mut store = sample();
+    let mut state = State { kv: store.kv.clone(), ..State::default() };
+    let read = op_range(RangeRequest { revision: 4, ..range_of("a", "") });
+    let request =
+        TxnRequest { success: vec![read, op_put(put_of("new", "1"))], ..Default::default() };
+    let healthy = store.txn(&request).unwrap();
+    let command = Command { kind: Some(Kind::Txn(request)), ..Command::default() };
+    let applied = apply(&mut state, &NoHistory, command);
+    assert_eq!(applied.changes, [healthy.changes]);
+    assert_eq!(applied.reply, Ok(Reply::Unreadable(HistoryError("asked".into()))));
 }
 
 #[test]
