@@ -15,10 +15,9 @@
 
 use prost::Message as _;
 use proto::command::Command;
-use raft::eraftpb::{ConfState, Entry};
+use raft::eraftpb::Entry;
 
 use super::Error;
-use crate::consensus::configuration::Configuration;
 use crate::consensus::entry::{decode_change, is_change};
 use crate::consensus::log_keeper::BaseSnapshot;
 use crate::consensus::wal::{Recovered, Wal};
@@ -101,6 +100,8 @@ pub(crate) fn recover(
         }
         Some(loaded) => loaded?,
     };
+    // Earlier releases kept the old voters if they stopped during a change of members.
+    state.derive_configuration();
     if is_continued(&state, log) {
         let marked = log.markers.last().map_or(0, |marker| marker.index);
         let commit = log.hard_state.commit.max(marked).min(log.last_index);
@@ -280,12 +281,42 @@ fn command(state: &mut State, entry: &Entry) -> Batch {
 }
 
 fn change(state: &mut State, entry: &Entry) -> Vec<MetaRow> {
-    let Some((conf_change, change)) = decode_change(entry) else { return Vec::new() };
-    let Ok(rows) = apply::change_members(state, &change) else { return Vec::new() };
-    let Position { voters, learners, .. } = &mut state.applied;
-    let mut configuration = Configuration::new(ConfState::from((voters.clone(), learners.clone())));
-    configuration.change(&conf_change);
-    *voters = configuration.current().get_voters().to_vec();
-    *learners = configuration.current().get_learners().to_vec();
-    rows
+    let Some((_, change)) = decode_change(entry) else { return Vec::new() };
+    apply::change_members(state, &change).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bootstrap::{Start, examine, new_cluster, open_new};
+    use crate::state::membership::{Member, Members};
+    use crate::storage::store::AppliedMark;
+
+    #[test]
+    fn stored_voters_that_differ_from_the_members_are_corrected() {
+        let home = tempfile::tempdir().unwrap();
+        let [wal, snap, state] = ["wal", "snap", "state"].map(|name| home.path().join(name));
+        std::fs::create_dir(&snap).unwrap();
+        let directories = Directories { wal, snapshots: Snapshots::new(&snap), state };
+        let members = Members::new(7, [1, 2, 3].map(|id| Member { id, ..Member::default() }));
+        let open = || open_new(None, &directories, 7, 1, [0; 16], Default::default());
+        let first = new_cluster::found(members, &directories, open, Default::default()).unwrap();
+        let mark =
+            AppliedMark { voters: vec![1, 2], learners: vec![3], ..snapshots::mark(&first.state) };
+        first.store.enqueue(Batch { mark, ..Batch::default() }).unwrap();
+        first.store.flush().unwrap();
+        drop(first);
+
+        let options = StoreOptions::default();
+        let Ok(Start::Again((mut wal, mut log))) =
+            examine(&directories, Default::default(), &options)
+        else {
+            panic!("the directory has a log");
+        };
+        let again = recover(&mut wal, &mut log, &directories, options, StateAhead::Refuse).unwrap();
+        assert_eq!(
+            (again.state.applied.voters, again.state.applied.learners),
+            (vec![1, 2, 3], vec![])
+        );
+    }
 }

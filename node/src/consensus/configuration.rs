@@ -2,9 +2,7 @@
 //!
 //! Raft adopts a snapshot's configuration as soon as it accepts the snapshot. At that moment the
 //! apply thread may still be working on earlier entries. A configuration change among those must
-//! not be applied to raft any more, because it would undo a later one. The state machine still has
-//! to store the resulting configuration with the entry, because the process may crash before the
-//! snapshot is installed.
+//! not be applied to raft any more, because it would undo a later one.
 //!
 //! Invariant: [`Configuration::current`] is the result of all changes up to the last applied entry
 //! or installed snapshot.

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use prost::Message as _;
 use proto::command::{Command, MemberChange, command::Kind, member_change};
-use raft::eraftpb::{ConfChange, ConfState, Entry, SnapshotMetadata};
+use raft::eraftpb::{ConfChange, Entry, SnapshotMetadata};
 use tokio::sync::watch;
 
 use crate::consensus::entry::{decode_change, entry_bytes, entry_origin, is_change};
@@ -239,17 +239,14 @@ impl Applier {
     }
 
     /// Applies a membership change. Raft must apply or reject the ConfChange before any later entry
-    /// is applied, and the ConfState it returns is stored together with this entry.
+    /// is applied. The state does not depend on its answer: at a shutdown, raft has stopped already.
     fn change(&self, entry: &Entry) {
         let mut round = Round::default();
         let (origin, id) = entry_origin(entry);
         let change = decode_change(entry);
-        let mut position = self.member.state.read().applied.clone();
-        position.index = entry.index;
-        position.term = entry.term;
         let (outcome, before) = {
             let mut state = self.member.state.write();
-            state.applied = position.clone();
+            (state.applied.index, state.applied.term) = (entry.index, entry.term);
             let id = change.as_ref().map_or(0, |(_, change)| change.member_id);
             let before = state.members.get(id).cloned();
             let outcome = match &change {
@@ -267,11 +264,7 @@ impl Applier {
             Err(error) => Err(error.into()),
         };
         let for_raft = change.as_ref().filter(|_| accepted).map(|(conf, _)| conf.clone());
-        if let Some(conf_state) = self.apply_conf_change(for_raft) {
-            position.voters = conf_state.get_voters().to_vec();
-            position.learners = conf_state.get_learners().to_vec();
-            self.member.state.write().applied = position.clone();
-        }
+        self.apply_conf_change(for_raft);
         let mark = {
             let state = self.member.state.read();
             self.reply(&mut round, origin, id, reply, &state);
@@ -332,11 +325,12 @@ impl Applier {
         }
     }
 
-    /// Passes the change to raft and waits for the new ConfState; `None` rejects the change.
-    fn apply_conf_change(&self, change: Option<ConfChange>) -> Option<ConfState> {
+    /// Passes the change to raft and waits until it is done; `None` rejects the change.
+    fn apply_conf_change(&self, change: Option<ConfChange>) {
         let (done, conf_state) = crossbeam_channel::bounded(1);
-        self.raft.inbox.send(Input::Change { change, done }).ok()?;
-        conf_state.recv().ok().flatten()
+        if self.raft.inbox.send(Input::Change { change, done }).is_ok() {
+            let _ = conf_state.recv();
+        }
     }
 
     /// Passes a round's changes to the store.

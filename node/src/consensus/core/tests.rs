@@ -216,7 +216,7 @@ fn no_election_while_a_snapshot_is_installed() {
 fn a_change_before_a_snapshot_does_not_undo_the_snapshots_configuration() {
     let (mut core, record) = installing(&[1, 2], &[1, 2, 3]);
     let old = core.apply_change(&change(ConfChangeType::AddLearnerNode, 3)).expect("a change");
-    assert_eq!(old, configuration(&[1, 2], &[3]), "what the state machine saves");
+    assert_eq!(old, configuration(&[1, 2], &[3]), "what the state machine has");
     core.persisted(record.number);
     core.applied(10);
     let mut new = core.apply_change(&change(ConfChangeType::AddNode, 4)).expect("a change");

@@ -195,9 +195,13 @@ impl SimulatedCluster {
             ));
         };
         match conf_state.try_recv().ok().flatten() {
-            Some(conf_state) => {
-                run.state.applied.voters = conf_state.get_voters().to_vec();
-                run.state.applied.learners = conf_state.get_learners().to_vec();
+            Some(mut of_raft) => {
+                of_raft.voters.sort_unstable();
+                of_raft.learners.sort_unstable();
+                let ours = &run.state.applied;
+                if (&of_raft.voters, &of_raft.learners) != (&ours.voters, &ours.learners) {
+                    return Err(format!("member {node}: raft has {of_raft:?}, the state {ours:?}"));
+                }
             }
             None if change.is_some() => {
                 return Err(format!(

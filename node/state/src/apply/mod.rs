@@ -48,6 +48,16 @@ pub struct State {
     pub applied: Position,
 }
 
+impl State {
+    /// Sets the voters and learners of the position to those of the member list.
+    pub fn derive_configuration(&mut self) {
+        let ids = |is_learner: bool| {
+            self.members.iter().filter(|it| it.is_learner == is_learner).map(|it| it.id).collect()
+        };
+        (self.applied.voters, self.applied.learners) = (ids(false), ids(true));
+    }
+}
+
 /// A position in the log, with the raft configuration in force there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
@@ -342,5 +352,6 @@ pub fn change_members(
 ) -> Result<Vec<MetaRow>, ClusterError> {
     state.members.check(change)?;
     state.members.apply(change);
+    state.derive_configuration();
     Ok(meta_rows::member(&state.members, change.member_id))
 }
