@@ -95,6 +95,63 @@ fn a_member_that_catches_up_applies_a_transaction_that_reads_the_past(engine: En
     assert_eq!(cluster.client(follower).get("k", true).unwrap().unwrap(), "txn");
 }
 
+/// The deletions are small entries with large events, which overflow the watcher's outbox.
+#[test]
+fn a_watcher_on_a_lagging_member_skips_no_event_before_a_compaction() {
+    let cluster = Cluster::start(Engine::Ours, 3, &[]);
+    let (leader, lagging) = (cluster.client(cluster.leader()), cluster.follower());
+    let (keys, value) = ((0..12).map(|n| format!("k{n}")), "v".repeat(1 << 20));
+    keys.clone().for_each(|key| _ = leader.put(&key, &value).unwrap());
+    let client = cluster.client(lagging);
+    client.catch_up();
+    let (key, range_end) = ("a".into(), "z".into());
+    // The events of the puts fill the connection.
+    let (mut seen, start_revision) = (1, 2);
+    let create = pb::WatchCreateRequest {
+        key,
+        range_end,
+        start_revision,
+        prev_kv: true,
+        ..Default::default()
+    };
+    let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let requests = tokio_stream::once(request).chain(tokio_stream::pending());
+    let mut watch = WatchClient::new(client.channel()).max_decoding_message_size(usize::MAX);
+    let mut answers = client.wait(watch.watch(requests)).unwrap();
+    let mut next = || client.block_on(answers.message()).unwrap().unwrap();
+    assert!(next().created);
+    eventually("the watcher is synced", || {
+        let (_, page) = cluster.nodes[lagging].http("/metrics")?;
+        page.contains("slow_watcher_total 0").then_some(()).ok_or(page)
+    });
+
+    cluster.nodes[lagging].pause();
+    let mut kv = KvClient::new(leader.channel());
+    for key in keys {
+        leader
+            .wait(kv.delete_range(pb::DeleteRangeRequest { key: key.into(), ..Default::default() }))
+            .unwrap();
+    }
+    let revision = leader.put("y", "").unwrap();
+    leader.wait(kv.compact(pb::CompactionRequest { revision, physical: false })).unwrap();
+    leader.put("y", "").unwrap();
+    cluster.nodes[lagging].resume();
+    client.catch_up();
+    client
+        .wait(MaintenanceClient::new(client.channel()).defragment(pb::DefragmentRequest {}))
+        .unwrap();
+    while seen < revision {
+        let answer = next();
+        if answer.canceled {
+            return assert_eq!(answer.compact_revision, revision);
+        }
+        for event in answer.events {
+            seen += 1;
+            assert_eq!(event.kv.unwrap().mod_revision, seen);
+        }
+    }
+}
+
 /// Every revision changes `k`, and the clients ask for those that are being applied.
 #[test]
 fn a_revision_can_be_read_and_hashed_as_soon_as_it_exists() {

@@ -3,6 +3,8 @@
 //! Some assertions are about security holes that were closed in later releases of etcd than the
 //! tested ones. They run on our node only and name the CVE.
 
+use std::time::Duration;
+
 use proto::authpb::{Permission, permission::Type};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::auth_client::AuthClient;
@@ -15,6 +17,7 @@ use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::health::HealthCheckRequest;
 use proto::health::health_client::HealthClient;
+use tokio_stream::StreamExt as _;
 use tonic::{Code, Request};
 
 use crate::against_every_server;
@@ -565,4 +568,61 @@ fn a_login_is_known_to_all_members(engine: Engine) {
             refused(range(other, &token, "secret"), Code::PermissionDenied, DENIED);
         }
     }
+}
+
+/// A member that was paused applies many entries together.
+#[test]
+fn a_watcher_on_a_lagging_member_ends_exactly_where_its_permission_was_revoked() {
+    let cluster = Cluster::start(Engine::Ours, 3, &[]);
+    let (leader, lagging) = (cluster.client(cluster.leader()), cluster.follower());
+    set_up(&leader);
+    let [root, alice] = ["root", "alice"].map(|name| log_in(&leader, name, "pw").unwrap());
+    let client = cluster.client(lagging);
+    range(&client, &alice, "a").unwrap();
+    let create = pb::WatchCreateRequest { key: "a".into(), ..Default::default() };
+    let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let requests = with(&alice, tokio_stream::once(request).chain(tokio_stream::pending()));
+    let mut answers = client.wait(WatchClient::new(client.channel()).watch(requests)).unwrap();
+    let mut next = || client.block_on(answers.message()).unwrap().unwrap();
+    assert!(next().created);
+
+    cluster.nodes[lagging].pause();
+    let write = || put(&leader, &root, pb::PutRequest { key: "a".into(), ..Default::default() });
+    let mut auth = AuthClient::new(leader.channel());
+    write().unwrap();
+    let revoke = pb::AuthUserRevokeRoleRequest { name: "alice".into(), role: "r".into() };
+    leader.wait(auth.user_revoke_role(with(&root, revoke))).unwrap();
+    write().unwrap();
+    let grant = pb::AuthUserGrantRoleRequest { user: "alice".into(), role: "r".into() };
+    leader.wait(auth.user_grant_role(with(&root, grant))).unwrap();
+    write().unwrap();
+    cluster.nodes[lagging].resume();
+    assert_eq!(next().events.len(), 1);
+    assert!(next().canceled);
+}
+
+#[test]
+fn a_login_is_valid_where_it_replaces_an_uncommitted_entry() {
+    let mut cluster = Cluster::start(Engine::Ours, 3, &[]);
+    let old = cluster.leader();
+    let others = [(old + 1) % 3, (old + 2) % 3];
+    others.iter().for_each(|other| cluster.nodes[*other].kill());
+    let hasty = Client::with_timeout(&cluster.nodes[old].client_url(), Duration::from_millis(500));
+    hasty.block_on(async {
+        let mut puts = tokio::task::JoinSet::new();
+        for _ in 0..100 {
+            let mut keys = KvClient::new(hasty.channel());
+            puts.spawn(async move {
+                keys.put(pb::PutRequest { key: "a".into(), ..Default::default() }).await
+            });
+        }
+        assert!(puts.join_all().await.iter().all(Result::is_err));
+    });
+    cluster.nodes[old].kill();
+    others.iter().for_each(|other| cluster.spawn(*other));
+    cluster.catch_up();
+    cluster.restart(old);
+    let client = cluster.client(old);
+    set_up(&client);
+    range(&client, &log_in(&client, "alice", "pw").unwrap(), "a").unwrap();
 }

@@ -15,7 +15,9 @@
 //! # Invariant
 //! Whoever sees a revision in the state can read its records. The store gets them before the lock is
 //! released, and the commands of the same round find them in [`RoundHistory`].
+//! Members divide the log into different rounds, so no result may depend on that: see [`shares_round`].
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -79,9 +81,48 @@ struct Round {
     auth: Vec<AuthEvent>,
     v2: Vec<v2::V2Outcome>,
     outcomes: Vec<(u64, Outcome)>,
+    /// Whether its commands share it with others; `None` before the first.
+    is_shared: Option<bool>,
+}
+
+/// An entry and its command, which has no kind if this version cannot decode it.
+type Decoded<'a> = (&'a Entry, Command);
+
+fn decode(entries: &[Entry]) -> VecDeque<Decoded<'_>> {
+    entries
+        .iter()
+        .map(|entry| (entry, Command::decode(entry.data.clone()).unwrap_or_default()))
+        .collect()
+}
+
+/// Only the frequent commands share a round. A compaction or a change of permissions ends watchers,
+/// which must have got all earlier events by then, and no later one.
+fn shares_round(command: &Command) -> bool {
+    matches!(
+        command.kind,
+        Some(
+            Kind::Put(_)
+                | Kind::DeleteRange(_)
+                | Kind::Txn(_)
+                | Kind::LeaseGrant(_)
+                | Kind::LeaseRevoke(_)
+                | Kind::Authenticate(_)
+                | Kind::V2(_)
+        )
+    )
 }
 
 impl Round {
+    /// Takes the next entry, if it belongs into this round.
+    fn take_from<'a>(&mut self, entries: &mut VecDeque<Decoded<'a>>) -> Option<Decoded<'a>> {
+        let shares = shares_round(&entries.front()?.1);
+        if self.is_full() || self.is_shared.is_some_and(|is_shared| !(is_shared && shares)) {
+            return None;
+        }
+        self.is_shared = Some(shares);
+        entries.pop_front()
+    }
+
     /// Adds the changes of one revision.
     fn add(&mut self, changes: Vec<Change>) {
         for change in &changes {
@@ -167,8 +208,8 @@ impl Applier {
 
     /// Applies commands in one or more rounds.
     fn commands(&self, entries: Vec<Entry>) {
-        let mut entries = entries.iter();
-        while entries.len() > 0 {
+        let mut entries = decode(&entries);
+        while !entries.is_empty() {
             // Under the lock, this wait would stop all reads.
             self.member.store.wait_for_room();
             self.round(self.member.state.write(), &mut entries);
@@ -176,18 +217,12 @@ impl Applier {
     }
 
     /// Applies the commands that fit into one round, and delivers the results.
-    fn round(
-        &self,
-        mut locked: WriteGuard<'_, apply::State>,
-        entries: &mut std::slice::Iter<'_, Entry>,
-    ) {
+    fn round(&self, mut locked: WriteGuard<'_, apply::State>, entries: &mut VecDeque<Decoded<'_>>) {
         let (state, mut round) = (&mut *locked, Round::default());
-        while !round.is_full()
-            && let Some(entry) = entries.next()
-        {
+        while let Some((entry, command)) = round.take_from(entries) {
             state.applied.index = entry.index;
             state.applied.term = entry.term;
-            self.command(state, entry, &mut round);
+            self.command(state, entry, command, &mut round);
         }
         let index = state.applied.index;
         self.store(&mut round, snapshots::mark(state));
@@ -195,15 +230,18 @@ impl Applier {
         self.publish(round, index);
     }
 
-    fn command(&self, state: &mut apply::State, entry: &Entry, round: &mut Round) {
+    fn command(
+        &self,
+        state: &mut apply::State,
+        entry: &Entry,
+        command: Command,
+        round: &mut Round,
+    ) {
         if entry.data.is_empty() {
             return; // the empty entry that a new leader appends
         }
         let (origin, id) = entry_origin(entry);
-        let applied = match Command::decode(entry.data.clone()) {
-            Ok(command) => self.timed(state, command, round),
-            Err(_) => return self.reply(round, origin, id, Err(ApplyError::Unknown), state),
-        };
+        let applied = self.timed(state, command, round);
         applied.changes.into_iter().for_each(|changes| round.add(changes));
         round.meta_rows.extend(applied.meta_rows);
         round.leases.extend(applied.leases);
@@ -427,7 +465,7 @@ impl ApplyInline for Applier {
             return false;
         }
         let Some(state) = state.try_write() else { return false };
-        let (begin, mut rest) = (Instant::now(), entries.iter());
+        let (begin, mut rest) = (Instant::now(), decode(entries));
         self.round(state, &mut rest);
         assert_eq!(rest.len(), 0, "short commands change no meta rows, and fit into one round");
         report_if_slow(&self.member, begin.elapsed(), entries.len());
@@ -524,6 +562,18 @@ mod tests {
             Entry { entry_type: raft::eraftpb::EntryType::EntryConfChange, ..put(1, 0) },
         ] {
             assert!(!are_short(&[put(1, 0), long.clone()]), "{long:?}");
+        }
+    }
+
+    #[test]
+    fn a_command_that_ends_watchers_has_a_round_of_its_own() {
+        for kind in [Kind::Compaction(Default::default()), Kind::UserDelete(Default::default())] {
+            let entries = [put(1, 0), put(1, 0), entry(kind.clone()), entry(kind), put(1, 0)];
+            let mut rest = decode(&entries);
+            for length in [2, 1, 1, 1, 0] {
+                let mut round = Round::default();
+                assert_eq!(std::iter::from_fn(|| round.take_from(&mut rest)).count(), length);
+            }
         }
     }
 

@@ -68,9 +68,10 @@ pub struct ServerContext {
     pub leadership: watch::Receiver<Leadership>,
     pub login: Login,
     pub tokens: Sharded<Tokens>,
-    /// The last log index at the start of this server. Replaying entries up to it must not
-    /// restore auth tokens: they may have expired long ago.
-    pub replayed: u64,
+    /// Index and term of the last log entry at the start of this server. Replaying entries up to it
+    /// must not restore auth tokens: they may have expired long ago. Entries of a later term are
+    /// new, even where they replace these.
+    pub replayed: (u64, u64),
     pub v2: V2Context,
     pub metrics: Metrics,
     /// Exporter of the spans of RPCs, if distributed tracing is enabled.
@@ -155,8 +156,7 @@ impl ServerContext {
         }
     }
 
-    /// Passes applied changes on to tokens, watchers and the lessor. Auth changes come first: a
-    /// user whose permission was revoked must not receive events of later changes.
+    /// Passes applied changes on to tokens, watchers and the lessor.
     pub fn publish(&self, changes: &[Vec<Change>], leases: &[LeaseEvent], auth: &[AuthEvent]) {
         if !auth.is_empty() {
             self.auth_changed(auth);
@@ -187,7 +187,9 @@ impl ServerContext {
         let mut tokens = self.tokens.write();
         for event in events {
             match event {
-                AuthEvent::Token { user, hash, index } if *index > self.replayed => {
+                AuthEvent::Token { user, hash, index, term }
+                    if *index > self.replayed.0 || *term > self.replayed.1 =>
+                {
                     tokens.insert(*hash, *index, user, now);
                 }
                 AuthEvent::Token { .. } | AuthEvent::Changed => {}

@@ -76,7 +76,7 @@ pub async fn publish(member: Arc<ServerContext>, handle: Handle, ready: oneshot:
 /// status and health then work during a loss of quorum.
 pub async fn serve_without_leader(member: Arc<ServerContext>) {
     // A joining member started with an empty log: it has no data to serve before `publish` is done.
-    if member.replayed > 0 {
+    if member.replayed.0 > 0 {
         tokio::time::sleep(member.config.timing.request_timeout()).await;
         member.caught_up.send_replace(true);
     }

@@ -345,7 +345,7 @@ fn lease_keeper(config: &Config) -> LeaseKeeper {
 fn start_threads(open: Open) -> Result<Server, Error> {
     let Open { config, directories, directory, bootstrapped, transport, .. } = open;
     let Bootstrapped { identity, wal, store, state, log, base, alone, .. } = bootstrapped;
-    let replayed = log.last();
+    let replayed = (log.last(), raft::Storage::term(&log, log.last()).unwrap_or(u64::MAX));
     let core = raft_core(&config, identity.member_id, &state, log, alone)?;
     let (queues, progress) = (Queues::new(), Arc::<Progress>::default());
     let (answers, answered) = mpsc::unbounded_channel();

@@ -109,8 +109,8 @@ fn authenticate(state: &State, name: &str, token_hash: &[u8]) -> Applied {
     let Some(hash) = token_hash.try_into().ok().filter(|_| known) else {
         return Applied::new(Err(ApplyError::Auth(AuthError::Failed)));
     };
-    let index = state.applied.index;
+    let (index, term) = (state.applied.index, state.applied.term);
     let mut applied = Applied::new(Ok(Reply::Authenticated(index)));
-    applied.auth.push(AuthEvent::Token { user: name.to_owned(), hash, index });
+    applied.auth.push(AuthEvent::Token { user: name.to_owned(), hash, index, term });
     applied
 }

@@ -257,7 +257,10 @@ mod tests {
         let applied = done(&mut state, good.clone());
         let index = state.applied.index;
         assert_eq!(applied.reply, Ok(Reply::Authenticated(index)));
-        assert_eq!(applied.auth, [AuthEvent::Token { user: "alice".into(), hash: [7; 32], index }]);
+        assert_eq!(
+            applied.auth,
+            [AuthEvent::Token { user: "alice".into(), hash: [7; 32], index, term: 0 }]
+        );
         assert!(applied.meta_rows.is_empty(), "no token is stored");
         let unknown = login(&state, "bob");
         assert_eq!(refused(&mut state, unknown), AuthError::Failed.into());

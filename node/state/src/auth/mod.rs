@@ -52,8 +52,8 @@ pub enum Access {
 /// Effect of an auth command on the tokens and watchers of each member, which are not replicated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthEvent {
-    /// A token was issued by the entry at `index`.
-    Token { user: String, hash: TokenHash, index: u64 },
+    /// A token was issued by the entry with this index and term.
+    Token { user: String, hash: TokenHash, index: u64, term: u64 },
     /// The tokens of this user are invalid.
     Forget(String),
     /// All tokens are invalid.
