@@ -184,7 +184,7 @@ async fn by_revision(member: &ServerContext, handle: &Handle, keep: i64) {
 async fn periodic(member: &ServerContext, handle: &Handle, period: Duration) {
     let interval = period.min(Duration::from_secs(3600));
     let sample = (interval / 10).max(Duration::from_secs(1));
-    let samples_kept = usize::try_from(period.as_millis() / sample.as_millis()).unwrap_or(10);
+    let samples_kept = samples_that_cover(period, sample);
     let per_interval = usize::try_from(interval.as_millis() / sample.as_millis()).unwrap_or(10);
     let mut samples = VecDeque::new();
     let mut since = 0;
@@ -205,6 +205,11 @@ async fn periodic(member: &ServerContext, handle: &Handle, period: Duration) {
     }
 }
 
+/// Rounds up, so that a compaction never takes history that is younger than `period`.
+fn samples_that_cover(period: Duration, sample: Duration) -> usize {
+    usize::try_from(period.as_nanos().div_ceil(sample.as_nanos())).unwrap_or(usize::MAX)
+}
+
 async fn compact(member: &ServerContext, handle: &Handle, revision: i64) {
     let compacted = member.state.read().kv.compacted();
     if revision <= compacted || revision < 1 || !handle.leadership().is_leader {
@@ -217,5 +222,17 @@ async fn compact(member: &ServerContext, handle: &Handle, revision: i64) {
             Metrics::count(&member.metrics.proposals_failed);
             tracing::warn!(%error, revision, "auto compaction failed; it will be retried");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_periodic_compaction_keeps_the_whole_retention() {
+        let samples =
+            |minutes| samples_that_cover(Duration::from_mins(minutes), Duration::from_mins(6));
+        assert_eq!([60, 65, 66].map(samples), [10, 11, 11]);
     }
 }
