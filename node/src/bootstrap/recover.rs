@@ -15,7 +15,7 @@
 
 use prost::Message as _;
 use proto::command::Command;
-use raft::eraftpb::Entry;
+use raft::eraftpb::{ConfState, Entry};
 
 use super::Error;
 use crate::consensus::entry::{decode_change, is_change};
@@ -112,7 +112,16 @@ pub(crate) fn recover(
     }
     let (mut base, record_bytes) = base;
     base.is_to_replace |= record_bytes > store.logical_bytes() + UNSHARED_BYTES_MAX;
+    // Its voters may be wrong for the same reason, and a follower would adopt them.
+    base.is_to_replace |= !is_configuration_of(base.meta.get_conf_state(), &state.applied);
     Ok(Recovery { store, state, base })
+}
+
+fn is_configuration_of(stored: &ConfState, position: &Position) -> bool {
+    let same = |one: &[u64], other: &[u64]| {
+        one.len() == other.len() && one.iter().all(|id| other.contains(id))
+    };
+    same(&stored.voters, &position.voters) && same(&stored.learners, &position.learners)
 }
 
 /// Whether the log continues this state, so that its later entries can be applied to it.
@@ -290,7 +299,6 @@ mod tests {
     use super::*;
     use crate::bootstrap::{Start, examine, new_cluster, open_new};
     use crate::state::membership::{Member, Members};
-    use crate::storage::store::AppliedMark;
 
     #[test]
     fn stored_voters_that_differ_from_the_members_are_corrected() {
@@ -300,11 +308,17 @@ mod tests {
         let directories = Directories { wal, snapshots: Snapshots::new(&snap), state };
         let members = Members::new(7, [1, 2, 3].map(|id| Member { id, ..Member::default() }));
         let open = || open_new(None, &directories, 7, 1, [0; 16], Default::default());
-        let first = new_cluster::found(members, &directories, open, Default::default()).unwrap();
-        let mark =
-            AppliedMark { voters: vec![1, 2], learners: vec![3], ..snapshots::mark(&first.state) };
+        let mut first =
+            new_cluster::found(members, &directories, open, Default::default()).unwrap();
+        first.state.applied = Position { index: 2, term: 1, voters: vec![1, 2], learners: vec![3] };
+        let mark = snapshots::mark(&first.state);
         first.store.enqueue(Batch { mark, ..Batch::default() }).unwrap();
         first.store.flush().unwrap();
+        let (meta, _) =
+            directories.snapshots.begin(&first.store, &first.state).unwrap().write().unwrap();
+        first.wal.append(&[Entry { index: 2, term: 1, ..Entry::default() }], None).unwrap();
+        first.wal.mark_snapshot(&(&meta).into()).unwrap();
+        first.wal.sync().unwrap();
         drop(first);
 
         let options = StoreOptions::default();
@@ -314,6 +328,7 @@ mod tests {
             panic!("the directory has a log");
         };
         let again = recover(&mut wal, &mut log, &directories, options, StateAhead::Refuse).unwrap();
+        assert_eq!((again.base.meta.index, again.base.is_to_replace), (2, true));
         assert_eq!(
             (again.state.applied.voters, again.state.applied.learners),
             (vec![1, 2, 3], vec![])

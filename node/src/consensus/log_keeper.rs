@@ -51,7 +51,7 @@ pub struct BaseSnapshot {
     pub meta: SnapshotMetadata,
     /// Size of its own file.
     pub bytes: u64,
-    /// It is damaged, is not continued by the log, or takes needless space.
+    /// It is damaged, is not continued by the log, has other members, or takes needless space.
     pub is_to_replace: bool,
 }
 
