@@ -61,7 +61,7 @@ pub fn hash_kv(
     coverage: Coverage,
 ) -> Result<Hashed, HashError> {
     let mut pause = member.store.pause_compaction();
-    let (revision, current_revision, compacted, keep, compact_revision) = {
+    let (revision, current_revision, compacted, mut keep, compact_revision) = {
         let state = member.state.read();
         let (current, compacted) = (state.kv.revision(), state.kv.compacted());
         let requested = revision;
@@ -75,20 +75,23 @@ pub fn hash_kv(
         match coverage {
             Coverage::Visible => {
                 let before = state.kv.compacted_before(requested);
-                (revision, current, revision, state.kv.keep_at(revision), before)
+                (revision, current, revision, state.kv.list_kept_at(revision), before)
             }
             Coverage::History => {
-                (revision, current, compacted, state.kv.keep_at(compacted), compacted)
+                (revision, current, compacted, state.kv.list_kept_at(compacted), compacted)
             }
         }
     };
     pause.allow_compaction(compacted);
+    keep.sort_unstable();
+    let mut keep = keep.into_iter().peekable();
     // Starts with a constant, as etcd's does: JSON would omit the hash 0 of an empty store.
     let mut hash = crc32c::crc32c(b"key");
     let mut buffer = Vec::new();
     pause.scan(revision, &mut |record| {
         let at = record.revision;
-        if at.main > compacted || keep.contains(&at) {
+        while keep.next_if(|kept| *kept < at).is_some() {}
+        if at.main > compacted || keep.peek() == Some(&at) {
             buffer.clear();
             let value = record_codec::encode_head(record, &mut buffer);
             hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, &buffer), value);

@@ -223,6 +223,11 @@ impl Kv {
     /// The other records must be removed from disk in revision order: if a tombstone were removed
     /// before the put it deletes, the key would reappear after a restart.
     pub fn keep_at(&self, compact_revision: i64) -> HashSet<Revision> {
+        HashSet::from_iter(self.list_kept_at(compact_revision))
+    }
+
+    /// The same changes in key order, which takes less time.
+    pub fn list_kept_at(&self, compact_revision: i64) -> Vec<Revision> {
         self.index.iter().filter_map(|key_index| key_index.kept_at(compact_revision)).collect()
     }
 
