@@ -7,7 +7,7 @@
 use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use proto::etcdserverpb::SnapshotResponse;
@@ -29,6 +29,8 @@ const CHUNK_BYTES: usize = 32 << 10;
 const CHUNKS_AHEAD: usize = 16;
 /// A backup is refused if it would leave less on the disk: the member ends when it cannot write.
 const FREE_BYTES_MIN: u64 = 16 << 20;
+/// Limit of the time that syncs add, because clients do not wait forever for the first chunk.
+const SYNCS_MAX: Duration = Duration::from_secs(10);
 
 /// The response stream.
 pub type Stream = ReceiverStream<Result<SnapshotResponse, Status>>;
@@ -53,7 +55,7 @@ async fn send(
     member.wait_installed().await;
     let (begin, making) = (Instant::now(), member.clone());
     let (file, total) = task::spawn_blocking(move || write(&making)).await??;
-    let file = Arc::new(disk::File::from(file));
+    let file = Arc::new(file);
     let sent = send_file(&file, total, version, chunks).await;
     if matches!(sent, Ok(true)) {
         member.metrics.backup.observe(begin.elapsed());
@@ -105,7 +107,7 @@ fn chunk(remaining_bytes: u64, blob: Bytes, version: &str) -> SnapshotResponse {
     SnapshotResponse { header: None, remaining_bytes, blob, version }
 }
 
-fn write(member: &ServerContext) -> Result<(File, u64), backup::Error> {
+fn write(member: &ServerContext) -> Result<(disk::File, u64), backup::Error> {
     let directory = member.directories.snapshots.dir();
     if disk::free_bytes(directory).is_ok_and(|free| free < member.db_size_in_use() + FREE_BYTES_MIN)
     {
@@ -114,7 +116,9 @@ fn write(member: &ServerContext) -> Result<(File, u64), backup::Error> {
     }
     let pause = member.store.pause_compaction();
     let job = backup::export::begin(&member.state.read(), pause);
-    job.write(unnamed_file(directory)?)
+    let writer = disk::SteadyWriter::new(unnamed_file(directory)?.into(), SYNCS_MAX);
+    let (writer, size) = job.write(writer)?;
+    Ok((writer.into_file(), size))
 }
 
 /// Creates a file in `directory` and deletes its name.

@@ -11,6 +11,7 @@ mod file;
 mod pace;
 #[cfg(test)]
 mod simulated;
+mod steady_writer;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,7 @@ pub(crate) use file::File;
 pub(crate) use pace::{Pace, REST_PER_STEP, rest_after};
 #[cfg(test)]
 pub(crate) use simulated::SimulatedDisk;
+pub(crate) use steady_writer::SteadyWriter;
 
 /// Returns from the function with the simulated disk's answer if `$path` is on one.
 macro_rules! if_simulated {
