@@ -1,7 +1,7 @@
 //! Reads that may need old versions: they find them in the state, and then fetch them from the store.
 //!
 //! # Invariant
-//! No read waits for the disk while it has locked the state. The next write would wait for that
+//! No such read waits for the disk while it has locked the state. The next write would wait for that
 //! lock, and all other reads for that write.
 
 use tonic::Status;
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
     use crate::state::mvcc::{self, Query};
 
-    /// Reads a version that the store does not have, and runs `meanwhile` between the two steps.
+    /// The code of a read from an empty store. `meanwhile` runs between `find` and `fetch`.
     fn refusal(meanwhile: impl Fn(&mut State, &Store)) -> Code {
         let home = tempfile::tempdir().unwrap();
         let (store, _) = Store::open(&home.path().join("state"), Default::default()).unwrap();

@@ -1,6 +1,6 @@
 //! The apply thread: applies committed entries in log order and delivers the results.
 //!
-//! One round applies all queued entries under one write lock of the state, passes their changes to
+//! One round applies queued entries under one write lock of the state, passes their changes to
 //! the store as one batch, and only then notifies watchers, waiting clients and raft. The pure
 //! function [`apply::apply`] decides every result. The store writes the batch in the background: it
 //! may lag behind, because the WAL already holds the entries.

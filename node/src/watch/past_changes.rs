@@ -53,7 +53,7 @@ pub(crate) fn read(
     if let Some(left_out) = records.get(replaced.len()) {
         job.stop_after(left_out.revision.main - 1);
     }
-    // A version that the store lacks was compacted meanwhile.
+    // A compaction may have removed a version since the index found it.
     let replaced = replaced.into_iter().map(|found| found?.into_version().ok());
     Ok(records
         .into_iter()
