@@ -60,8 +60,9 @@ pub fn hash_kv(
     revision: i64,
     coverage: Coverage,
 ) -> Result<Hashed, HashError> {
+    let turn = member.sweeper.turn(&member.state, &member.store);
     let mut pause = member.store.pause_compaction();
-    let (revision, current_revision, compacted, mut keep, compact_revision) = {
+    let (revision, current_revision, compacted, compact_revision) = {
         let state = member.state.read();
         let (current, compacted) = (state.kv.revision(), state.kv.compacted());
         let requested = revision;
@@ -75,16 +76,14 @@ pub fn hash_kv(
         match coverage {
             Coverage::Visible => {
                 let before = state.kv.compacted_before(requested);
-                (revision, current, revision, state.kv.list_kept_at(revision), before)
+                (revision, current, revision, before)
             }
-            Coverage::History => {
-                (revision, current, compacted, state.kv.list_kept_at(compacted), compacted)
-            }
+            Coverage::History => (revision, current, compacted, compacted),
         }
     };
     pause.allow_compaction(compacted);
-    keep.sort_unstable();
-    let mut keep = keep.into_iter().peekable();
+    let keep = turn.list(compacted)?;
+    let mut keep = keep.iter().copied().peekable();
     // Starts with a constant, as etcd's does: JSON would omit the hash 0 of an empty store.
     let mut hash = crc32c::crc32c(b"key");
     let mut buffer = Vec::new();

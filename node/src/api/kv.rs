@@ -273,8 +273,11 @@ impl Kv for Service {
         let (reply, revision) = self.propose_for(caller, Kind::Compaction(request)).await?;
         let Reply::Compaction(mut response) = reply else { return Err(unexpected(&reply)) };
         if let Some(compacted) = physical {
-            let store = self.member.store.clone();
-            let wait = task::spawn_blocking(move || store.wait_compacted(compacted));
+            let member = self.member.clone();
+            let wait = task::spawn_blocking(move || {
+                member.compact_index()?;
+                member.store.wait_compacted(compacted)
+            });
             if let Ok(Err(error)) = wait.await {
                 return Err(Status::unknown(error.to_string()));
             }

@@ -21,7 +21,7 @@ use crate::consensus::handle::ConsensusError;
 use crate::rpc_errors::to_status;
 use crate::state::auth::Caller;
 use crate::state::mvcc::{self, KvError, RangeReader};
-use crate::storage::store::{Compaction, Epoch};
+use crate::storage::store::Epoch;
 use crate::util::task;
 use crate::util::turns;
 
@@ -78,7 +78,7 @@ async fn send(mut reading: Reading, chunks: mpsc::Sender<Result<RangeStreamRespo
         let slot = tokio::select! {
             slot = chunks.reserve() => slot,
             () = tokio::time::sleep_until(pinned_until), if reading.reader.is_pinned() => {
-                reading.reader.unpin();
+                reading.unpin();
                 continue;
             }
         };
@@ -95,7 +95,6 @@ async fn send(mut reading: Reading, chunks: mpsc::Sender<Result<RangeStreamRespo
             break;
         }
     }
-    let _ = blocking(move || reading.end()).await;
 }
 
 /// The state of one call.
@@ -122,6 +121,12 @@ impl Reading {
         Ok(Self { service, request, caller, reader, revision, epoch })
     }
 
+    /// Frees the revisions that compactions have kept for this call only.
+    fn unpin(&mut self) {
+        self.reader.unpin();
+        self.service.member.sweeper.wanted.notify_one();
+    }
+
     /// Reads the next chunk; the flag says whether it is the last.
     fn next(&mut self) -> Result<(RangeStreamResponse, bool), Status> {
         let member = &self.service.member;
@@ -144,21 +149,10 @@ impl Reading {
             self.reader.look(&state.kv).map_err(to_status)?;
         }
     }
+}
 
-    /// Removes the revisions that compactions have kept for this call only.
-    fn end(mut self) {
-        self.reader.unpin();
-        let member = &self.service.member;
-        if !member.state.read().kv.has_unpinned() {
-            return;
-        }
-        let mut state = member.state.write();
-        state.kv.drop_unpinned();
-        // Under the lock, so that it cannot reach the store after a snapshot has replaced that.
-        if state.kv.is_loaded()
-            && let Err(error) = member.store.resume_compaction(Compaction::of(&state.kv))
-        {
-            tracing::warn!(%error, "old revisions stay on disk until the next compaction");
-        }
+impl Drop for Reading {
+    fn drop(&mut self) {
+        self.unpin();
     }
 }

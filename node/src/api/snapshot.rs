@@ -114,10 +114,12 @@ fn write(member: &ServerContext) -> Result<(disk::File, u64), backup::Error> {
         let (op, source) = ("find room for a backup in", std::io::ErrorKind::StorageFull.into());
         return Err(backup::Error::Io { op, path: directory.to_owned(), source });
     }
+    let turn = member.sweeper.turn(&member.state, &member.store);
     let pause = member.store.pause_compaction();
     let job = backup::export::begin(&member.state.read(), pause);
+    let keep = turn.list(job.compacted())?;
     let writer = disk::SteadyWriter::new(unnamed_file(directory)?.into(), SYNCS_MAX);
-    let (writer, size) = job.write(writer)?;
+    let (writer, size) = job.write(&keep, writer)?;
     Ok((writer.into_file(), size))
 }
 

@@ -4,14 +4,14 @@
 //! [`BackupJob::write`] then reads the mvcc records at that revision from the store, while later
 //! compactions wait. So the member keeps applying entries while the file is written.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::io::{BufWriter, Seek, Write};
 use std::ops::ControlFlow;
 
 use super::Error;
 use super::buckets::{self, Rows};
 use crate::state::apply::State;
-use crate::state::mvcc::Revision;
+use crate::state::mvcc::RevisionSet;
 use crate::storage::store::CompactionPause;
 
 const BUFFER_BYTES: usize = 256 << 10;
@@ -21,8 +21,6 @@ pub struct BackupJob {
     tables: BTreeMap<&'static str, Rows>,
     revision: i64,
     compacted: i64,
-    /// The revisions up to `compacted` that compaction keeps.
-    keep: HashSet<Revision>,
     pause: CompactionPause,
 }
 
@@ -32,25 +30,25 @@ pub fn begin(state: &State, mut pause: CompactionPause) -> BackupJob {
     let compacted = state.kv.compacted();
     // Otherwise backups that follow each other would starve a compaction.
     pause.allow_compaction(compacted);
-    BackupJob {
-        tables: buckets::tables(state),
-        revision: state.kv.revision(),
-        compacted,
-        keep: if compacted > 0 { state.kv.keep_at(compacted) } else { HashSet::new() },
-        pause,
-    }
+    BackupJob { tables: buckets::tables(state), revision: state.kv.revision(), compacted, pause }
 }
 
 impl BackupJob {
+    /// The compact revision of the backup.
+    pub fn compacted(&self) -> i64 {
+        self.compacted
+    }
+
     /// Writes the backup to the empty `file`, and returns the file with its size in bytes. Blocks.
-    pub fn write<F: Write + Seek>(self, file: F) -> Result<(F, u64), Error> {
+    /// `keep` has the changes that a compaction at [`BackupJob::compacted`] keeps.
+    pub fn write<F: Write + Seek>(self, keep: &RevisionSet, file: F) -> Result<(F, u64), Error> {
         let file = BufWriter::with_capacity(BUFFER_BYTES, file);
         let mut writer = bbolt::Writer::new(file)?;
         let mut keys = writer.begin(buckets::KEY.as_bytes());
         let mut failed = None;
         self.pause.scan(self.revision, &mut |record| {
             let at = record.revision;
-            if at.main <= self.compacted && !self.keep.contains(&at) {
+            if at.main <= self.compacted && !keep.contains(&at) {
                 return ControlFlow::Continue(());
             }
             let (key, value) = buckets::record_row(&record.to_record());

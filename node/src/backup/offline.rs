@@ -68,7 +68,7 @@ pub fn export(data_dir: &Path, wal_dir: Option<&Path>, to: &Path) -> Result<Expo
     let part = work.0.join("db");
     let file = files::create_file(&part).map_err(Error::io("create", &part))?;
     let job = database::begin(&state, store.pause_compaction());
-    let (file, size) = job.write(file)?;
+    let (file, size) = job.write(&state.kv.keep_at(state.kv.compacted()), file)?;
     append_hash(file).map_err(Error::io("write", &part))?;
     // Unlike `rename`, `hard_link` never replaces an existing file.
     std::fs::hard_link(&part, to).map_err(Error::io("create", to))?;

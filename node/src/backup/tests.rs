@@ -55,7 +55,8 @@ fn grant(id: i64, ttl: i64) -> Kind {
 fn save(state: &State, store: &Store, to: &Path) {
     let job = export::begin(state, store.pause_compaction());
     let _ = std::fs::remove_file(to);
-    job.write(files::create_file(to).unwrap()).unwrap();
+    let keep = state.kv.keep_at(job.compacted());
+    job.write(&keep, files::create_file(to).unwrap()).unwrap();
     seal(to);
 }
 
@@ -369,13 +370,14 @@ fn a_backup_holds_back_only_later_compactions() {
     let earlier = export::begin(&state, store.pause_compaction());
     compact_to(&mut state, 3);
     let job = export::begin(&state, store.pause_compaction());
+    let keep = state.kv.keep_at(job.compacted());
     compact_to(&mut state, 4);
     drop(earlier);
     let (compacted, is_compacted) = std::sync::mpsc::channel();
     let waiting = store.clone();
     std::thread::spawn(move || compacted.send(waiting.wait_compacted(3)));
     is_compacted.recv_timeout(std::time::Duration::from_secs(30)).unwrap().unwrap();
-    let (file, _) = job.write(std::io::Cursor::new(Vec::new())).unwrap();
+    let (file, _) = job.write(&keep, std::io::Cursor::new(Vec::new())).unwrap();
     assert_eq!(bbolt::Reader::open(file).unwrap().entries(b"key").count(), 2);
 }
 

@@ -206,7 +206,7 @@ fn load_store(store: &Store, loaded: Loaded) -> Result<State, Error> {
     snapshots::attach_leases(&mut state);
     if loaded.mark.compacted > 0 {
         // The server may have been stopped in the middle of the last compaction.
-        store.resume_compaction(Compaction::of(&state.kv))?;
+        store.start_compaction(Compaction::of(&state.kv))?;
     }
     Ok(state)
 }
@@ -281,6 +281,7 @@ fn command(state: &mut State, entry: &Entry) -> Batch {
     let command = Command::decode(entry.data.clone()).ok().filter(|_| !entry.data.is_empty());
     let Some(command) = command else { return Batch::default() };
     let applied = apply::apply(state, &EmptyHistory, command);
+    state.kv.drop_compacted();
     Batch {
         records: applied.changes.into_iter().flatten().map(|change| change.record).collect(),
         meta_rows: applied.meta_rows,

@@ -40,7 +40,7 @@ use crate::state::auth::AuthEvent;
 use crate::state::mvcc::{Change, History, HistoryError, OnPut, RecordKind, Revision, check};
 use crate::state::v2;
 use crate::storage::snapshots::{self, SnapshotJob};
-use crate::storage::store::{AppliedMark, Batch, Compaction, Store};
+use crate::storage::store::{AppliedMark, Batch, Store};
 use crate::util::mailbox::{Receiver, Sender};
 use crate::util::sharded::WriteGuard;
 
@@ -75,8 +75,6 @@ struct Round {
     meta_rows: Vec<MetaRow>,
     /// The new compact revision.
     compacted: Option<i64>,
-    /// The records that the store deletes for it.
-    compaction: Option<Compaction>,
     leases: Vec<LeaseEvent>,
     auth: Vec<AuthEvent>,
     v2: Vec<v2::V2Outcome>,
@@ -247,10 +245,7 @@ impl Applier {
         round.leases.extend(applied.leases);
         round.auth.extend(applied.auth);
         round.v2.extend(applied.v2);
-        if applied.compacted.is_some() {
-            round.compacted = applied.compacted;
-            round.compaction = Some(Compaction::of(&state.kv));
-        }
+        round.compacted = round.compacted.max(applied.compacted);
         self.reply(round, origin, id, applied.reply, state);
     }
 
@@ -376,12 +371,13 @@ impl Applier {
         if let Some(revision) = round.compacted {
             // Before records are deleted: watchers that still need them are cancelled.
             self.member.watchers.compacted(revision);
+            self.member.sweeper.wanted.notify_one();
         }
         let batch = Batch {
             mark,
             records: round.changes.iter().flatten().map(|change| change.record.clone()).collect(),
             meta_rows: std::mem::take(&mut round.meta_rows),
-            compaction: round.compaction.take(),
+            compaction: None,
         };
         if let Err(error) = self.member.store.enqueue(batch) {
             fatal(&error.to_string());

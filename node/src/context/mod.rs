@@ -6,6 +6,7 @@
 
 pub mod apply_thread;
 pub mod lease_keeper;
+pub mod sweeper;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use raft::eraftpb::Entry;
 use tokio::sync::{mpsc, watch};
 
 use self::lease_keeper::LeaseKeeper;
+use self::sweeper::Sweeper;
 use crate::authn::Login;
 use crate::config::Config;
 use crate::config::features::Feature;
@@ -62,6 +64,7 @@ pub struct ServerContext {
     pub directories: Directories,
     pub state: Sharded<State>,
     pub store: Store,
+    pub sweeper: Sweeper,
     pub watchers: Arc<Watchers>,
     /// Used through [`ServerContext::leases`].
     pub lease_keeper: Mutex<LeaseKeeper>,
@@ -271,6 +274,20 @@ impl ServerContext {
     pub fn db_size(&self) -> u64 {
         let in_use = self.db_size_in_use();
         self.size.fetch_max(in_use, Ordering::Relaxed).max(in_use)
+    }
+
+    /// Drops compacted changes from the index, and starts their removal from the disk. Blocks.
+    pub fn compact_index(&self) -> Result<(), StoreError> {
+        let rest = |held: Duration| {
+            self.metrics.index_compaction.observe_ms(held);
+            // Otherwise this thread would take the lock again before the others have woken up.
+            std::thread::sleep(held);
+        };
+        match self.sweeper.turn(&self.state, &self.store).compact(rest) {
+            // The installation of a snapshot compacts, too.
+            Err(StoreError::Replaced) => Ok(()),
+            result => result,
+        }
     }
 
     /// Defragments the store by rebuilding it. Blocks for a long time.

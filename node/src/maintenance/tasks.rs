@@ -1,4 +1,4 @@
-//! Periodic tasks of a server: publishing its attributes, lease expiry, auto compaction, and the
+//! Periodic tasks of a server: publishing its attributes, lease expiry, compaction, and the
 //! catch-up and progress notifications of watchers.
 //!
 //! They run on the runtime `duties`, which client requests cannot delay.
@@ -116,6 +116,17 @@ pub async fn lease_clock(member: Arc<ServerContext>, handle: Handle) {
         // failed revocations. The proposal is bound to this term, because a new leader extends all
         // leases.
         task::spawn(async move { handle.propose_in_term(command, term).await });
+    }
+}
+
+/// Frees the memory and the disk space of compacted revisions.
+pub async fn compact_index(member: Arc<ServerContext>) {
+    loop {
+        member.sweeper.wanted.notified().await;
+        let worker = member.clone();
+        if let Ok(Err(error)) = task::spawn_blocking(move || worker.compact_index()).await {
+            tracing::warn!(%error, "old revisions stay on disk until the next compaction");
+        }
     }
 }
 

@@ -56,9 +56,6 @@ impl Metrics {
     /// Records an applied command.
     pub fn applied(&self, op: &'static str, applied: &Applied, took: Duration) {
         self.apply_times.observe(op, applied.reply.is_ok(), took);
-        if applied.compacted.is_some() {
-            self.index_compaction.observe_ms(took);
-        }
         let mut ops = Ops::default();
         match &applied.reply {
             Ok(Reply::Put(_)) => ops.puts = 1,

@@ -174,6 +174,7 @@ impl Server {
         task::spawn(tasks::serve_without_leader(self.member.clone()));
         task::spawn(tasks::lease_clock(self.member.clone(), self.handle.clone()));
         task::spawn(tasks::catch_up_watchers(self.member.clone()));
+        task::spawn(tasks::compact_index(self.member.clone()));
         task::spawn(tasks::watch_progress(self.member.clone()));
         task::spawn(tasks::watch_clients_thread(self.member.clone()));
         task::spawn(tasks::auto_compaction(self.member.clone(), self.handle.clone()));
@@ -361,6 +362,7 @@ fn start_threads(open: Open) -> Result<Server, Error> {
         watchers: Arc::new(Watchers::new(state.kv.revision(), state.kv.compacted())),
         state: Sharded::new(state),
         store,
+        sweeper: Default::default(),
         login: open.login,
         replayed,
         v2: Default::default(),

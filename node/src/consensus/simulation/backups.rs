@@ -15,6 +15,7 @@ use super::cluster::{Event, SimulatedCluster, TICK};
 use super::watches::KeyEvent;
 use crate::backup::Error;
 use crate::backup::export::{self, BackupJob};
+use crate::state::mvcc::RevisionSet;
 use crate::storage::store::StoreError;
 
 /// The length of a revision in a row's key. A tombstone's key has one more byte.
@@ -23,6 +24,7 @@ const REVISION_BYTES: usize = 17;
 /// A backup that has begun.
 pub struct Backup {
     job: BackupJob,
+    keep: RevisionSet,
     revision: i64,
     compacted: i64,
 }
@@ -36,17 +38,19 @@ impl SimulatedCluster {
         let run = self.running(node);
         let job = export::begin(&run.state, run.store.pause_compaction());
         let (revision, compacted) = (run.state.kv.revision(), run.state.kv.compacted());
-        run.backup = Some(Backup { job, revision, compacted });
+        let keep = run.state.kv.keep_at(compacted);
+        run.backup = Some(Backup { job, keep, revision, compacted });
         let (incarnation, took) =
             (self.member(node).incarnation, self.random.between(0, 10 * TICK));
         self.after(took, Event::WriteBackup { node, incarnation });
     }
 
     pub fn write_backup(&mut self, node: u64) -> Checked {
-        let Some(Backup { job, revision, compacted }) = self.running(node).backup.take() else {
+        let Some(Backup { job, keep, revision, compacted }) = self.running(node).backup.take()
+        else {
             return Ok(());
         };
-        let file = match job.write(Cursor::new(Vec::new())) {
+        let file = match job.write(&keep, Cursor::new(Vec::new())) {
             Ok((file, _)) => file,
             Err(Error::Store(StoreError::Replaced)) => return Ok(()),
             Err(error) => return self.explain(node, &error, true),

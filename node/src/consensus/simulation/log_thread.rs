@@ -106,6 +106,11 @@ impl SimulatedCluster {
         }
         let (steps, draw) = (self.random.between(0, 4), self.random.between(0, 1000));
         let defragments = self.settings.disk_faults && !self.healed && draw < 3;
+        if steps > 1
+            && let Err(error) = self.running(node).compact_index()
+        {
+            return self.fail(node, &error, false);
+        }
         let run = self.running(node);
         for _ in 0..steps {
             run.store.step();

@@ -26,11 +26,13 @@ use crate::consensus::proposals::Proposal;
 use crate::consensus::read_gate::ReadGate;
 use crate::consensus::router::Router;
 use crate::context::lease_keeper::LeaseKeeper;
+use crate::context::sweeper::Sweeper;
 use crate::state::MetaRow;
 use crate::state::apply::State;
 use crate::state::membership::Members;
 use crate::storage::snapshots::SnapshotJob;
-use crate::storage::store::{Replacement, Store};
+use crate::storage::store::{Replacement, Store, StoreError};
+use crate::util::sharded::Sharded;
 
 /// A job for the apply thread.
 pub enum Work {
@@ -144,6 +146,14 @@ impl Node {
 }
 
 impl Running {
+    /// What the task of compaction does, some time after the entry was applied.
+    pub fn compact_index(&mut self) -> Result<(), StoreError> {
+        let state = Sharded::new(std::mem::take(&mut self.state));
+        let result = Sweeper::default().turn(&state, &self.store).compact(drop);
+        self.state = state.into_inner();
+        if matches!(result, Err(StoreError::Replaced)) { Ok(()) } else { result }
+    }
+
     /// Whether a snapshot has replaced the log, or is about to, and is not installed.
     pub fn will_install(&mut self) -> bool {
         self.router.core().log().start() > self.state.applied.index

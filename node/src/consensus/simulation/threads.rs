@@ -133,7 +133,6 @@ impl SimulatedCluster {
         let batch = Batch {
             records: done.changes.iter().flatten().map(|it| it.record.clone()).collect(),
             meta_rows: done.meta_rows,
-            compaction: done.compacted.map(|_| Compaction::of(&run.state.kv)),
             ..Batch::default()
         };
         run.watch.notify(&done.changes, done.compacted);

@@ -67,7 +67,7 @@ use std::time::Duration;
 
 use crate::metrics::{CompactionCounts, Histogram};
 use crate::state::MetaRow;
-use crate::state::mvcc::{History, HistoryError, Kv, OnPut, Record, Revision};
+use crate::state::mvcc::{History, HistoryError, Kv, OnPut, Record, Revision, RevisionSet, Sweep};
 use crate::storage::codec::CodecError;
 use crate::storage::disk::Pace;
 use crate::storage::record_codec::RecordView;
@@ -134,7 +134,7 @@ pub struct Batch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Compaction {
     pub revision: i64,
-    pub keep: HashSet<Revision>,
+    pub keep: RevisionSet,
 }
 
 impl Compaction {
@@ -146,6 +146,12 @@ impl Compaction {
 
     fn keeps(&self, at: Revision) -> bool {
         at.main > self.revision || self.keep.contains(&at)
+    }
+}
+
+impl From<Sweep> for Compaction {
+    fn from(sweep: Sweep) -> Self {
+        Self { revision: sweep.revision(), keep: sweep.into_kept() }
     }
 }
 
@@ -389,8 +395,8 @@ impl Store {
         CompactionPause { store: self.clone(), epoch: self.epoch(), done: 0 }
     }
 
-    /// Continues a compaction that was interrupted by the last shutdown.
-    pub fn resume_compaction(&self, compaction: Compaction) -> Result<(), StoreError> {
+    /// Starts a compaction, or continues one, after everything that is enqueued is written.
+    pub fn start_compaction(&self, compaction: Compaction) -> Result<(), StoreError> {
         self.shared().post(Command::Resume(Arc::new(compaction)))
     }
 

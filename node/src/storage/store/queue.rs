@@ -272,7 +272,8 @@ impl Shared {
         state.last = last;
         state.pending_bytes += bytes;
         state.enqueued += 1;
-        if batch.compaction.is_none() {
+        // A compaction alone does not make the store busy.
+        if !(batch.records.is_empty() && batch.meta_rows.is_empty()) {
             let is_full = state.pending_bytes >= self.options.batch_bytes;
             state.traffic.add_batch(is_full, Instant::now());
         }

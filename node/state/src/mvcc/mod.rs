@@ -37,6 +37,7 @@ mod range;
 mod range_reader;
 mod range_result;
 mod store;
+mod sweep;
 #[cfg(test)]
 mod tests;
 mod tree_index;
@@ -51,6 +52,7 @@ pub use range::{Page, Query};
 pub use range_reader::{Chunk, Pin, RangeReader, has_revision_filters, has_sort_order};
 pub use range_result::RangeResult;
 pub use store::Kv;
+pub use sweep::{RevisionSet, Sweep};
 pub use txn::{TxnAnswer, read_txn, txn};
 pub use write::{LeaseAttachments, WriteEffect, delete_keys, delete_range, put};
 

@@ -9,8 +9,6 @@
 //! Requests change the store through the modules `write` and `txn`. Storage removes old records
 //! from disk (`storage/store/compaction.rs` of `node`), guided by [`Kv::keep_at`].
 
-use std::collections::HashSet;
-
 use proto::etcdserverpb::RangeRequest;
 
 use super::index::KeyIndex;
@@ -18,7 +16,7 @@ use super::key_range::KeyRange;
 use super::range::{self, Page, Query};
 use super::range_reader::{Pin, Pins};
 use super::tree_index::TreeIndex;
-use super::{Found, KeyValue, KvError, Record, RecordKind, Revision};
+use super::{Found, KeyValue, KvError, Record, RecordKind, RevisionSet, Sweep};
 
 /// Revision of an empty store.
 const EMPTY_REVISION: i64 = 1;
@@ -29,9 +27,9 @@ pub struct Kv {
     pub(super) index: TreeIndex,
     pub(super) revision: i64,
     compacted: i64,
-    /// Revision up to which the index is compacted; below `compacted` while readers need older
-    /// revisions.
-    dropped: i64,
+    /// Revision up to which the index is compacted; below `compacted` until a [`Sweep`] has ended,
+    /// and while readers need older revisions.
+    pub(super) dropped: i64,
     /// Revisions in use by readers on this member.
     pub(super) pins: Pins,
     /// The compaction before the last one. It is not stored: after a restart it equals the last
@@ -153,22 +151,23 @@ impl Kv {
         }
     }
 
-    /// Protects the index entries of `revision` from compaction until the pin is dropped; then call
-    /// [`Kv::drop_unpinned`].
+    /// Protects the index entries of `revision` from compaction until the pin is dropped; then see
+    /// [`Kv::due_sweep`].
     pub(super) fn pin(&self, revision: i64) -> Result<Pin, KvError> {
         self.check_readable(revision)?;
         Ok(self.pins.pin(revision))
     }
 
-    /// Whether [`Kv::drop_unpinned`] has anything to drop.
-    pub fn has_unpinned(&self) -> bool {
-        self.dropped < self.droppable()
+    /// The pass that drops the compacted changes from the index, if there are any that no reader needs.
+    pub fn due_sweep(&self) -> Option<Sweep> {
+        Some(self.droppable()).filter(|droppable| *droppable > self.dropped).map(Sweep::at)
     }
 
-    /// Drops the index entries that a compaction kept for readers that have finished since.
-    pub fn drop_unpinned(&mut self) {
-        if self.has_unpinned() {
-            self.drop_compacted();
+    /// Runs that pass at once, for a key space that no client waits for.
+    pub fn drop_compacted(&mut self) {
+        let Some(mut sweep) = self.due_sweep() else { return };
+        while !sweep.is_done() {
+            sweep.compact(self);
         }
     }
 
@@ -196,10 +195,12 @@ impl Kv {
         self.revision = self.revision.max(revision);
         self.compacted = compacted;
         self.previously_compacted = compacted;
+        self.dropped = 0;
         self.drop_compacted();
     }
 
-    /// Compacts the store: revisions below `revision` are no longer readable.
+    /// Compacts the store: revisions below `revision` are no longer readable. They stay in the
+    /// index until [`Kv::due_sweep`] has run.
     ///
     /// As in etcd, compacting a new store at 0 is allowed and does nothing.
     pub fn compact(&mut self, revision: i64) -> Result<(), KvError> {
@@ -211,7 +212,6 @@ impl Kv {
             return Err(KvError::FutureRevision);
         }
         self.previously_compacted = std::mem::replace(&mut self.compacted, revision);
-        self.drop_compacted();
         Ok(())
     }
 
@@ -222,21 +222,7 @@ impl Kv {
     ///
     /// The other records must be removed from disk in revision order: if a tombstone were removed
     /// before the put it deletes, the key would reappear after a restart.
-    pub fn keep_at(&self, compact_revision: i64) -> HashSet<Revision> {
-        HashSet::from_iter(self.list_kept_at(compact_revision))
-    }
-
-    /// The same changes in key order, which takes less time.
-    pub fn list_kept_at(&self, compact_revision: i64) -> Vec<Revision> {
+    pub fn keep_at(&self, compact_revision: i64) -> RevisionSet {
         self.index.iter().filter_map(|key_index| key_index.kept_at(compact_revision)).collect()
-    }
-
-    fn drop_compacted(&mut self) {
-        self.dropped = self.droppable();
-        let dropped = self.dropped;
-        // Nothing is at or below revision 0, so visiting every key would be wasted.
-        if dropped > 0 {
-            self.index.retain(|key_index| key_index.compact(dropped));
-        }
     }
 }

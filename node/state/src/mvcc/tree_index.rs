@@ -89,21 +89,27 @@ impl TreeIndex {
         })
     }
 
-    /// Removes the entries for which `keep` is false, and joins leaves that have become small.
-    pub(super) fn retain(&mut self, mut keep: impl FnMut(&mut KeyIndex) -> bool) {
-        let mut kept: Vec<(Box<[u8]>, Leaf)> = Vec::new();
-        for (bound, mut leaf) in std::mem::take(&mut self.leaves) {
-            leaf.retain(&mut keep);
-            let length = leaf.entries.len();
-            match kept.last_mut() {
-                Some((_, last)) if length == 0 || last.entries.len() + length <= LEAF_MAX / 2 => {
-                    last.entries.append(&mut leaf.entries);
-                    last.hashes.append(&mut leaf.hashes);
-                }
-                _ => kept.push((bound, leaf)),
-            }
+    /// The entries of the leaf with this bound, and the bound of the next leaf.
+    pub(super) fn leaf(&self, bound: &[u8]) -> (&[KeyIndex], Option<Box<[u8]>>) {
+        let mut leaves = self.leaves.range::<[u8], _>((Bound::Included(bound), Bound::Unbounded));
+        let entries = leaves.next().map_or(&[][..], |(_, leaf)| &leaf.entries);
+        (entries, leaves.next().map(|(next, _)| next.clone()))
+    }
+
+    /// Removes the entries for which `keep` is false from the leaf with this bound. If it has become
+    /// small, it joins the leaf before. Nothing else removes a bound.
+    pub(super) fn retain_in_leaf(&mut self, bound: &[u8], keep: impl FnMut(&mut KeyIndex) -> bool) {
+        let mut leaves = self.leaves.range_mut::<[u8], _>(through(bound));
+        let (_, leaf) = leaves.next_back().expect("the first bound is the empty key");
+        leaf.retain(keep);
+        let length = leaf.entries.len();
+        if let Some((_, before)) = leaves.next_back()
+            && (length == 0 || before.entries.len() + length <= LEAF_MAX / 2)
+        {
+            before.entries.append(&mut leaf.entries);
+            before.hashes.append(&mut leaf.hashes);
+            self.leaves.remove(bound);
         }
-        self.leaves = kept.into_iter().collect();
     }
 
     /// The bound of the leaf in which `keys` begin.
@@ -189,7 +195,9 @@ mod tests {
             for (main, (kind, key, end)) in (2..).zip(steps) {
                 let range = KeyRange::copied(&key, &end);
                 if kind == 0 {
-                    index.retain(|entry| !range.contains(entry.key()));
+                    for bound in Vec::from_iter(index.leaves.keys().cloned()) {
+                        index.retain_in_leaf(&bound, |entry| !range.contains(entry.key()));
+                    }
                     model.retain(|key: &Vec<u8>| !range.contains(key));
                 } else {
                     let change = RecordKind::Tombstone(key[..].into());

@@ -5,7 +5,7 @@ use std::thread;
 use super::*;
 
 fn compact(store: &Store, index: u64, revision: i64) {
-    let compaction = Some(Compaction { revision, keep: HashSet::new() });
+    let compaction = Some(Compaction { revision, keep: RevisionSet::default() });
     store.enqueue(Batch { compaction, ..batch(index, vec![]) }).unwrap();
 }
 
@@ -175,7 +175,7 @@ fn files_of_large_records_that_stay_are_not_read_by_compaction_or_defragmentatio
         }
     };
     invert();
-    let keep = HashSet::from([records[0].revision, records[1].revision]);
+    let keep = RevisionSet::from_iter([records[0].revision, records[1].revision]);
     let compaction = Some(Compaction { revision: 4, keep });
     store.enqueue(Batch { compaction, ..batch(2, vec![]) }).unwrap();
     store.wait_compacted(4).unwrap();

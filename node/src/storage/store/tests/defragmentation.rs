@@ -46,7 +46,7 @@ fn what_is_written_compacted_or_replaced_during_defragmentations_stays_so() {
         }
         for main in 2..400 {
             let compaction =
-                (main == 200).then(|| Compaction { revision: 150, keep: HashSet::new() });
+                (main == 200).then(|| Compaction { revision: 150, keep: RevisionSet::default() });
             store.enqueue(Batch { compaction, ..batch(main as u64, vec![record(main)]) }).unwrap();
             store.drain().unwrap();
             if main == 100 {

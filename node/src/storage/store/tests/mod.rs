@@ -209,7 +209,7 @@ fn values_of_a_mebibyte_need_no_blob_files() {
         records.extend((1..40).map(|sub| put(main, sub, 5000)));
         store.enqueue(batch(main as u64, records)).unwrap();
     }
-    let keep: HashSet<_> =
+    let keep: RevisionSet =
         (2..8).flat_map(|main| [Revision::new(main, 0), Revision::new(main, 9)]).collect();
     let compaction = Some(Compaction { revision: 8, keep: keep.clone() });
     store.enqueue(Batch { compaction, ..batch(12, vec![]) }).unwrap();
@@ -223,7 +223,7 @@ fn values_of_a_mebibyte_need_no_blob_files() {
     let (store, loaded) = Store::open(&dir, quick()).unwrap();
     assert_eq!(loaded.unwrap().mark.index, 12);
     let found: Vec<_> = load(&store).unwrap();
-    assert_eq!(found.len(), keep.len() + 3 * 40);
+    assert_eq!(found.len(), keep.iter().len() + 3 * 40);
     for record in found {
         let Revision { main, sub } = record.revision;
         assert_eq!(record, put(main, sub, if sub == 0 { 1 << 20 } else { 5000 }));
@@ -320,7 +320,7 @@ fn compaction_frees_logical_bytes_and_defragment_frees_files() {
     store.drain().unwrap();
     let (full, full_files) = (store.logical_bytes(), store.size_on_disk());
     assert!(full > 1998 * 3000);
-    let compaction = Some(Compaction { revision: 1900, keep: HashSet::new() });
+    let compaction = Some(Compaction { revision: 1900, keep: RevisionSet::default() });
     store.enqueue(Batch { compaction, ..batch(2000, vec![]) }).unwrap();
     store.wait_compacted(1900).unwrap();
     assert!((99 * 3000..99 * 3050).contains(&store.logical_bytes()), "{}", store.logical_bytes());
@@ -376,7 +376,7 @@ fn a_paused_compaction_removes_nothing() {
     let home = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(home.path(), quick()).unwrap();
     let pause = store.pause_compaction();
-    let compaction = Some(Compaction { revision: 3, keep: HashSet::new() });
+    let compaction = Some(Compaction { revision: 3, keep: RevisionSet::default() });
     store.enqueue(batch(1, vec![put(2, 0, 20), put(3, 0, 20), put(4, 0, 20)])).unwrap();
     store.enqueue(Batch { compaction, ..batch(2, vec![]) }).unwrap();
     // Commands and batches after the compaction are still processed.
@@ -452,7 +452,7 @@ fn readers_see_every_record_while_it_is_written_compacted_and_copied() {
     let mixed = |main| put(main, 0, if main % 10 == 2 { 20_000 } else { 900 });
     let home = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(home.path(), quick()).unwrap();
-    let keep: HashSet<_> = (2..300).step_by(3).map(|main| Revision::new(main, 0)).collect();
+    let keep: RevisionSet = (2..300).step_by(3).map(|main| Revision::new(main, 0)).collect();
     let reader = {
         let (store, keep) = (store.clone(), keep.clone());
         std::thread::spawn(move || {
@@ -486,5 +486,5 @@ fn readers_see_every_record_while_it_is_written_compacted_and_copied() {
     }
     reader.join().unwrap();
     store.wait_compacted(299).unwrap();
-    assert_eq!(all(&store).len(), keep.len() + 300);
+    assert_eq!(all(&store).len(), keep.iter().len() + 300);
 }

@@ -240,7 +240,7 @@ impl Check {
         self.assert_records(records);
         if let Some(compaction) = self.model.compaction.clone() {
             let revision = compaction.revision;
-            self.store().resume_compaction(compaction).unwrap();
+            self.store().start_compaction(compaction).unwrap();
             self.store().wait_compacted(revision).unwrap();
             self.model.optional.clear();
         }

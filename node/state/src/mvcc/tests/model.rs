@@ -250,7 +250,7 @@ impl Model {
     }
 
     /// The newest event of each key at or below `main`, except tombstones from before it.
-    pub(super) fn keep_at(&self, main: i64) -> std::collections::HashSet<Revision> {
+    pub(super) fn keep_at(&self, main: i64) -> crate::mvcc::RevisionSet {
         let mut newest = BTreeMap::new();
         for event in self.events.iter().filter(|event| event.revision.main <= main) {
             newest.insert(event.key.clone(), event);

@@ -150,13 +150,15 @@ struct Members {
     hoarder: Store,
     /// Restarts from the records that compaction keeps, and some that it had not removed yet.
     tidy: Store,
+    /// Compacts the index of `steady`, one step after each action.
+    sweep: Option<Sweep>,
 }
 
 impl Members {
     fn new() -> Self {
         let store = Store::new();
         let (model, steady, hoarder) = (Model::default(), store.clone(), store.clone());
-        Self { model, steady, hoarder, tidy: store }
+        Self { model, steady, hoarder, tidy: store, sweep: None }
     }
 
     fn stores(&mut self) -> [&mut Store; 3] {
@@ -199,6 +201,7 @@ impl Members {
                 for store in self.stores() {
                     prop_assert_eq!(store.kv.compact(revision), expected.clone());
                 }
+                self.tidy.kv.drop_compacted();
             }
             Action::Range(request) => {
                 let expected = self.model.range(request);
@@ -207,6 +210,13 @@ impl Members {
                 }
             }
             Action::Restart(left) => self.restart(*left),
+        }
+        if let Some(mut sweep) = self.sweep.take().or_else(|| self.steady.kv.due_sweep()) {
+            sweep.compact(&mut self.steady.kv);
+            match sweep.is_done() {
+                true => prop_assert_eq!(self.model.keep_at(sweep.revision()), sweep.into_kept()),
+                false => self.sweep = Some(sweep),
+            }
         }
         self.check_state()
     }

@@ -31,6 +31,7 @@ fn happens(store: &mut Store, event: &Meanwhile) {
         Meanwhile::Delete(key, end) => drop(store.delete(&delete_of(key, end)).unwrap()),
         Meanwhile::Compact => {
             let _ = store.kv.compact(store.kv.revision());
+            store.kv.drop_compacted();
         }
     }
 }
@@ -118,7 +119,7 @@ proptest! {
             prop_assert_eq!((chunk.response.count, chunk.response.more), (0, false));
         }
         // Nothing is kept for a reader that has finished.
-        store.kv.drop_unpinned();
+        store.kv.drop_compacted();
         let compacted = store.kv.compacted();
         let mut fresh = store.kv.clone();
         fresh.restore_marks(store.kv.revision(), compacted);
@@ -168,4 +169,28 @@ fn a_pin_does_not_apply_to_the_key_space_of_a_later_snapshot() {
     let installed =
         Store::restored(records, store.kv.revision(), store.kv.revision(), store.leases);
     assert_eq!(reader.look(&installed.kv), Err(KvError::Compacted));
+}
+
+proptest! {
+    #[test]
+    fn a_sweep_finds_the_same_changes_whatever_is_written_meanwhile(
+        before in prop::collection::vec(meanwhile(), 0..60),
+        during in prop::collection::vec(meanwhile(), 0..60),
+        compacts: bool,
+    ) {
+        let mut store = Store::new();
+        before.iter().for_each(|event| happens(&mut store, event));
+        let revision = store.set("a", "");
+        store.kv.compact(revision).unwrap();
+        let expected = store.kv.keep_at(revision);
+        let mut sweep = store.kv.due_sweep().unwrap();
+        let mut during = during.iter().filter(|event| !matches!(event, Meanwhile::Compact));
+        while !sweep.is_done() {
+            if compacts { sweep.compact(&mut store.kv) } else { sweep.list(&store.kv) }
+            during.by_ref().take(5).for_each(|event| happens(&mut store, event));
+        }
+        prop_assert_eq!(&sweep.into_kept(), &expected);
+        prop_assert_eq!(store.kv.keep_at(revision), expected);
+        prop_assert_eq!(store.kv.due_sweep().is_none(), compacts);
+    }
 }

@@ -319,8 +319,11 @@ fn compaction_drops_deleted_keys_from_the_index() {
     let deleted = store.remove("a");
     store.set("b", "2");
     store.kv.compact(deleted).unwrap();
+    store.kv.drop_compacted();
     assert_eq!(store.kv.index.iter().count(), 2, "the tombstone at the revision itself is kept");
     store.kv.compact(deleted + 1).unwrap();
+    assert_eq!(store.kv.index.iter().count(), 2, "applying a compaction visits no key");
+    store.kv.drop_compacted();
     assert_eq!(store.kv.index.iter().count(), 1);
 }
 
@@ -335,7 +338,7 @@ fn revisions_are_restored_even_if_the_newest_changes_were_compacted() {
     store.remove("b");
     store.kv.compact(7).unwrap();
     let keep = store.kv.keep_at(7);
-    assert_eq!(keep, [Revision::new(7, 0)].into());
+    assert_eq!(keep.iter().as_slice(), [Revision::new(7, 0)]);
     let kept = store.records.iter().filter(|record| keep.contains(&record.revision));
     let mut restored = Store::restored(kept.cloned().collect(), 7, 7, Leases::granted([7, 8]));
     assert_eq!((restored.kv.revision(), restored.kv.compacted()), (7, 7));
