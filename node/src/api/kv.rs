@@ -87,13 +87,17 @@ impl Service {
         let may_be_slow = !check::is_short_txn(&request);
         let read = move |service: &Self| {
             let ServerContext { state, store, .. } = &*service.member;
-            let find = |state: &State| {
+            let find = |state: &State, most: usize| {
                 check_permission(state, &caller, |permissions| permissions.txn(&request))?;
-                mvcc::read_txn(&state.kv, &request).map_err(to_status)
+                mvcc::read_txn(&state.kv, &request, most).map_err(to_status)
             };
-            let (response, revision) = find_and_fetch(state, store, find, |answer| {
-                answer.map(|answer| answer.into_response(store)).transpose()
-            })?;
+            let (response, revision) = find_and_fetch(
+                state,
+                store,
+                find,
+                |answer| answer.as_mut()?.unfinished(),
+                |answer| answer.map(|answer| answer.into_response(store)).transpose(),
+            )?;
             let mut response = response.unwrap_or_default();
             service.member.metrics.read_txn(&response);
             response.header = Some(service.header_at(revision));
@@ -121,13 +125,15 @@ impl Service {
         // never gives access to values written later.
         let read = move |service: &Self| {
             let ServerContext { state, store, .. } = &*service.member;
-            let find = |state: &State| {
+            let find = |state: &State, most: usize| {
                 let query = mvcc::Query::new(&request).map_err(to_status)?;
                 check_permission(state, &caller, |permissions| permissions.range(&request))?;
-                state.kv.find(query).map_err(to_status)
+                state.kv.find(query, most).map_err(to_status)
             };
             let (result, revision) =
-                find_and_fetch(state, store, find, |page| page.into_result(store))?;
+                find_and_fetch(state, store, find, mvcc::Page::unfinished, |page| {
+                    page.into_result(store)
+                })?;
             Ok((service.header_at(revision), result.encoded_len(), result))
         };
         if many {

@@ -176,7 +176,7 @@ pub fn apply(state: &mut State, history: &dyn History, command: Command) -> Appl
         Kind::DeleteRange(request) => {
             Applied::of_kv(mvcc::delete_range(kv, leases, &request), Reply::DeleteRange)
         }
-        Kind::Txn(request) => Applied::of_kv(mvcc::txn(kv, leases, &request), |answer| {
+        Kind::Txn(request) => Applied::of_kv(mvcc::txn(kv, leases, &request, true), |answer| {
             answer.into_response(history).map_or_else(Reply::Unreadable, Reply::Txn)
         }),
         Kind::Compaction(request) => compact(state, &request),

@@ -17,34 +17,39 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use super::{Found, KeyValue, RecordKind, Revision};
+use super::{Fields, Found, KeyValue, RecordKind, Revision};
 
-/// One change in 12 bytes: main revision, sub revision and whether it is a tombstone.
+/// One change in 12 bytes: main revision, sub revision, and whether it is a tombstone or has a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct PackedChange {
-    main_high: u32,
+    /// Twice the upper half of the main revision, plus one for a put with a lease.
+    high_and_lease: u32,
     main_low: u32,
     /// Twice the sub revision, plus one for a tombstone.
     sub_and_kind: u32,
 }
 
 impl PackedChange {
-    fn new(revision: Revision, tombstone: bool) -> Self {
+    fn new(revision: Revision, tombstone: bool, has_lease: bool) -> Self {
         // All changes of a transaction are in memory at once, so there are far fewer than 2^31.
         debug_assert!(revision.main >= 0 && (0..1 << 31).contains(&revision.sub));
         Self {
-            main_high: (revision.main >> 32) as u32,
+            high_and_lease: ((revision.main >> 32) as u32) << 1 | u32::from(has_lease),
             main_low: revision.main as u32,
             sub_and_kind: (revision.sub as u32) << 1 | u32::from(tombstone),
         }
     }
 
     fn main(self) -> i64 {
-        i64::from(self.main_high) << 32 | i64::from(self.main_low)
+        i64::from(self.high_and_lease >> 1) << 32 | i64::from(self.main_low)
     }
 
     fn revision(self) -> Revision {
         Revision::new(self.main(), i64::from(self.sub_and_kind >> 1))
+    }
+
+    fn has_lease(self) -> bool {
+        self.high_and_lease & 1 == 1
     }
 
     fn is_tombstone(self) -> bool {
@@ -103,7 +108,10 @@ impl KeyIndex {
     /// Adds a change, and returns the version that it replaced or deleted.
     pub(super) fn add(&mut self, at: Revision, change: RecordKind) -> Option<KeyValue> {
         debug_assert!(self.changes.last().is_none_or(|last| last.revision() < at));
-        self.changes.push(PackedChange::new(at, matches!(change, RecordKind::Tombstone(_))));
+        self.changes.push(match &change {
+            RecordKind::Put(version) => PackedChange::new(at, false, version.fields().lease != 0),
+            RecordKind::Tombstone(_) => PackedChange::new(at, true, false),
+        });
         match std::mem::replace(&mut self.last, change) {
             RecordKind::Put(version) => Some(version),
             RecordKind::Tombstone(_) => None,
@@ -123,6 +131,17 @@ impl KeyIndex {
             Some(version) if seen == self.changes.len() => Located::Current(version),
             _ => Located::Stored(change.revision()),
         }
+    }
+
+    /// The old version at `main` without its value, if it follows from the current one. It does not if
+    /// the key was deleted since, or had a lease.
+    pub(super) fn old_without_value(&self, main: i64) -> Option<KeyValue> {
+        let (change, later) =
+            self.changes[self.count_through(main).checked_sub(1)?..].split_first()?;
+        let current = self.current().filter(|_| !later.is_empty() && !change.has_lease())?.fields();
+        let (mod_revision, version) = (change.main(), current.version - later.len() as i64);
+        let fields = Fields { mod_revision, version, value: &[], lease: 0, ..current };
+        (current.create_revision <= mod_revision).then(|| fields.pack())
     }
 
     /// The change at or below `main` that a compaction at `main` must keep.
@@ -165,7 +184,6 @@ impl KeyIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mvcc::Fields;
 
     fn version(main: i64) -> KeyValue {
         Fields { key: b"k", mod_revision: main, ..Fields::default() }.pack()
@@ -206,7 +224,8 @@ mod tests {
         for main in [0, 1, i64::from(u32::MAX), i64::from(u32::MAX) + 1, i64::MAX] {
             for sub in [0, 1, (1 << 31) - 1] {
                 for tombstone in [false, true] {
-                    let change = PackedChange::new(Revision::new(main, sub), tombstone);
+                    let change = PackedChange::new(Revision::new(main, sub), tombstone, !tombstone);
+                    assert_eq!(change.has_lease(), !tombstone);
                     assert_eq!(change.revision(), Revision::new(main, sub));
                     assert_eq!(change.is_tombstone(), tombstone);
                 }

@@ -8,7 +8,7 @@
 //!
 //! # Data
 //! [`Kv`] holds the key index (all revisions of all keys) and the *current* value of every live
-//! key, so reads of the current revision never wait for a disk. Values of older revisions are read
+//! key, so a read waits for a disk only if a key has changed since its revision. Older values are read
 //! through [`History`], which the storage layer implements.
 //!
 //! # Invariant

@@ -3,6 +3,8 @@
 //! A [`Query`] is a validated range request. All invalid requests are refused when it is created,
 //! so a read of the current revision cannot fail.
 //!
+//! A [`Page`] may be found in several steps, with writes in between. All steps read the same revision.
+//!
 //! # Rules that are easily missed
 //! * `count` is the number of keys in the range, regardless of the limit and the revision filters.
 //! * The limit applies after filtering and sorting.
@@ -17,10 +19,10 @@ use std::cmp::Ordering;
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
-use super::index::Located;
+use super::index::{KeyIndex, Located};
 use super::key_range::KeyRange;
 use super::range_result::RangeResult;
-use super::{Found, History, HistoryError, KeyValue, Kv, KvError, fetch};
+use super::{Found, History, HistoryError, KeyValue, Kv, KvError, Revision, fetch};
 
 /// A request with a limit and filters fetches at least this many old versions at once.
 const FETCHED_MIN: usize = if cfg!(test) { 2 } else { 256 };
@@ -28,7 +30,8 @@ const FETCHED_MIN: usize = if cfg!(test) { 2 } else { 256 };
 /// A validated range request.
 #[derive(Debug)]
 pub struct Query {
-    keys: KeyRange,
+    /// The keys that are not visited yet.
+    keys: Option<KeyRange>,
     /// `None` reads the current revision.
     revision: Option<i64>,
     limit: Option<usize>,
@@ -82,7 +85,7 @@ impl Query {
         let created = Window { min: request.min_create_revision, max: request.max_create_revision };
         let within_limit = order == SortOrder::None && modified.is_open() && created.is_open();
         Ok(Self {
-            keys: KeyRange::new(&request.key, &request.range_end),
+            keys: Some(KeyRange::new(&request.key, &request.range_end)),
             revision: (request.revision > 0).then_some(request.revision),
             limit: usize::try_from(request.limit).ok().filter(|limit| *limit > 0),
             order: (!in_key_order).then_some(Order { target, descending, within_limit }),
@@ -122,45 +125,19 @@ impl Query {
     }
 }
 
-/// Finds the versions for a query, at its revision.
-pub(super) fn find(kv: &Kv, query: Query) -> Result<Page, KvError> {
+/// Finds the versions for a query at its revision, among the first `most` keys.
+pub(super) fn find(kv: &Kv, query: Query, most: usize) -> Result<Page, KvError> {
     let revision = query.revision.unwrap_or(kv.revision());
     kv.check_readable(revision)?;
-    Ok(if revision == kv.revision() { present(kv, query) } else { past(kv, query, revision) })
+    Ok(find_at(kv, query, revision, most))
 }
 
-/// Finds the versions at the current revision, whatever revision the query requests.
-pub(super) fn present(kv: &Kv, query: Query) -> Page {
-    let (enough, mut count, mut found) = (query.enough(), 0, Vec::new());
-    for version in kv.key_indexes(&query.keys).filter_map(|key_index| key_index.current()) {
-        count += 1;
-        if found.len() < enough {
-            found.extend(query.admits(version).then(|| version.clone()));
-        } else if query.keys == KeyRange::All {
-            count = kv.key_count();
-            break;
-        }
-    }
-    Page { query, count, found, candidates: Vec::new() }
-}
-
-fn past(kv: &Kv, query: Query, revision: i64) -> Page {
-    let (mut wanted, mut count, mut candidates) = (query.enough(), 0, Vec::new());
-    for located in kv.key_indexes(&query.keys).map(|key_index| key_index.at(revision)) {
-        // The index does not have the create revision of a stored version.
-        let (may_pass, is_certain) = match located {
-            Located::Absent => continue,
-            _ if wanted == 0 => (false, true),
-            Located::Current(version) => (query.admits(version), true),
-            Located::Stored(at) => (query.modified.admits(at.main), query.created.is_open()),
-        };
-        count += 1;
-        if may_pass {
-            candidates.extend(located.found());
-            wanted -= usize::from(is_certain);
-        }
-    }
-    Page { query, count, found: Vec::new(), candidates }
+/// The same at a readable `revision`, whatever revision the query requests.
+pub(super) fn find_at(kv: &Kv, query: Query, revision: i64, most: usize) -> Page {
+    let (wanted, found, candidates) = (query.enough(), Vec::new(), Vec::new());
+    let mut page = Page { query, revision, wanted, count: 0, found, candidates };
+    page.visit(kv, most);
+    page
 }
 
 /// The versions found for a query. Building the result needs no access to the key space. It takes
@@ -168,13 +145,77 @@ fn past(kv: &Kv, query: Query, revision: i64) -> Page {
 #[derive(Debug)]
 pub struct Page {
     query: Query,
+    revision: i64,
+    /// How many versions are still to be collected.
+    wanted: usize,
     count: usize,
     found: Vec<KeyValue>,
-    /// The versions of a past revision that may pass the filters, in key order.
+    /// The versions that follow `found` and may pass the filters, from the first stored one on.
     candidates: Vec<Found>,
 }
 
 impl Page {
+    /// This page, if it still needs [`Page::find_more`].
+    pub fn unfinished(&mut self) -> Option<&mut Self> {
+        self.query.keys.is_some().then_some(self)
+    }
+
+    /// Visits up to `most` further keys.
+    pub fn find_more(&mut self, kv: &Kv, most: usize) -> Result<(), KvError> {
+        kv.check_readable(self.revision)?;
+        self.visit(kv, most);
+        Ok(())
+    }
+
+    fn visit(&mut self, kv: &Kv, most: usize) {
+        let Some(keys) = self.query.keys.take_if(|_| most > 0) else { return };
+        let is_current = self.revision == kv.revision();
+        let knows_count = is_current && keys == KeyRange::All;
+        for (visited, entry) in kv.key_indexes(&keys).enumerate() {
+            if knows_count && self.wanted == 0 {
+                self.count = kv.key_count();
+                break;
+            }
+            if visited == most {
+                self.query.keys = Some(keys.from(entry.key()));
+                break;
+            }
+            let located = match is_current {
+                true => entry.current().map_or(Located::Absent, Located::Current),
+                false => entry.at(self.revision),
+            };
+            self.count += usize::from(!matches!(located, Located::Absent));
+            match located {
+                Located::Current(version) if self.wanted > 0 => self.add(version),
+                Located::Stored(at) if self.wanted > 0 && self.query.modified.admits(at.main) => {
+                    self.add_stored(entry, at);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn add(&mut self, version: &KeyValue) {
+        if self.query.admits(version) {
+            self.wanted -= 1;
+            match self.candidates.is_empty() {
+                true => self.found.push(version.clone()),
+                false => self.candidates.push(Found::InMemory(version.clone())),
+            }
+        }
+    }
+
+    fn add_stored(&mut self, entry: &KeyIndex, at: Revision) {
+        if !self.query.needs_values()
+            && let Some(version) = entry.old_without_value(self.revision)
+        {
+            return self.add(&version);
+        }
+        // The index does not have the create revision of a stored version.
+        self.wanted -= usize::from(self.query.created.is_open());
+        self.candidates.push(Found::Stored(at));
+    }
+
     fn fetch_candidates(&mut self, history: &dyn History) -> Result<(), HistoryError> {
         let (enough, mut rest) =
             (self.query.enough(), std::mem::take(&mut self.candidates).into_iter());
@@ -189,14 +230,15 @@ impl Page {
         Ok(())
     }
 
-    /// Fetches old versions, sorts and applies the limit. The current revision needs no `history`.
+    /// Fetches old versions, sorts and applies the limit.
     pub fn into_result(mut self, history: &dyn History) -> Result<RangeResult, HistoryError> {
+        assert!(self.query.keys.is_none(), "the result would lack keys");
         self.fetch_candidates(history)?;
-        if let Some(order) = &self.query.order {
-            self.found.sort_by(|left, right| order.compare(left, right));
-        }
         let limit = self.query.limit.unwrap_or(usize::MAX);
         let more = self.found.len() > limit;
+        if let Some(order) = &self.query.order {
+            order.sort_first(limit, &mut self.found);
+        }
         self.found.truncate(limit);
         if self.query.keys_only {
             self.found.iter_mut().for_each(|version| *version = version.without_value());
@@ -216,6 +258,18 @@ impl Order {
         })
     }
 
+    /// Moves the first `count` of this order to the front of `versions`, which are in key order.
+    fn sort_first(&self, count: usize, versions: &mut [KeyValue]) {
+        if self.target == SortTarget::Key && self.descending {
+            return versions.reverse();
+        }
+        let compare = |left: &KeyValue, right: &KeyValue| self.compare(left, right);
+        match count < versions.len() {
+            true => versions.select_nth_unstable_by(count, compare).0.sort_unstable_by(compare),
+            false => versions.sort_unstable_by(compare),
+        }
+    }
+
     pub(super) fn compare(&self, left: &KeyValue, right: &KeyValue) -> Ordering {
         let (left, right) = (left.fields(), right.fields());
         let ascending = match self.target {
@@ -225,6 +279,7 @@ impl Order {
             SortTarget::Mod => left.mod_revision.cmp(&right.mod_revision),
             SortTarget::Value => left.value.cmp(right.value),
         };
-        if self.descending { ascending.reverse() } else { ascending }
+        let order = if self.descending { ascending.reverse() } else { ascending };
+        order.then_with(|| left.key.cmp(right.key))
     }
 }

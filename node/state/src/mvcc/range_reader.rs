@@ -189,6 +189,8 @@ impl RangeReader {
             if self.left > 0 {
                 self.left -= 1;
                 found += 1;
+                let derived = self.keys_only.then(|| key_index.old_without_value(self.revision));
+                let version = derived.flatten().map_or(version, Found::InMemory);
                 if let Found::InMemory(version) = &version {
                     bytes += version.key().len() + version.fields().value.len();
                 }

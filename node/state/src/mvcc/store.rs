@@ -106,9 +106,9 @@ impl Kv {
         self.index.iter().filter_map(|key_index| key_index.current())
     }
 
-    /// Finds the versions for a range request; the response can be built later.
-    pub fn find(&self, query: Query) -> Result<Page, KvError> {
-        range::find(self, query)
+    /// Finds the versions for a range request among its first `most` keys; the [`Page`] does the rest.
+    pub fn find(&self, query: Query, most: usize) -> Result<Page, KvError> {
+        range::find(self, query, most)
     }
 
     /// The version of a key at `revision`; `None` if it had none, or that revision is not readable.

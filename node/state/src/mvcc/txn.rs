@@ -21,30 +21,33 @@ use super::range::{self, Page, Query};
 use super::write::{LeaseAttachments, WriteEffect, Writer, check_put, revision_header};
 use super::{History, HistoryError, Kv, KvError, check, compare, overlap};
 
-/// Applies a transaction.
+/// Applies a transaction. Unless it `is_answered`, its reads are only checked: the answer then tells
+/// which operations ran, but gives no response.
 pub fn txn(
     kv: &mut Kv,
     leases: &mut dyn LeaseAttachments,
     request: &TxnRequest,
+    is_answered: bool,
 ) -> Result<WriteEffect<TxnAnswer>, KvError> {
     overlap::check(request)?;
-    let plan = Planner { kv, lease_exists: &|lease| leases.exists(lease) }.plan(request)?;
+    let most = if is_answered { usize::MAX } else { 0 };
+    let plan = Planner { kv, most, lease_exists: &|lease| leases.exists(lease) }.plan(request)?;
     let mut writer = Writer::new(kv, leases);
-    let response = plan.run(&mut writer);
+    let response = plan.run(&mut writer, most);
     Ok(WriteEffect { response, changes: writer.changes })
 }
 
 /// Answers a read-only transaction without a log entry. `None` if it could write, see
-/// [`check::is_read_only`].
-pub fn read_txn(kv: &Kv, request: &TxnRequest) -> Result<Option<TxnAnswer>, KvError> {
+/// [`check::is_read_only`]. Each read visits `most` keys; see [`TxnAnswer::unfinished`] for the rest.
+pub fn read_txn(kv: &Kv, request: &TxnRequest, most: usize) -> Result<Option<TxnAnswer>, KvError> {
     if !check::is_read_only(request) {
         return Ok(None);
     }
     kv.check_loaded()?;
-    let plan = Planner { kv, lease_exists: &|_| false }.plan(request)?;
+    let plan = Planner { kv, most, lease_exists: &|_| false }.plan(request)?;
     let answer = |step| match step {
         PlannedOp::Found(page) => Some(Answer::Range(page, kv.revision())),
-        PlannedOp::Range(query) => Some(present(kv, query)),
+        PlannedOp::Range(query) => Some(present(kv, query, most)),
         PlannedOp::Put(_) | PlannedOp::Delete(_) | PlannedOp::Txn(_) => None,
     };
     let answers = plan.steps.into_iter().filter_map(answer).collect();
@@ -67,6 +70,14 @@ enum Answer {
 }
 
 impl TxnAnswer {
+    /// A read of a read-only transaction that still needs [`Page::find_more`].
+    pub fn unfinished(&mut self) -> Option<&mut Page> {
+        self.answers.iter_mut().find_map(|answer| match answer {
+            Answer::Range(page, _) => page.unfinished(),
+            Answer::Write(_) | Answer::Txn(_) => None,
+        })
+    }
+
     /// Builds the response, without its header. It needs no access to the key space.
     pub fn into_response(self, history: &dyn History) -> Result<TxnResponse, HistoryError> {
         let mut responses = Vec::with_capacity(self.answers.len());
@@ -112,6 +123,8 @@ enum PlannedOp<'r> {
 /// Plans a transaction against the store as it is before the first write.
 struct Planner<'a> {
     kv: &'a Kv,
+    /// How many keys a read visits.
+    most: usize,
     lease_exists: &'a dyn Fn(i64) -> bool,
 }
 
@@ -134,7 +147,7 @@ impl Planner<'_> {
                 if query.revision().is_none() {
                     return Ok(PlannedOp::Range(query));
                 }
-                range::find(self.kv, query).map(PlannedOp::Found)
+                range::find(self.kv, query, self.most).map(PlannedOp::Found)
             }
             Some(Request::RequestPut(request)) => {
                 check_put(self.kv, self.lease_exists, request)?;
@@ -163,17 +176,17 @@ impl Planner<'_> {
 }
 
 impl Plan<'_> {
-    fn run(self, writer: &mut Writer<'_>) -> TxnAnswer {
-        let answers = self.steps.into_iter().map(|step| step.run(writer)).collect();
+    fn run(self, writer: &mut Writer<'_>, most: usize) -> TxnAnswer {
+        let answers = self.steps.into_iter().map(|step| step.run(writer, most)).collect();
         TxnAnswer { succeeded: self.succeeded, answers }
     }
 }
 
 impl PlannedOp<'_> {
-    fn run(self, writer: &mut Writer<'_>) -> Answer {
+    fn run(self, writer: &mut Writer<'_>, most: usize) -> Answer {
         match self {
             Self::Found(page) => Answer::Range(page, writer.kv().revision()),
-            Self::Range(query) => present(writer.kv(), query),
+            Self::Range(query) => present(writer.kv(), query, most),
             Self::Put(request) => {
                 let mut response = writer.put(request);
                 response.header = revision_header(writer.kv().revision());
@@ -184,11 +197,11 @@ impl PlannedOp<'_> {
                 response.header = revision_header(writer.kv().revision());
                 Answer::Write(Response::ResponseDeleteRange(response))
             }
-            Self::Txn(plan) => Answer::Txn(plan.run(writer)),
+            Self::Txn(plan) => Answer::Txn(plan.run(writer, most)),
         }
     }
 }
 
-fn present(kv: &Kv, query: Query) -> Answer {
-    Answer::Range(range::present(kv, query), kv.revision())
+fn present(kv: &Kv, query: Query, most: usize) -> Answer {
+    Answer::Range(range::find_at(kv, query, kv.revision(), most), kv.revision())
 }

@@ -57,7 +57,11 @@ impl Kv {
         request: &RangeRequest,
         history: &dyn History,
     ) -> Result<RangeResponse, KvError> {
-        Ok(self.find(Query::new(request)?)?.into_result(history)?.to_proto())
+        let mut page = self.find(Query::new(request)?, 2)?;
+        while let Some(page) = page.unfinished() {
+            page.find_more(self, 2)?;
+        }
+        Ok(page.into_result(history)?.to_proto())
     }
 }
 
@@ -66,7 +70,11 @@ fn read_txn(
     history: &dyn History,
     request: &TxnRequest,
 ) -> Result<Option<TxnResponse>, KvError> {
-    Ok(super::read_txn(kv, request)?.map(|answer| answer.into_response(history)).transpose()?)
+    let Some(mut answer) = super::read_txn(kv, request, 1)? else { return Ok(None) };
+    while let Some(page) = answer.unfinished() {
+        page.find_more(kv, 1)?;
+    }
+    Ok(Some(answer.into_response(history)?))
 }
 
 /// Granted leases and their keys. Panics on an inconsistent change.
@@ -162,7 +170,10 @@ impl Store {
     }
 
     fn txn(&mut self, request: &TxnRequest) -> Result<WriteEffect<TxnResponse>, KvError> {
-        let WriteEffect { response, changes } = txn(&mut self.kv, &mut self.leases, request)?;
+        let elsewhere = txn(&mut self.kv.clone(), &mut self.leases.clone(), request, false);
+        let here = txn(&mut self.kv, &mut self.leases, request, true);
+        assert_eq!(elsewhere.as_ref().map(|it| &it.changes), here.as_ref().map(|it| &it.changes));
+        let WriteEffect { response, changes } = here?;
         let response = response.into_response(&self.history)?;
         self.taken(Ok(WriteEffect { response, changes }))
     }

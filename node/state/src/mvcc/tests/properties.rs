@@ -314,10 +314,13 @@ impl Members {
         for revision in 0..=self.model.revision() + 1 {
             let request = RangeRequest { revision, ..everything() };
             let expected = self.model.range(&request);
+            let keys = RangeRequest { keys_only: true, ..request.clone() };
+            let expected_keys = self.model.range(&keys);
             let keep = self.model.keep_at(revision);
             let compacted = self.model.compacted;
             for store in self.stores() {
                 prop_assert_eq!(store.range(&request), expected.clone());
+                prop_assert_eq!(store.range(&keys), expected_keys.clone());
                 if revision >= compacted {
                     prop_assert_eq!(store.kv.keep_at(revision), keep.clone());
                 }
@@ -339,5 +342,25 @@ proptest! {
         }
         members.act(&Action::Restart(0))?;
         members.check_all_revisions()?;
+    }
+}
+
+proptest! {
+    #[test]
+    fn writes_between_the_steps_of_a_range_do_not_change_it(
+        before in prop::collection::vec(put_request(), 0..30),
+        during in prop::collection::vec(action(), 0..20),
+        request in range_request(),
+    ) {
+        let mut members = Members::new();
+        before.into_iter().try_for_each(|put| members.act(&Action::Put(put)))?;
+        let Ok(expected) = members.model.range(&request) else { return Ok(()) };
+        let mut page = members.steady.kv.find(Query::new(&request).unwrap(), 1).unwrap();
+        let mut during = during.iter().filter(|action| !matches!(action, Action::Compact(_)));
+        while let Some(page) = page.unfinished() {
+            during.by_ref().take(4).try_for_each(|action| members.act(action))?;
+            page.find_more(&members.steady.kv, 1).unwrap();
+        }
+        prop_assert_eq!(page.into_result(&members.steady.history).unwrap().to_proto(), expected);
     }
 }

@@ -194,3 +194,15 @@ proptest! {
         prop_assert_eq!(store.kv.due_sweep().is_none(), compacts);
     }
 }
+
+#[test]
+fn the_keys_of_an_old_revision_need_no_disk() {
+    let mut store = Store::new();
+    let [_, revision, ..] = ["1", "2", "3", "4"].map(|value| store.set("a", value));
+    let request = RangeRequest { revision, keys_only: true, ..everything() };
+    let response = store.kv.range(&request, &NoHistory).unwrap();
+    assert_eq!((response.kvs[0].version, response.kvs[0].mod_revision), (2, revision));
+    let mut reader = RangeReader::new(&store.kv, &request, 100).unwrap();
+    reader.look(&store.kv).unwrap();
+    assert_eq!(reader.fill(&NoHistory).unwrap().unwrap().response, response);
+}
