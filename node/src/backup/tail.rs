@@ -19,7 +19,7 @@ use super::file::Backup;
 use super::request::{self, Request};
 use crate::state::apply::{self, State};
 use crate::state::membership::ClusterError;
-use crate::state::mvcc::{EmptyHistory, Kv, Record};
+use crate::state::mvcc::{Kv, Record};
 use crate::storage::snapshots;
 
 /// What the log has added to a database.
@@ -157,7 +157,7 @@ pub(super) fn replay(state: &mut State, log: &Log) -> (Tail, Vec<Record>) {
         }
         match request::decode(entry) {
             Some(Request::Command(command)) => {
-                let changes = apply::apply(state, &EmptyHistory, command).changes;
+                let changes = apply::apply(state, command, false).changes;
                 records.extend(changes.into_iter().flatten().map(|change| change.record));
             }
             Some(Request::Members(change, attributes)) => {

@@ -28,7 +28,7 @@ fn store(directory: &Path) -> Store {
 fn apply(state: &mut State, store: &Store, kind: Kind) {
     let mut command = Command::default();
     command.kind = Some(kind);
-    let applied = apply::apply(state, store, command);
+    let applied = apply::apply(state, command, false);
     let records = applied.changes.into_iter().flatten().map(|change| change.record).collect();
     store.enqueue(Batch { records, ..Batch::default() }).unwrap();
 }

@@ -24,7 +24,6 @@ use crate::consensus::wal::{Recovered, Wal};
 use crate::context::Directories;
 use crate::state::MetaRow;
 use crate::state::apply::{self, Position, State, meta_rows};
-use crate::state::mvcc::EmptyHistory;
 use crate::storage::snapshots::{self, Place, Snapshots};
 use crate::storage::store::{Batch, Compaction, Loaded, Store, StoreError, StoreOptions};
 use crate::util::planted::{Bug, is_planted};
@@ -280,7 +279,7 @@ pub(crate) fn replay_if_alone(
 fn command(state: &mut State, entry: &Entry) -> Batch {
     let command = Command::decode(entry.data.clone()).ok().filter(|_| !entry.data.is_empty());
     let Some(command) = command else { return Batch::default() };
-    let applied = apply::apply(state, &EmptyHistory, command);
+    let applied = apply::apply(state, command, false);
     state.kv.drop_compacted();
     Batch {
         records: applied.changes.into_iter().flatten().map(|change| change.record).collect(),

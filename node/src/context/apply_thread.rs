@@ -1,6 +1,6 @@
 //! The apply thread: applies committed entries in log order and delivers the results.
 //!
-//! One round applies queued entries under one write lock of the state, passes their changes to
+//! One [`Round`] applies queued entries under one write lock of the state, passes their changes to
 //! the store as one batch, and only then notifies watchers, waiting clients and raft. The pure
 //! function [`apply::apply`] decides every result. The store writes the batch in the background: it
 //! may lag behind, because the WAL already holds the entries.
@@ -14,8 +14,7 @@
 //!
 //! # Invariant
 //! Whoever sees a revision in the state can read its records. The store gets them before the lock is
-//! released, and the commands of the same round find them in [`RoundHistory`].
-//! Members divide the log into different rounds, so no result may depend on that: see [`shares_round`].
+//! released. The responses of transactions, which may read the disk, are built after that.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,26 +28,19 @@ use raft::eraftpb::{ConfChange, Entry, SnapshotMetadata};
 use tokio::sync::watch;
 
 use crate::consensus::entry::{decode_change, entry_bytes, entry_origin, is_change};
-use crate::consensus::handle::{Outcome, Replies};
+use crate::consensus::handle::Replies;
 use crate::consensus::inputs::{ApplyJob, Input, LogJob};
 use crate::consensus::raft_loop::{ApplyInline, SharedRaft};
 use crate::context::ServerContext;
+use crate::context::round::{Decoded, ROUND_BYTES, Round, decode};
 use crate::metrics::op_name;
-use crate::state::MetaRow;
-use crate::state::apply::{self, ApplyError, LeaseEvent, Reply};
-use crate::state::auth::AuthEvent;
-use crate::state::mvcc::{Change, History, HistoryError, OnPut, RecordKind, Revision, check};
-use crate::state::v2;
-use crate::storage::snapshots::{self, SnapshotJob};
-use crate::storage::store::{AppliedMark, Batch, Store};
+use crate::state::apply::{self, Reply};
+use crate::state::mvcc::check;
+use crate::storage::snapshots::SnapshotJob;
+use crate::storage::store::Batch;
 use crate::util::mailbox::{Receiver, Sender};
 use crate::util::sharded::WriteGuard;
 
-/// Entries are gathered into one round up to this size. A round also ends when its new versions
-/// have this size: a small put that keeps the value of its key copies that value.
-const ROUND_BYTES: usize = 1 << 20;
-/// A round ends at this many changed rows of the small tables: the store's limit for one batch.
-const ROUND_ROWS: usize = 1024;
 /// Limits of what is applied on the thread that runs raft. More is worth waking the apply thread.
 const INLINE_ENTRIES_MAX: usize = 16;
 const INLINE_TXN_OPS_MAX: usize = 2;
@@ -64,97 +56,6 @@ pub struct Applier {
     pub applied: watch::Sender<u64>,
     /// Held by the thread that applies entries or handles a snapshot.
     pub applying: Mutex<()>,
-}
-
-/// The collected effects of one round.
-#[derive(Default)]
-struct Round {
-    changes: Vec<Vec<Change>>,
-    /// Size of the new versions in `changes`.
-    bytes: usize,
-    meta_rows: Vec<MetaRow>,
-    /// The new compact revision.
-    compacted: Option<i64>,
-    leases: Vec<LeaseEvent>,
-    auth: Vec<AuthEvent>,
-    v2: Vec<v2::V2Outcome>,
-    outcomes: Vec<(u64, Outcome)>,
-    /// Whether its commands share it with others; `None` before the first.
-    is_shared: Option<bool>,
-}
-
-/// An entry and its command, which has no kind if this version cannot decode it.
-type Decoded<'a> = (&'a Entry, Command);
-
-fn decode(entries: &[Entry]) -> VecDeque<Decoded<'_>> {
-    entries
-        .iter()
-        .map(|entry| (entry, Command::decode(entry.data.clone()).unwrap_or_default()))
-        .collect()
-}
-
-/// Only the frequent commands share a round. A compaction or a change of permissions ends watchers,
-/// which must have got all earlier events by then, and no later one.
-fn shares_round(command: &Command) -> bool {
-    matches!(
-        command.kind,
-        Some(
-            Kind::Put(_)
-                | Kind::DeleteRange(_)
-                | Kind::Txn(_)
-                | Kind::LeaseGrant(_)
-                | Kind::LeaseRevoke(_)
-                | Kind::Authenticate(_)
-                | Kind::V2(_)
-        )
-    )
-}
-
-impl Round {
-    /// Takes the next entry, if it belongs into this round.
-    fn take_from<'a>(&mut self, entries: &mut VecDeque<Decoded<'a>>) -> Option<Decoded<'a>> {
-        let shares = shares_round(&entries.front()?.1);
-        if self.is_full() || self.is_shared.is_some_and(|is_shared| !(is_shared && shares)) {
-            return None;
-        }
-        self.is_shared = Some(shares);
-        entries.pop_front()
-    }
-
-    /// Adds the changes of one revision.
-    fn add(&mut self, changes: Vec<Change>) {
-        for change in &changes {
-            if let RecordKind::Put(version) = &change.record.kind {
-                self.bytes += version.encoded().len();
-            }
-        }
-        self.changes.push(changes);
-    }
-
-    fn is_full(&self) -> bool {
-        self.meta_rows.len() >= ROUND_ROWS || self.bytes >= ROUND_BYTES
-    }
-}
-
-/// The history during a round: the store, and the changes that it does not have yet.
-struct RoundHistory<'a> {
-    store: &'a Store,
-    changes: &'a [Vec<Change>],
-}
-
-impl History for RoundHistory<'_> {
-    fn puts_at(&self, revisions: &[Revision], found: OnPut<'_>) -> Result<(), HistoryError> {
-        let main = |changes: &Vec<Change>| changes.first().map(|it| it.record.revision.main);
-        for (position, revision) in revisions.iter().enumerate() {
-            if let Ok(at) = self.changes.binary_search_by_key(&Some(revision.main), main)
-                && let Some(change) = self.changes[at].get(revision.sub as usize)
-                && let RecordKind::Put(version) = &change.record.kind
-            {
-                found(position, version.fields());
-            }
-        }
-        self.store.puts_at(revisions, found)
-    }
 }
 
 impl Applier {
@@ -216,59 +117,22 @@ impl Applier {
 
     /// Applies the commands that fit into one round, and delivers the results.
     fn round(&self, mut locked: WriteGuard<'_, apply::State>, entries: &mut VecDeque<Decoded<'_>>) {
-        let (state, mut round) = (&mut *locked, Round::default());
-        while let Some((entry, command)) = round.take_from(entries) {
-            state.applied.index = entry.index;
-            state.applied.term = entry.term;
-            self.command(state, entry, command, &mut round);
+        let timed = |state: &mut apply::State, command: Command, is_answered: bool| {
+            let (op, begin) = (command.kind.as_ref().map_or("Unknown", op_name), Instant::now());
+            let applied = apply::apply(state, command, is_answered);
+            self.member.metrics.applied(op, &applied, begin.elapsed());
+            applied
+        };
+        let mut round = Round::run(&mut locked, self.member.id(), entries, timed);
+        if let Some(revision) = round.compacted {
+            // Before records are deleted: watchers that still need them are cancelled.
+            self.member.watchers.compacted(revision);
+            self.member.sweeper.wanted.notify_one();
         }
-        let index = state.applied.index;
-        self.store(&mut round, snapshots::mark(state));
+        self.store(round.take_batch(&locked));
+        let index = locked.applied.index;
         drop(locked);
         self.publish(round, index);
-    }
-
-    fn command(
-        &self,
-        state: &mut apply::State,
-        entry: &Entry,
-        command: Command,
-        round: &mut Round,
-    ) {
-        if entry.data.is_empty() {
-            return; // the empty entry that a new leader appends
-        }
-        let (origin, id) = entry_origin(entry);
-        let applied = self.timed(state, command, round);
-        applied.changes.into_iter().for_each(|changes| round.add(changes));
-        round.meta_rows.extend(applied.meta_rows);
-        round.leases.extend(applied.leases);
-        round.auth.extend(applied.auth);
-        round.v2.extend(applied.v2);
-        round.compacted = round.compacted.max(applied.compacted);
-        self.reply(round, origin, id, applied.reply, state);
-    }
-
-    fn timed(&self, state: &mut apply::State, command: Command, round: &Round) -> apply::Applied {
-        let op = command.kind.as_ref().map_or("Unknown", op_name);
-        let begin = Instant::now();
-        let history = RoundHistory { store: &self.member.store, changes: &round.changes };
-        let applied = apply::apply(state, &history, command);
-        self.member.metrics.applied(op, &applied, begin.elapsed());
-        applied
-    }
-
-    fn reply(
-        &self,
-        round: &mut Round,
-        origin: u64,
-        id: u64,
-        reply: Result<Reply, ApplyError>,
-        state: &apply::State,
-    ) {
-        if origin == self.member.id() {
-            round.outcomes.push((id, Outcome { reply, revision: state.kv.revision() }));
-        }
     }
 
     /// Applies a membership change. Raft must apply or reject the ConfChange before any later entry
@@ -298,12 +162,11 @@ impl Applier {
         };
         let for_raft = change.as_ref().filter(|_| accepted).map(|(conf, _)| conf.clone());
         self.apply_conf_change(for_raft);
-        let mark = {
-            let state = self.member.state.read();
-            self.reply(&mut round, origin, id, reply, &state);
-            snapshots::mark(&state)
-        };
-        self.store(&mut round, mark);
+        if origin == self.member.id() {
+            round.reply(id, reply, &self.member.state.read());
+        }
+        let batch = round.take_batch(&self.member.state.read());
+        self.store(batch);
         self.publish(round, entry.index);
         self.member.members_changed();
         if let Some((_, change)) = change.filter(|_| accepted) {
@@ -367,29 +230,18 @@ impl Applier {
     }
 
     /// Passes a round's changes to the store.
-    fn store(&self, round: &mut Round, mark: AppliedMark) {
-        if let Some(revision) = round.compacted {
-            // Before records are deleted: watchers that still need them are cancelled.
-            self.member.watchers.compacted(revision);
-            self.member.sweeper.wanted.notify_one();
-        }
-        let batch = Batch {
-            mark,
-            records: round.changes.iter().flatten().map(|change| change.record.clone()).collect(),
-            meta_rows: std::mem::take(&mut round.meta_rows),
-            compaction: None,
-        };
+    fn store(&self, batch: Batch) {
         if let Err(error) = self.member.store.enqueue(batch) {
             fatal(&error.to_string());
         }
     }
 
     /// Tells watchers, clients and raft about a round that ended with the entry `index`.
-    fn publish(&self, round: Round, index: u64) {
+    fn publish(&self, mut round: Round, index: u64) {
         self.member.publish(&round.changes, &round.leases, &round.auth);
         self.member.v2.publish(&round.v2);
         self.applied.send_replace(index);
-        for (id, outcome) in round.outcomes {
+        for (id, outcome) in round.take_outcomes(&self.member.store) {
             self.replies.send(id, outcome);
         }
         let _ = self.raft.inbox.add([Input::Applied(index)]);
@@ -558,30 +410,6 @@ mod tests {
             Entry { entry_type: raft::eraftpb::EntryType::EntryConfChange, ..put(1, 0) },
         ] {
             assert!(!are_short(&[put(1, 0), long.clone()]), "{long:?}");
-        }
-    }
-
-    #[test]
-    fn a_command_that_ends_watchers_has_a_round_of_its_own() {
-        for kind in [Kind::Compaction(Default::default()), Kind::UserDelete(Default::default())] {
-            let entries = [put(1, 0), put(1, 0), entry(kind.clone()), entry(kind), put(1, 0)];
-            let mut rest = decode(&entries);
-            for length in [2, 1, 1, 1, 0] {
-                let mut round = Round::default();
-                assert_eq!(std::iter::from_fn(|| round.take_from(&mut rest)).count(), length);
-            }
-        }
-    }
-
-    #[test]
-    fn large_new_versions_end_a_round() {
-        use crate::state::mvcc::{Fields, Record};
-        let version = Fields { value: &vec![0; ROUND_BYTES / 2], ..Fields::default() }.pack();
-        let record = Record { revision: Default::default(), kind: RecordKind::Put(version) };
-        let mut round = Round::default();
-        for is_full in [false, true] {
-            round.add(vec![Change { record: record.clone(), previous: None }]);
-            assert_eq!(round.is_full(), is_full);
         }
     }
 }

@@ -6,6 +6,7 @@
 
 pub mod apply_thread;
 pub mod lease_keeper;
+pub mod round;
 pub mod sweeper;
 
 use std::path::PathBuf;

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use proto::command::command::Kind;
-use proto::etcdserverpb::response_op::Response;
-use proto::etcdserverpb::{ResponseOp, TxnResponse};
+use proto::etcdserverpb::TxnResponse;
 
 use super::Metrics;
 use crate::state::apply::{Applied, Reply};
-use crate::state::mvcc::RecordKind;
+use crate::state::mvcc::{OpCounts, RecordKind};
 
 /// etcd's name for a command, a label of its metrics.
 pub fn op_name(kind: &Kind) -> &'static str {
@@ -31,36 +30,15 @@ pub fn op_name(kind: &Kind) -> &'static str {
     }
 }
 
-/// Operations inside a transaction, counted as etcd's mvcc store does.
-#[derive(Default)]
-struct Ops {
-    ranges: u64,
-    deletes: u64,
-    puts: u64,
-}
-
-impl Ops {
-    fn add(&mut self, responses: &[ResponseOp]) {
-        for response in responses.iter().filter_map(|op| op.response.as_ref()) {
-            match response {
-                Response::ResponseRange(_) => self.ranges += 1,
-                Response::ResponsePut(_) => self.puts += 1,
-                Response::ResponseDeleteRange(_) => self.deletes += 1,
-                Response::ResponseTxn(nested) => self.add(&nested.responses),
-            }
-        }
-    }
-}
-
 impl Metrics {
     /// Records an applied command.
     pub fn applied(&self, op: &'static str, applied: &Applied, took: Duration) {
         self.apply_times.observe(op, applied.reply.is_ok(), took);
-        let mut ops = Ops::default();
+        let mut ops = OpCounts::default();
         match &applied.reply {
             Ok(Reply::Put(_)) => ops.puts = 1,
             Ok(Reply::DeleteRange(_)) => ops.deletes = 1,
-            Ok(Reply::Txn(response)) => ops.add(&response.responses),
+            Ok(Reply::UnfinishedTxn(answer)) => answer.count(&mut ops),
             // The keys of expired or revoked leases.
             Ok(Reply::Done) => {
                 ops.deletes = applied.changes.iter().map(Vec::len).sum::<usize>() as u64
@@ -77,12 +55,10 @@ impl Metrics {
 
     /// Records a read-only transaction.
     pub fn read_txn(&self, response: &TxnResponse) {
-        let mut ops = Ops::default();
-        ops.add(&response.responses);
-        self.count_ops(&ops);
+        self.count_ops(&OpCounts { ranges: response.responses.len() as u64, ..Default::default() });
     }
 
-    fn count_ops(&self, ops: &Ops) {
+    fn count_ops(&self, ops: &OpCounts) {
         Self::add(&self.ranges, ops.ranges);
         Self::add(&self.puts, ops.puts);
         Self::add(&self.deletes, ops.deletes);

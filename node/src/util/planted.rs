@@ -26,6 +26,8 @@ pub enum Bug {
     GapInLogUnnoticed,
     /// The log is not held for the receiver of a snapshot.
     SnapshotLoop,
+    /// A compaction is applied in one round with the writes before it.
+    CompactionSharesRound,
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use prost::Message as _;
 use proto::command::{Command, LeaseRevoke, MemberChange, command::Kind, member_change};
 use proto::etcdserverpb::{
-    CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RequestOp,
-    TxnRequest, compare, request_op,
+    CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest,
+    RequestOp, TxnRequest, compare, request_op,
 };
 
 use super::checker::Checked;
@@ -72,16 +72,26 @@ impl SimulatedCluster {
             }
             6 => Kind::LeaseGrant(LeaseGrantRequest { id: lease, ttl: 10 + lease }),
             7 => Kind::Put(put(format!("leased{lease}").into_bytes(), value, lease)),
-            _ => Kind::Txn(self.swap(value)),
+            _ => Kind::Txn(self.swap(node, value)),
         };
         self.propose(node, kind, None);
     }
 
-    /// Puts the key if its version matches, otherwise deletes it.
-    fn swap(&mut self, value: u64) -> TxnRequest {
+    /// Puts the key if its version matches, otherwise deletes it. It also reads all keys at a
+    /// revision that may be compacted, in the same round, or in the future.
+    fn swap(&mut self, node: u64, value: u64) -> TxnRequest {
         let key = format!("swapped{}", self.random.between(0, 2)).into_bytes();
         let version = self.random.between(0, 3) as i64;
         let request = |request| RequestOp { request: Some(request) };
+        let revision =
+            self.running(node).state.kv.revision() + 2 - self.random.between(0, 8) as i64;
+        let read = request(request_op::Request::RequestRange(RangeRequest {
+            key: "a".into(),
+            range_end: "z".into(),
+            revision: self.random.pick(&[0, revision, revision]),
+            keys_only: self.random.chance(300),
+            ..RangeRequest::default()
+        }));
         TxnRequest {
             compare: vec![Compare {
                 result: compare::CompareResult::Equal as i32,
@@ -90,11 +100,17 @@ impl SimulatedCluster {
                 target_union: Some(compare::TargetUnion::Version(version)),
                 ..Compare::default()
             }],
-            success: vec![request(request_op::Request::RequestPut(put(key.clone(), value, 0)))],
-            failure: vec![request(request_op::Request::RequestDeleteRange(DeleteRangeRequest {
-                key: key.into(),
-                ..DeleteRangeRequest::default()
-            }))],
+            success: vec![
+                request(request_op::Request::RequestPut(put(key.clone(), value, 0))),
+                read.clone(),
+            ],
+            failure: vec![
+                read,
+                request(request_op::Request::RequestDeleteRange(DeleteRangeRequest {
+                    key: key.into(),
+                    ..DeleteRangeRequest::default()
+                })),
+            ],
         }
     }
 

@@ -346,6 +346,11 @@ mod mutants {
     }
 
     #[test]
+    fn compaction_shares_round() {
+        found_from(0, PlantedBug::InProduction(Bug::CompactionSharesRound), 400, "a watcher");
+    }
+
+    #[test]
     fn snapshot_loop() {
         found_from(0, PlantedBug::InProduction(Bug::SnapshotLoop), 400, "to catch up");
     }

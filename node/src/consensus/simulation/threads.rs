@@ -1,5 +1,6 @@
-//! The apply thread of a simulated member: the production [`apply`] on the production store.
+//! The apply thread of a simulated member: the production [`Round`] on the production store.
 
+use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
 use prost::Message as _;
@@ -13,7 +14,8 @@ use super::node::{Node, PendingChange, Work};
 use super::random::{hash, mix};
 use crate::consensus::entry::{decode_change, entry_origin, is_change};
 use crate::consensus::inputs::Input;
-use crate::state::apply::{self, State, meta_rows};
+use crate::context::round::{Decoded, Round, decode};
+use crate::state::apply::{self, Reply, State, meta_rows};
 use crate::state::mvcc::{Record, RecordKind, Revision};
 use crate::storage::record_codec;
 use crate::storage::snapshots;
@@ -62,8 +64,12 @@ impl SimulatedCluster {
                     break;
                 }
                 Some(Work::Entry(entry)) => {
-                    self.apply_command(node, &entry)?;
-                    applied = Some(entry.index);
+                    let entries = self.gather(node, entry);
+                    let mut rest = decode(&entries);
+                    while !rest.is_empty() && !self.running(node).has_failed {
+                        self.round(node, &mut rest)?;
+                    }
+                    applied = entries.last().map(|last| last.index);
                 }
                 Some(Work::Install(meta)) => {
                     self.begin_install(node, meta);
@@ -117,32 +123,59 @@ impl SimulatedCluster {
         Ok(())
     }
 
-    /// All members must give the same reply to the entry that was just applied.
-    fn compare_reply(&mut self, node: u64, reply: &dyn std::fmt::Debug) -> Checked {
-        let State { kv, applied, .. } = &self.running(node).state;
-        let marks = mix(kv.revision().unsigned_abs()) ^ kv.compacted().unsigned_abs();
-        let index = applied.index;
-        self.checker.applied(node, index, hash(format!("{reply:?}").as_bytes()) ^ marks)
+    /// `first`, and a random number of the commands that are queued after it.
+    fn gather(&mut self, node: u64, first: Entry) -> Vec<Entry> {
+        let (mut last, mut entries) = (first.index, vec![first]);
+        while !last.is_multiple_of(COMPARE_ENTRIES)
+            && let Some(Work::Entry(next)) = self.running(node).work.front()
+        {
+            let next = next.clone();
+            let fits = next.index == last + 1 && !is_change(&next);
+            if !fits || self.apply_delay(node, &next) > 0 || self.random.chance(100) {
+                break;
+            }
+            self.running(node).work.pop_front();
+            last = next.index;
+            entries.push(next);
+        }
+        entries
     }
 
-    fn apply_command(&mut self, node: u64, entry: &Entry) -> Checked {
-        self.advance(node, entry)?;
-        let Some(command) = command_of(entry) else { return self.enqueue(node, Batch::default()) };
-        let run = self.running(node);
-        let done = apply::apply(&mut run.state, &run.store, command);
-        let batch = Batch {
-            records: done.changes.iter().flatten().map(|it| it.record.clone()).collect(),
-            meta_rows: done.meta_rows,
-            ..Batch::default()
-        };
-        run.watch.notify(&done.changes, done.compacted);
-        self.compare_reply(node, &done.reply)?;
+    fn round(&mut self, node: u64, entries: &mut VecDeque<Decoded<'_>>) -> Checked {
+        self.advance(node, entries[0].0)?;
+        let (run, mut effects, mut answered) = (self.running(node), Vec::new(), Vec::new());
+        let mut round = Round::run(&mut run.state, node, entries, |state, command, is_answered| {
+            let done = apply::apply(state, command, is_answered);
+            let effect = effect_hash(state, &(done.reply.as_ref().err(), &done.changes));
+            effects.push((state.applied.index, effect));
+            answered.extend(is_answered.then_some(state.applied.index));
+            done
+        });
+        let (batch, last) = (round.take_batch(&run.state), run.state.applied.index);
+        run.watch.notify(&round.changes, round.compacted);
+        effects.into_iter().try_for_each(|(index, it)| self.checker.applied(node, index, it))?;
         self.enqueue(node, batch)?;
-        self.track_leases(node, &done.leases)?;
-        if entry.index.is_multiple_of(COMPARE_ENTRIES) {
+        self.track_leases(node, &round.leases)?;
+        if self.running(node).has_failed {
+            return Ok(());
+        }
+        if last.is_multiple_of(COMPARE_ENTRIES) {
             self.compare_state(node)?;
         }
-        self.reply(node, entry_origin(entry), entry.index)
+        let outcomes: Vec<_> = round.take_outcomes(&self.running(node).store).collect();
+        for ((id, outcome), index) in outcomes.into_iter().zip(answered) {
+            match outcome.reply {
+                Ok(Reply::Unreadable(error)) => self.explain(node, &error, true)?,
+                reply if self.watches.replies.get(&index) == Some(&reply) => {}
+                reply => {
+                    return Err(format!(
+                        "member {node} answers entry {index} differently: {reply:?}"
+                    ));
+                }
+            }
+            self.reply(node, (node, id), index)?;
+        }
+        Ok(())
     }
 
     /// Passes `batch` to the store, with the position of the state.
@@ -162,7 +195,8 @@ impl SimulatedCluster {
         self.advance(node, entry)?;
         let (conf_change, change) = decode_change(entry).ok_or("a change cannot be decoded")?;
         let outcome = apply::change_members(&mut self.running(node).state, &change);
-        self.compare_reply(node, &outcome.as_ref().err())?;
+        let effect = effect_hash(&self.running(node).state, &outcome.as_ref().err());
+        self.checker.applied(node, entry.index, effect)?;
         let (conf_change, change) = outcome.is_ok().then_some((conf_change, change)).unzip();
         let (done, conf_state) = crossbeam_channel::bounded(1);
         let (origin, meta_rows) = (entry_origin(entry), outcome.unwrap_or_default());
@@ -250,6 +284,13 @@ impl SimulatedCluster {
             Err(error) => self.fail(node, &error, true),
         }
     }
+}
+
+/// A hash that all members must have in common for the entry that was just applied.
+fn effect_hash(State { kv, .. }: &State, effect: &dyn std::fmt::Debug) -> u64 {
+    hash(format!("{effect:?}").as_bytes())
+        ^ mix(kv.revision().unsigned_abs())
+        ^ kv.compacted().unsigned_abs()
 }
 
 /// The command of an entry, if it has one.

@@ -12,8 +12,8 @@ use raft::eraftpb::Entry;
 use super::checker::Checked;
 use super::cluster::SimulatedCluster;
 use super::threads::command_of;
-use crate::state::apply::{self, State};
-use crate::state::mvcc::{Change, EmptyHistory, RecordKind};
+use crate::state::apply::{self, ApplyError, Reply, State};
+use crate::state::mvcc::{Change, History, HistoryError, KeyValue, OnPut, RecordKind, Revision};
 use crate::storage::store::StoreError;
 use crate::watch::{CatchUp, Hub, Limits, StreamId, WatchSpec, past_changes};
 
@@ -50,7 +50,7 @@ impl MemberHub {
         self.hub.restore(state.kv.revision(), state.kv.compacted(), &mut Vec::new());
     }
 
-    /// The member has applied an entry with these changes, or this compaction.
+    /// The member has applied a round with these changes, or this compaction.
     pub fn notify(&mut self, changes: &[Vec<Change>], compacted: Option<i64>) {
         if let Some(revision) = compacted {
             self.hub.compacted(revision, &mut Vec::new());
@@ -76,17 +76,34 @@ pub struct Watches {
     /// A state of its own that has applied all committed entries, and its events by revision.
     state: State,
     history: BTreeMap<i64, Vec<KeyEvent>>,
+    puts: BTreeMap<Revision, KeyValue>,
+    /// The replies of that state, by the index of the entry.
+    pub replies: BTreeMap<u64, Result<Reply, ApplyError>>,
     pub events: usize,
+}
+
+impl History for Watches {
+    fn puts_at(&self, revisions: &[Revision], found: OnPut<'_>) -> Result<(), HistoryError> {
+        revisions
+            .iter()
+            .enumerate()
+            .for_each(|(position, at)| found(position, self.puts[at].fields()));
+        Ok(())
+    }
 }
 
 impl Watches {
     /// The next entry is committed.
     pub fn committed(&mut self, entry: &Entry) {
         let Some(command) = command_of(entry) else { return };
-        let changes = apply::apply(&mut self.state, &EmptyHistory, command).changes;
+        let apply::Applied { changes, reply, .. } = apply::apply(&mut self.state, command, true);
+        self.replies.insert(entry.index, reply.map(|reply| reply.finish(self)));
         for Change { record, .. } in changes.iter().flatten() {
             let value = match &record.kind {
-                RecordKind::Put(version) => Some(version.fields().value.to_vec()),
+                RecordKind::Put(version) => {
+                    self.puts.insert(record.revision, version.clone());
+                    Some(version.fields().value.to_vec())
+                }
                 RecordKind::Tombstone(_) => None,
             };
             let revision = record.revision.main;

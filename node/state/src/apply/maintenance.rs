@@ -55,10 +55,9 @@ mod tests {
 
     use super::super::{apply, meta_rows};
     use super::*;
-    use crate::mvcc::EmptyHistory;
 
     fn run(state: &mut State, kind: Kind) -> Applied {
-        apply(state, &EmptyHistory, Command { kind: Some(kind), ..Command::default() })
+        apply(state, Command { kind: Some(kind), ..Command::default() }, true)
     }
 
     fn go_down(state: &mut State, target: &str) -> Result<Reply, ApplyError> {

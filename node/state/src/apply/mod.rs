@@ -72,6 +72,8 @@ pub struct Position {
 pub enum Reply {
     Put(PutResponse),
     DeleteRange(DeleteRangeResponse),
+    /// What [`apply`] replies to a transaction; see [`Reply::finish`].
+    UnfinishedTxn(mvcc::TxnAnswer),
     Txn(TxnResponse),
     /// A transaction was applied, but this member cannot read the old versions for its response.
     Unreadable(HistoryError),
@@ -83,6 +85,15 @@ pub enum Reply {
     V2(std::sync::Arc<v2::Event>),
     /// Success without further content.
     Done,
+}
+
+impl Reply {
+    /// Builds the response to a transaction that [`apply`] has answered. That needs no state, but may
+    /// wait for a disk. It must happen before the next compaction is applied.
+    pub fn finish(self, history: &dyn History) -> Self {
+        let Self::UnfinishedTxn(answer) = self else { return self };
+        answer.into_response(history).map_or_else(Self::Unreadable, Self::Txn)
+    }
 }
 
 /// Why a command failed. A failed command changes nothing.
@@ -159,8 +170,8 @@ impl Applied {
     }
 }
 
-/// Applies one command.
-pub fn apply(state: &mut State, history: &dyn History, command: Command) -> Applied {
+/// Applies one command. It `is_answered` on the member that received it; the others skip its reads.
+pub fn apply(state: &mut State, command: Command, is_answered: bool) -> Applied {
     let proposer = permissions::Proposer::of(&command);
     let Some(kind) = command.kind else {
         return Applied::new(Err(ApplyError::Unknown));
@@ -176,9 +187,9 @@ pub fn apply(state: &mut State, history: &dyn History, command: Command) -> Appl
         Kind::DeleteRange(request) => {
             Applied::of_kv(mvcc::delete_range(kv, leases, &request), Reply::DeleteRange)
         }
-        Kind::Txn(request) => Applied::of_kv(mvcc::txn(kv, leases, &request, true), |answer| {
-            answer.into_response(history).map_or_else(Reply::Unreadable, Reply::Txn)
-        }),
+        Kind::Txn(request) => {
+            Applied::of_kv(mvcc::txn(kv, leases, &request, is_answered), Reply::UnfinishedTxn)
+        }
         Kind::Compaction(request) => compact(state, &request),
         Kind::LeaseGrant(request) => grant(state, &request),
         Kind::LeaseRevoke(request) => revoke(state, &request),

@@ -106,11 +106,10 @@ mod tests {
     use super::*;
     use crate::apply::{Applied, Reply, apply, meta_rows};
     use crate::auth::{AuthEvent, ROOT};
-    use crate::mvcc::EmptyHistory;
 
     fn done(state: &mut State, command: Command) -> Applied {
         state.applied.index += 1;
-        apply(state, &EmptyHistory, command)
+        apply(state, command, true)
     }
 
     fn refused(state: &mut State, command: Command) -> ApplyError {

@@ -27,22 +27,13 @@ pub trait History {
 /// Receives the results of [`History::puts_at`].
 pub type OnPut<'a> = &'a mut dyn FnMut(usize, Fields<'_>);
 
-/// A history without versions, for those who discard the replies. No write depends on history.
-pub struct EmptyHistory;
-
-impl History for EmptyHistory {
-    fn puts_at(&self, _: &[Revision], _: OnPut<'_>) -> Result<(), HistoryError> {
-        Ok(())
-    }
-}
-
 /// A stored value could not be read or did not match its checksum.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("reading an old revision from the applied state failed: {0}")]
 pub struct HistoryError(pub String);
 
 /// A version that the index has.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Found {
     InMemory(KeyValue),
     Stored(Revision),

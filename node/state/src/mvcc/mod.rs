@@ -45,7 +45,7 @@ mod txn;
 mod write;
 
 pub use error::KvError;
-pub use history::{EmptyHistory, Found, History, HistoryError, OnPut, fetch};
+pub use history::{Found, History, HistoryError, OnPut, fetch};
 pub use key_range::KeyRange;
 pub use key_value::{Fields, KeyValue, field_len, put_field};
 pub use range::{Page, Query};
@@ -53,7 +53,7 @@ pub use range_reader::{Chunk, Pin, RangeReader, has_revision_filters, has_sort_o
 pub use range_result::RangeResult;
 pub use store::Kv;
 pub use sweep::{RevisionSet, Sweep};
-pub use txn::{TxnAnswer, read_txn, txn};
+pub use txn::{OpCounts, TxnAnswer, read_txn, txn};
 pub use write::{LeaseAttachments, WriteEffect, delete_keys, delete_range, put};
 
 use std::sync::Arc;

@@ -28,7 +28,7 @@ use super::{Found, History, HistoryError, KeyValue, Kv, KvError, Revision, fetch
 const FETCHED_MIN: usize = if cfg!(test) { 2 } else { 256 };
 
 /// A validated range request.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Query {
     /// The keys that are not visited yet.
     keys: Option<KeyRange>,
@@ -43,7 +43,7 @@ pub struct Query {
     count_only: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct Order {
     target: SortTarget,
     descending: bool,
@@ -52,7 +52,7 @@ pub(super) struct Order {
 }
 
 /// Inclusive bounds of a revision; 0 means unbounded.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 struct Window {
     min: i64,
     max: i64,
@@ -142,7 +142,7 @@ pub(super) fn find_at(kv: &Kv, query: Query, revision: i64, most: usize) -> Page
 
 /// The versions found for a query. Building the result needs no access to the key space. It takes
 /// longer than finding them and may wait for a disk, so do it after the lock is released.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Page {
     query: Query,
     revision: i64,

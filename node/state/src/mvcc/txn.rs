@@ -55,13 +55,13 @@ pub fn read_txn(kv: &Kv, request: &TxnRequest, most: usize) -> Result<Option<Txn
 }
 
 /// The result of a transaction, before its old versions are fetched.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct TxnAnswer {
     succeeded: bool,
     answers: Vec<Answer>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 enum Answer {
     Write(Response),
     /// A read, and the revision of the store at that point of the transaction.
@@ -69,7 +69,27 @@ enum Answer {
     Txn(TxnAnswer),
 }
 
+/// Numbers of operations, counted as etcd's mvcc store does.
+#[derive(Debug, Default)]
+pub struct OpCounts {
+    pub ranges: u64,
+    pub deletes: u64,
+    pub puts: u64,
+}
+
 impl TxnAnswer {
+    /// Adds the operations that ran.
+    pub fn count(&self, counts: &mut OpCounts) {
+        for answer in &self.answers {
+            match answer {
+                Answer::Range(..) => counts.ranges += 1,
+                Answer::Write(Response::ResponsePut(_)) => counts.puts += 1,
+                Answer::Write(_) => counts.deletes += 1,
+                Answer::Txn(nested) => nested.count(counts),
+            }
+        }
+    }
+
     /// A read of a read-only transaction that still needs [`Page::find_more`].
     pub fn unfinished(&mut self) -> Option<&mut Page> {
         self.answers.iter_mut().find_map(|answer| match answer {

@@ -440,9 +440,12 @@ fn a_disk_error_spoils_the_reply_of_a_transaction_but_not_its_writes() {
         TxnRequest { success: vec![read, op_put(put_of("new", "1"))], ..Default::default() };
     let healthy = store.txn(&request).unwrap();
     let command = Command { kind: Some(Kind::Txn(request)), ..Command::default() };
-    let applied = apply(&mut state, &NoHistory, command);
+    let applied = apply(&mut state, command, true);
     assert_eq!(applied.changes, [healthy.changes]);
-    assert_eq!(applied.reply, Ok(Reply::Unreadable(HistoryError("asked".into()))));
+    assert_eq!(
+        applied.reply.unwrap().finish(&NoHistory),
+        Reply::Unreadable(HistoryError("asked".into()))
+    );
 }
 
 #[test]
