@@ -96,12 +96,13 @@ pub fn sanitize(node: &RawNode<LogView>, mut message: Message) -> Option<Message
     Some(message)
 }
 
-/// Whether an append would overwrite committed entries.
+/// Whether an append would overwrite committed entries. Those before the log cannot be compared:
+/// the raft crate gives them the term 0.
 fn overwrites_committed(node: &RawNode<LogView>, message: &Message) -> bool {
     let log = &node.raft.raft_log;
     message.index < log.committed
         && message.entries.iter().any(|entry| {
-            entry.index <= log.committed
+            (log.first_index() - 1..=log.committed).contains(&entry.index)
                 && log.term(entry.index).is_ok_and(|term| term != entry.term)
         })
 }

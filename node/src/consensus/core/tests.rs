@@ -361,3 +361,27 @@ fn a_leader_that_inherits_its_removal_from_two_voters_leaves_the_commit_to_the_o
         assert!(!core.propose(command()), "member 2 needs the whole log to get this vote");
     }
 }
+
+/// The leader repeats this append until it is answered, and sends no other.
+#[test]
+fn an_append_that_begins_before_the_log_is_answered() {
+    let append = |first_term| {
+        let mut append = message(MessageType::MsgAppend, 3, 2);
+        (append.index, append.log_term, append.commit) = (1, 1, 5);
+        let entry = |index| Entry {
+            index,
+            term: if index == 2 { first_term } else { 2 },
+            ..Entry::default()
+        };
+        append.entries = (2..=5).map(entry).collect();
+        append
+    };
+    let mut core = follower(true);
+    core.step(append(2));
+    settle(&mut core);
+    core.step(append(1));
+    assert_eq!(settle(&mut core), [], "it contradicts a committed entry");
+    core.log().forget_through(4);
+    core.step(append(2));
+    assert_eq!(settle(&mut core).pop().map(|it| (it.index, it.reject)), Some((5, false)));
+}
