@@ -24,6 +24,7 @@ use crate::consensus::wal::{Recovered, Wal};
 use crate::context::Directories;
 use crate::state::MetaRow;
 use crate::state::apply::{self, Position, State, meta_rows};
+use crate::storage::snapshot_file;
 use crate::storage::snapshots::{self, Place, Snapshots};
 use crate::storage::store::{Batch, Compaction, Loaded, Store, StoreError, StoreOptions};
 use crate::util::planted::{Bug, is_planted};
@@ -180,6 +181,8 @@ fn adopt_snapshot_ahead(
                 last_log_index = log.last_index,
                 "a snapshot is ahead of the log, and replaces it"
             );
+            // The process that wrote it may have ended before this sync.
+            snapshot_file::sync_names(snapshots.dir())?;
             wal.adopt(&(&meta).into(), log)?;
             return Ok(true);
         }
@@ -296,9 +299,55 @@ fn change(state: &mut State, entry: &Entry) -> Vec<MetaRow> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::bootstrap::{Start, examine, new_cluster, open_new};
+    use crate::consensus::wal::WalOptions;
     use crate::state::membership::{Member, Members};
+    use crate::storage::disk;
+
+    /// The first process is killed at each file operation of a snapshot that is ahead of its log.
+    #[test]
+    fn a_snapshot_that_replaces_the_log_survives_a_loss_of_power() {
+        let small = WalOptions { segment_bytes: 4 << 10, ..WalOptions::default() };
+        let options = || StoreOptions { linger: std::time::Duration::ZERO, ..Default::default() };
+        let start = |directories: &Directories| {
+            let Start::Again((mut wal, mut log)) = examine(directories, small, &options())? else {
+                panic!("the directory has a log");
+            };
+            recover(&mut wal, &mut log, directories, options(), StateAhead::Refuse)
+                .map(|it| it.state.applied.index)
+        };
+        // After how many operations the first and the second process are killed.
+        let run = |first_kill: u64, second_kill: u64| {
+            let machine = disk::SimulatedDisk::new();
+            let [wal, snap, state] = ["wal", "snap", "state"].map(|name| machine.root().join(name));
+            for path in [&wal, &snap, &state] {
+                disk::create_dir_all(path).unwrap();
+            }
+            disk::sync_directory(machine.root()).unwrap();
+            let directories = Directories { wal, snapshots: Snapshots::new(&snap), state };
+            let members = Members::new(7, [1, 2].map(|id| Member { id, ..Member::default() }));
+            let open = || open_new(None, &directories, 7, 1, [0; 16], small);
+            let mut first = new_cluster::found(members, &directories, open, options()).unwrap();
+            first.store.flush().unwrap();
+            first.state.applied.index = 9;
+            machine.stop_after(first_kill);
+            let _ = directories.snapshots.begin(&first.store, &first.state).unwrap().write();
+            machine.stop_after(0);
+            drop(first);
+            machine.resume();
+            machine.stop_after(second_kill);
+            let _ = start(&directories);
+            machine.lose_power(&mut |_| 0);
+            machine.resume();
+            start(&directories).unwrap()
+        };
+        let indexes: BTreeSet<u64> =
+            (0..15).flat_map(|first| (0..30).map(move |second| run(first, second))).collect();
+        assert_eq!(indexes, [1, 9].into());
+    }
 
     #[test]
     fn stored_voters_that_differ_from_the_members_are_corrected() {

@@ -189,5 +189,10 @@ pub(super) fn remove(dir: &Path, paths: &[PathBuf]) -> Result<(), SnapshotError>
     if paths.is_empty() {
         return Ok(());
     }
+    sync_names(dir)
+}
+
+/// Makes the names of the files in `dir` durable.
+pub fn sync_names(dir: &Path) -> Result<(), SnapshotError> {
     disk::sync_directory(dir).map_err(SnapshotError::io("sync directory", dir))
 }
