@@ -152,6 +152,20 @@ fn a_watcher_on_a_lagging_member_skips_no_event_before_a_compaction() {
     }
 }
 
+/// etcd's manual leaves NOSPACE by these calls, and does not wait for the compaction.
+#[test]
+fn a_defragmentation_frees_what_the_compaction_before_it_removes() {
+    let cluster = Cluster::start(Engine::Ours, 1, &[]);
+    let (client, value) = (cluster.client(0), "v".repeat(1 << 20));
+    let revision = (0..40).map(|_| client.put("k", &value).unwrap()).max().unwrap();
+    let compaction = pb::CompactionRequest { revision, physical: false };
+    client.wait(KvClient::new(client.channel()).compact(compaction)).unwrap();
+    client
+        .wait(MaintenanceClient::new(client.channel()).defragment(pb::DefragmentRequest {}))
+        .unwrap();
+    assert_eq!(client.status().unwrap().db_size >> 20, 1);
+}
+
 /// Every revision changes `k`, and the clients ask for those that are being applied.
 #[test]
 fn a_revision_can_be_read_and_hashed_as_soon_as_it_exists() {

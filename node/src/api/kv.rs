@@ -280,13 +280,9 @@ impl Kv for Service {
         let Reply::Compaction(mut response) = reply else { return Err(unexpected(&reply)) };
         if let Some(compacted) = physical {
             let member = self.member.clone();
-            let wait = task::spawn_blocking(move || {
-                member.compact_index()?;
-                member.store.wait_compacted(compacted)
-            });
-            if let Ok(Err(error)) = wait.await {
-                return Err(Status::unknown(error.to_string()));
-            }
+            let done = task::spawn_blocking(move || member.wait_compacted(compacted)).await;
+            done.map_err(|_| to_status(crate::consensus::handle::ConsensusError::Stopped))?
+                .map_err(|error| Status::unknown(error.to_string()))?;
         }
         response.header = Some(self.header_at(revision));
         Ok(Response::new(response))

@@ -279,20 +279,30 @@ impl ServerContext {
 
     /// Drops compacted changes from the index, and starts their removal from the disk. Blocks.
     pub fn compact_index(&self) -> Result<(), StoreError> {
-        let rest = |held: Duration| {
-            self.metrics.index_compaction.observe_ms(held);
+        let mut paused = Duration::ZERO;
+        let result = self.sweeper.turn(&self.state, &self.store).compact(|held| {
+            paused += held;
             // Otherwise this thread would take the lock again before the others have woken up.
             std::thread::sleep(held);
-        };
-        match self.sweeper.turn(&self.state, &self.store).compact(rest) {
-            // The installation of a snapshot compacts, too.
-            Err(StoreError::Replaced) => Ok(()),
-            result => result,
+        });
+        if !paused.is_zero() {
+            self.metrics.index_compaction.observe_ms(paused);
         }
+        // The installation of a snapshot compacts, too.
+        if matches!(result, Err(StoreError::Replaced)) { Ok(()) } else { result }
+    }
+
+    /// Waits until the compaction at `revision` has removed all that no reader needs. Blocks.
+    pub fn wait_compacted(&self, revision: i64) -> Result<(), StoreError> {
+        self.compact_index()?;
+        self.store.wait_compacted(revision)
     }
 
     /// Defragments the store by rebuilding it. Blocks for a long time.
     pub fn defragment(&self) -> Result<(), StoreError> {
+        // Otherwise it would copy the compacted records, and they would still count for the quota.
+        let compacted = self.state.read().kv.compacted();
+        self.wait_compacted(compacted)?;
         let stop = self.config.maintenance.features.enabled(Feature::StopGrpcServiceOnDefrag);
         if stop {
             self.serving.send_replace(false);
