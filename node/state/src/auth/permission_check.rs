@@ -45,7 +45,14 @@ impl PermissionCheck<'_> {
             return Ok(());
         }
         self.auth.is_authenticated(self.caller)?;
-        for key in self.leases.keys(id).into_iter().flatten() {
+        let keys = || self.leases.keys(id).into_iter().flatten();
+        // Usually one permission covers them all, and a lease can have many.
+        if let Some((first, last)) = keys().next().zip(keys().next_back())
+            && self.auth.may(self.caller, Span::through(first, last).as_ref(), access).is_ok()
+        {
+            return Ok(());
+        }
+        for key in keys() {
             self.auth.may(self.caller, Span::key(key).as_ref(), access)?;
         }
         Ok(())

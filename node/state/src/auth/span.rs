@@ -34,6 +34,11 @@ impl Span {
         Self::new(key, Some(after(key)))
     }
 
+    /// The keys from `first` up to and including `last`.
+    pub fn through(first: &[u8], last: &[u8]) -> Option<Self> {
+        Self::new(first, Some(after(last)))
+    }
+
     /// The span of a request's range; `None` if it is empty.
     pub fn of(range: &KeyRange) -> Option<Self> {
         match range {

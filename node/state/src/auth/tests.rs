@@ -417,6 +417,18 @@ fn leases_need_the_permissions_of_their_keys() {
 }
 
 #[test]
+fn a_gap_between_permissions_matters_only_if_the_lease_has_a_key_there() {
+    let auth = on(&[permission(Type::Write, b"a", b"b"), permission(Type::Write, b"c", b"d")]);
+    for (keys, is_allowed) in [("ac", true), ("abc", false), ("ab", false)] {
+        let mut leases = Leases::restore([(1, 60)]);
+        keys.bytes().for_each(|key| leases.attach(1, &Arc::from([key])));
+        let check =
+            PermissionCheck { auth: &auth, leases: &leases, caller: &caller(&auth, "alice") };
+        assert_eq!(check.lease_revoke(1).is_ok(), is_allowed, "{keys}");
+    }
+}
+
+#[test]
 fn a_transaction_that_nests_too_deeply_is_refused() {
     let auth = on(&[permission(Type::Readwrite, b"\0", b"\0")]);
     let alice = caller(&auth, "alice");

@@ -1,14 +1,13 @@
 //! The replicated state of leases: their TTLs and the keys attached to them.
 //!
 //! # Invariant
-//! A key is attached to at most one existing lease, and both directions (keys of a lease, lease of
-//! a key) agree. All methods depend only on the state and their arguments. Leases are iterated by
-//! id and keys in order, so that all members write the same snapshot and delete keys in the same
-//! order.
+//! A lease has the keys whose current versions name it: `mvcc` detaches and attaches them.
+//! All methods depend only on the state and their arguments. Leases are iterated by id and keys in
+//! order, so that all members write the same snapshot and delete keys in the same order.
 //!
 //! The keys of a revoked lease are deleted by `mvcc::delete_keys`, at one revision.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{LeaseError, MAXIMUM_TTL};
@@ -18,8 +17,6 @@ use crate::mvcc::LeaseAttachments;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leases {
     leases: BTreeMap<i64, Lease>,
-    /// Lease id of each attached key.
-    attached: HashMap<Arc<[u8]>, i64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +42,7 @@ impl Leases {
     /// from the current values, with [`Leases::attach`].
     pub fn restore(leases: impl IntoIterator<Item = (i64, i64)>) -> Self {
         let leases = leases.into_iter().map(|(id, ttl)| (id, Lease::new(ttl)));
-        Self { leases: leases.collect(), attached: HashMap::new() }
+        Self { leases: leases.collect() }
     }
 
     /// All leases with their granted TTL, by id.
@@ -72,11 +69,7 @@ impl Leases {
     /// Removes a lease and returns its keys, sorted, which the caller must delete; `None` if the
     /// lease does not exist.
     pub fn revoke(&mut self, id: i64) -> Option<Vec<Arc<[u8]>>> {
-        let lease = self.leases.remove(&id)?;
-        for key in &lease.keys {
-            self.attached.remove(key);
-        }
-        Some(lease.keys.into_iter().collect())
+        Some(self.leases.remove(&id)?.keys.into_iter().collect())
     }
 
     /// Whether the lease exists; false for id 0.
@@ -84,25 +77,15 @@ impl Leases {
         self.leases.contains_key(&id)
     }
 
-    /// Attaches `key` to the lease and detaches it from its previous one. Does nothing if the lease
-    /// does not exist: callers check [`Leases::exists`] before they change anything.
+    /// Attaches `key` to the lease. The caller has detached it from its previous one.
+    /// Does nothing if the lease does not exist: callers check [`Leases::exists`] first.
     pub fn attach(&mut self, id: i64, key: &Arc<[u8]>) {
         let Some(lease) = self.leases.get_mut(&id) else { return };
         lease.keys.insert(key.clone());
-        let before = self.attached.insert(key.clone(), id);
-        if let Some(before) = before.filter(|before| *before != id)
-            && let Some(lease) = self.leases.get_mut(&before)
-        {
-            lease.keys.remove(key);
-        }
     }
 
     /// Detaches `key` from the lease, if it is attached to this one.
     pub fn detach(&mut self, id: i64, key: &Arc<[u8]>) {
-        if self.lease_of(key) != Some(id) {
-            return;
-        }
-        self.attached.remove(key);
         if let Some(lease) = self.leases.get_mut(&id) {
             lease.keys.remove(key);
         }
@@ -135,13 +118,8 @@ impl Leases {
     }
 
     /// The keys attached to the lease, sorted; `None` if it does not exist.
-    pub fn keys(&self, id: i64) -> Option<impl Iterator<Item = &Arc<[u8]>>> {
+    pub fn keys(&self, id: i64) -> Option<impl DoubleEndedIterator<Item = &Arc<[u8]>>> {
         self.leases.get(&id).map(|lease| lease.keys.iter())
-    }
-
-    /// The lease that `key` is attached to.
-    pub fn lease_of(&self, key: &[u8]) -> Option<i64> {
-        self.attached.get(key).copied()
     }
 
     /// Ids of all leases, sorted.
@@ -203,7 +181,6 @@ mod tests {
             leases.attach(1, &key(text));
         }
         assert_eq!(leases.revoke(1), Some(vec![key("a"), key("b"), key("c")]));
-        assert_eq!(leases.lease_of(b"a"), None);
         leases.detach(1, &key("a"));
         assert_eq!(leases, Leases::new());
     }
@@ -213,8 +190,9 @@ mod tests {
         let mut leases = Leases::new();
         leases.grant(1, 5).unwrap();
         leases.attach(1, &key("a"));
+        let before = leases.clone();
         leases.attach(2, &key("a"));
-        assert_eq!(leases.lease_of(b"a"), Some(1));
+        assert_eq!(leases, before);
     }
 
     #[derive(Clone, Debug)]
@@ -265,7 +243,7 @@ mod tests {
                     Step::Attach(id, key) => {
                         leases.attach(id, &Arc::from([key].as_slice()));
                         if known(&granted, id) {
-                            pairs.retain(|(k, _)| *k != key);
+                            pairs.retain(|pair| *pair != (key, id));
                             pairs.push((key, id));
                         }
                     }
@@ -281,10 +259,6 @@ mod tests {
                         prop_assert_eq!(&restored, &leases);
                         leases = restored;
                     }
-                }
-                for key in 0..6u8 {
-                    let expected = pairs.iter().find(|(k, _)| *k == key).map(|(_, l)| *l);
-                    prop_assert_eq!(leases.lease_of(&[key]), expected);
                 }
                 for id in leases.list() {
                     let keys: Vec<u8> = leases.keys(id).unwrap().map(|key| key[0]).collect();
