@@ -36,6 +36,9 @@ pub struct Checker {
     /// of the entry before it.
     entries: BTreeMap<(u64, u64), (u64, u64)>,
     committed: BTreeMap<u64, Committed>,
+    /// The term of the first member that knew an entry to be committed. Leaders between the entry's
+    /// own term and this one may lack it: figure 8 of the Raft paper.
+    commit_terms: BTreeMap<u64, u64>,
     /// The log index of each proposal.
     places: BTreeMap<(u64, u64), u64>,
     acknowledged: BTreeSet<(u64, u64)>,
@@ -87,20 +90,23 @@ impl Checker {
                 )
             })?;
             if let Some(committed) = self.committed.get(&entry.index) {
-                ensure(entry.term <= committed.term || *committed == of(entry), || {
-                    let (index, term) = (entry.index, entry.term);
-                    format!(
-                        "member {member}: entry {index} of term {term} would replace a committed one"
-                    )
-                })?;
+                ensure(
+                    entry.term < self.commit_terms[&entry.index] || *committed == of(entry),
+                    || {
+                        let (index, term) = (entry.index, entry.term);
+                        format!(
+                            "member {member}: entry {index} of term {term} would replace a committed one"
+                        )
+                    },
+                )?;
             }
             before = entry.term;
         }
         Ok(())
     }
 
-    /// State machine safety: a member has learned that an entry is committed.
-    pub fn committed(&mut self, member: u64, entry: &Entry) -> Checked {
+    /// State machine safety: a member has learned in `term` that an entry is committed.
+    pub fn committed(&mut self, member: u64, term: u64, entry: &Entry) -> Checked {
         let (mine, index) = (of(entry), entry.index);
         if let Some(known) = self.committed.get(&index) {
             return ensure(*known == mine, || {
@@ -108,6 +114,7 @@ impl Checker {
             });
         }
         self.committed.insert(index, mine);
+        self.commit_terms.insert(index, term);
         if mine.origin != (0, 0) {
             let before = self.places.insert(mine.origin, index);
             ensure(before.is_none(), || {

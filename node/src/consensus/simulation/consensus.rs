@@ -144,7 +144,9 @@ impl SimulatedCluster {
         if entry.index > self.checker.last_committed() {
             self.watches.committed(entry);
         }
-        self.checker.committed(node, entry)
+        let term =
+            self.member(node).run.as_ref().map_or(entry.term, |run| run.router.status().term);
+        self.checker.committed(node, term, entry)
     }
 
     pub fn committed(&mut self, node: u64, entry: Entry) -> Checked {

@@ -135,7 +135,9 @@ impl SimulatedCluster {
     fn stop_in_order(&mut self, node: u64) -> bool {
         let is_sound = !self.machine(node).is_damaged;
         let run = self.running(node);
-        let (index, installs) = (run.state.applied.index, run.will_install());
+        let index = run.state.applied.index;
+        // An installation ends when the log has the snapshot's marker.
+        let installs = run.will_install() || run.keeper.wal.durable_index() < index;
         if index == 0 || installs || run.at_change.is_some() || run.store.flush().is_err() {
             return false;
         }

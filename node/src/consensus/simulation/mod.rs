@@ -111,7 +111,7 @@ fn try_seeds(first: u64) {
         let (outcome, cluster) = run_seed(seed, None);
         if let Err(why) = outcome {
             panic!(
-                "at {}: {why}\n  to repeat: SIM_SEED={seed} cargo test -p node \
+                "at {}: {why}\n  to repeat: SIM_SEED={seed} cargo test -p etcd-tui-node \
                  simulation::a_cluster_keeps_its_guarantees_under_faults",
                 cluster.now
             );
@@ -238,7 +238,7 @@ mod mutants {
 
     #[test]
     fn same_read_id_on_retry() {
-        found_from(17, PlantedBug::SameReadIdOnRetry, 40, "stale read");
+        found_from(27, PlantedBug::SameReadIdOnRetry, 40, "stale read");
     }
 
     /// A handwritten scenario, because random runs need a few hundred seeds for it: the answer to
@@ -282,7 +282,7 @@ mod mutants {
 
     #[test]
     fn refused_in_later_term() {
-        found_from(54, PlantedBug::RefusedInLaterTerm, 200, "in the log twice");
+        found_from(13, PlantedBug::RefusedInLaterTerm, 200, "in the log twice");
     }
 
     #[test]
@@ -302,7 +302,7 @@ mod mutants {
 
     #[test]
     fn change_not_saved() {
-        found_from(67, PlantedBug::InProduction(Bug::ChangeNotSaved), 400, "there is no leader");
+        found_from(4, PlantedBug::InProduction(Bug::ChangeNotSaved), 400, "there is no leader");
     }
 
     #[test]
@@ -313,7 +313,7 @@ mod mutants {
     #[test]
     fn renewal_unconfirmed() {
         found_from(
-            48,
+            4,
             PlantedBug::InProduction(Bug::RenewalUnconfirmed),
             400,
             "after its revocation",
@@ -322,12 +322,12 @@ mod mutants {
 
     #[test]
     fn lessor_promoted_early() {
-        found_from(3, PlantedBug::InProduction(Bug::LessorPromotedEarly), 400, "lease ");
+        found_from(7, PlantedBug::InProduction(Bug::LessorPromotedEarly), 400, "lease ");
     }
 
     #[test]
     fn unknown_leader_refused() {
-        found_from(13, PlantedBug::InProduction(Bug::UnknownLeaderRefused), 400, "leader: 0");
+        found_from(86, PlantedBug::InProduction(Bug::UnknownLeaderRefused), 400, "leader: 0");
     }
 
     #[test]
@@ -342,12 +342,12 @@ mod mutants {
 
     #[test]
     fn gap_in_log_unnoticed() {
-        found_from(3, PlantedBug::InProduction(Bug::GapInLogUnnoticed), 400, "keeps a gap");
+        found_from(31, PlantedBug::InProduction(Bug::GapInLogUnnoticed), 400, "keeps a gap");
     }
 
     #[test]
     fn compaction_shares_round() {
-        found_from(0, PlantedBug::InProduction(Bug::CompactionSharesRound), 400, "a watcher");
+        found_from(338, PlantedBug::InProduction(Bug::CompactionSharesRound), 400, "a watcher");
     }
 
     #[test]

@@ -216,6 +216,8 @@ impl SimulatedCluster {
         }
         let members = self.serving();
         self.check_disks(&members)?;
+        // A lease may have expired meanwhile.
+        self.until_settled("after the disks were checked")?;
         self.compare_all()?;
         members.iter().try_for_each(|node| self.end_if_failed(*node))?;
         self.until_settled("after the states were compared")?;

@@ -198,6 +198,12 @@ impl SimulatedCluster {
             }
         }
         *job = hub.next_catch_up();
+        // The store may delete these events at any moment.
+        if let Some((from, _)) = job.as_ref().and_then(CatchUp::read)
+            && from < run.state.kv.compacted()
+        {
+            return Err(format!("a watcher of member {node} reads the compacted revision {from}"));
+        }
         if asks_progress {
             hub.progress_request(stream);
         }
