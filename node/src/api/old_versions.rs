@@ -1,8 +1,8 @@
 //! Reads that may need old versions: they find them in the state, and then fetch them from the store.
 //!
 //! # Invariant
-//! No such read waits for the disk while it has locked the state, and a long one locks it in steps. The
-//! next write would wait for that lock, and all other reads for that write.
+//! No such read waits for the disk while it has locked the state, and the first attempt of a long one
+//! locks it in steps. The next write would wait for that lock, and all other reads for that write.
 
 use tonic::Status;
 

@@ -1,6 +1,6 @@
 //! Physical compaction: removes compacted versions of keys from the disk, in small steps.
 //!
-//! Which versions those are is decided by `state::mvcc::store`, when a compaction is applied.
+//! Which versions those are is decided by `state::mvcc::sweep`, after a compaction is applied.
 //!
 //! A step reads some consecutive runs and drops the records that are no longer needed. A file that has
 //! lost only a few keeps its bytes and gets a new index. Other runs are written again, joined with

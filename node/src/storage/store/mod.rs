@@ -126,7 +126,7 @@ pub struct Batch {
     pub records: Vec<Record>,
     /// Changes of meta rows; the last change of a row is valid.
     pub meta_rows: Vec<MetaRow>,
-    /// Set if the key space was compacted.
+    /// Starts after this batch, as with [`Store::start_compaction`].
     pub compaction: Option<Compaction>,
 }
 

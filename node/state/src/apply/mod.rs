@@ -2,7 +2,7 @@
 //! and its effects.
 //!
 //! # Invariant
-//! [`apply`] depends only on the state and the command: no clock, no random number, no setting of
+//! The effects depend only on the state and the command: no clock, no random number, no setting of
 //! this member, no progress of its disk or its compaction. So members that applied the same log
 //! have the same state, and the member that received a request can answer it. An error is a reply
 //! like any other and leaves the state unchanged.

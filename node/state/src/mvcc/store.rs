@@ -7,7 +7,7 @@
 //! compaction keeps.
 //!
 //! Requests change the store through the modules `write` and `txn`. Storage removes old records
-//! from disk (`storage/store/compaction.rs` of `node`), guided by [`Kv::keep_at`].
+//! from disk (`storage/store/compaction.rs` of `node`), guided by a [`Sweep`].
 
 use proto::etcdserverpb::RangeRequest;
 
