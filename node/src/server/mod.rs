@@ -33,7 +33,7 @@ use crate::config::Config;
 use crate::config::features::Feature;
 use crate::consensus::catch_up::{LogLimits, Retention};
 use crate::consensus::core::RaftCore;
-use crate::consensus::handle::{Handle, HandleParts, RunRaft};
+use crate::consensus::handle::{Handle, HandleParts};
 use crate::consensus::inputs::{ApplyJob, Input, Leadership, LogJob, Progress, StopReason};
 use crate::consensus::log_keeper::{BaseSnapshot, LogKeeper, LogSizes};
 use crate::consensus::log_view::LogView;
@@ -348,13 +348,12 @@ fn start_threads(open: Open) -> Result<Server, Error> {
     let Bootstrapped { identity, wal, store, state, log, base, alone, .. } = bootstrapped;
     let replayed = (log.last(), raft::Storage::term(&log, log.last()).unwrap_or(u64::MAX));
     let core = raft_core(&config, identity.member_id, &state, log, alone)?;
-    let (queues, progress) = (Queues::new(), Arc::<Progress>::default());
-    let (answers, answered) = mpsc::unbounded_channel();
+    let queues = Queues::new();
     let (leadership, leadership_seen) = watch::channel(Default::default());
     let (applied_now, applied_seen) = watch::channel(state.applied.index);
     let member = Arc::new(ServerContext {
         lease_keeper: Mutex::new(lease_keeper(&config)),
-        leadership: leadership_seen.clone(),
+        leadership: leadership_seen,
         tokens: Sharded::new(Tokens::new(config.auth.token_ttl)),
         config,
         identity,
@@ -378,17 +377,8 @@ fn start_threads(open: Open) -> Result<Server, Error> {
         size: Default::default(),
     });
     let inputs = (open.inbox.clone(), open.inputs);
-    let raft = shared_raft(&member, core, &queues, inputs, (answers, leadership, progress.clone()));
-    let parts = HandleParts {
-        inbox: open.inbox.clone(),
-        run_raft: run_raft(raft.clone()),
-        timeout: member.config.timing.request_timeout(),
-        leadership: leadership_seen,
-        applied: applied_seen,
-        progress,
-        answers: answered,
-        clients: open.runtimes.clients.first.clone(),
-    };
+    let (raft, parts) =
+        shared_raft(&member, core, &queues, inputs, leadership, applied_seen, &open.runtimes);
     let (handle, replies) = Handle::new(parts, proposals::first_id(rand::random()));
     let wal = log_thread(&member, wal, &base, queues.log_jobs, &raft);
     let apply_thread = Arc::new(Applier {
@@ -429,10 +419,6 @@ fn spawn_consensus(
     ])
 }
 
-fn run_raft(raft: Arc<SharedRaft>) -> RunRaft {
-    Arc::new(move || raft.handle_queued(true))
-}
-
 fn log_thread(
     member: &ServerContext,
     wal: Wal,
@@ -445,17 +431,18 @@ fn log_thread(
     LogThread { keeper, jobs, raft: raft.clone(), transport, counts, pruning: None }
 }
 
-/// What the raft thread publishes: answers to ReadIndex requests, leadership, progress counters.
-type RaftOutputs =
-    (mpsc::UnboundedSender<(u64, Option<u64>)>, watch::Sender<Leadership>, Arc<Progress>);
-
+/// Raft, and the ends of its channels that a [`Handle`] needs.
 fn shared_raft(
     member: &ServerContext,
     core: RaftCore,
     queues: &Queues,
     (inbox, inputs): (Sender<Input>, Receiver<Input>),
-    (answers, leadership, progress): RaftOutputs,
-) -> Arc<SharedRaft> {
+    leadership: watch::Sender<Leadership>,
+    applied_seen: watch::Receiver<u64>,
+    runtimes: &Runtimes,
+) -> (Arc<SharedRaft>, HandleParts) {
+    let (answers, answered) = mpsc::unbounded_channel();
+    let progress = Arc::<Progress>::default();
     let Config { timing, limits, .. } = &member.config;
     let applied = member.state.read().applied.index;
     let proposal_ticks = ticks(timing.request_timeout(), timing.heartbeat);
@@ -471,13 +458,24 @@ fn shared_raft(
         inline: None,
         answers,
         leadership,
-        progress,
+        progress: progress.clone(),
         tick: timing.heartbeat,
         started: member.started,
     };
-    let raft = SharedRaft::new(inbox, inputs, raft);
+    let raft = SharedRaft::new(inbox.clone(), inputs, raft);
     member.transport.deliver_to(&raft);
-    raft
+    let running = raft.clone();
+    let parts = HandleParts {
+        inbox,
+        run_raft: Arc::new(move || running.handle_queued(true)),
+        timeout: timing.request_timeout(),
+        leadership: member.leadership.clone(),
+        applied: applied_seen,
+        progress,
+        answers: answered,
+        clients: runtimes.clients.first.clone(),
+    };
+    (raft, parts)
 }
 
 fn ticks(time: Duration, tick: Duration) -> u64 {
