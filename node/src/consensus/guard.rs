@@ -1,4 +1,4 @@
-//! Filters out messages on which the raft crate would panic.
+//! Filters out messages on which the raft crate would panic, or go back too far.
 //!
 //! These messages are well-formed ([`super::message`] refuses malformed ones) but arrive in a state
 //! that the raft crate does not expect: the member has lost entries it acknowledged, a snapshot is
@@ -75,7 +75,7 @@ pub fn sanitize(node: &RawNode<LogView>, mut message: Message) -> Option<Message
         // before this member restarted.
         MessageType::MsgAppendResponse => {
             let beyond = !message.reject && message.index > last;
-            if beyond || leads_after_removal(node) {
+            if beyond || is_late_rejection(node, &message) || leads_after_removal(node) {
                 return None;
             }
         }
@@ -94,6 +94,14 @@ pub fn sanitize(node: &RawNode<LogView>, mut message: Message) -> Option<Message
         _ => {}
     }
     Some(message)
+}
+
+/// Whether a follower rejects an entry that it has acknowledged since. While the raft crate probes,
+/// it would go back before that entry, and may send a needless snapshot.
+fn is_late_rejection(node: &RawNode<LogView>, message: &Message) -> bool {
+    message.reject
+        && message.term == node.raft.term
+        && node.raft.prs().get(message.from).is_some_and(|it| message.index <= it.matched)
 }
 
 /// Whether an append would overwrite committed entries. Those before the log cannot be compared:

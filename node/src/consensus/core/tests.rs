@@ -385,3 +385,20 @@ fn an_append_that_begins_before_the_log_is_answered() {
     core.step(append(2));
     assert_eq!(settle(&mut core).pop().map(|it| (it.index, it.reject)), Some((5, false)));
 }
+
+#[test]
+fn a_late_rejection_does_not_bring_back_acknowledged_entries() {
+    let mut core = leader(&[1, 2, 3]);
+    core.propose(command());
+    settle(&mut core);
+    acknowledge(&mut core, 2);
+    settle(&mut core);
+    let matched = core.status().last_index;
+    core.node.report_unreachable(2);
+    let mut late = message(MessageType::MsgAppendResponse, 2, 2);
+    (late.reject, late.index, late.reject_hint, late.log_term) = (true, matched, 1, 1);
+    core.step(late);
+    core.propose(command());
+    let appends = settle(&mut core).into_iter().filter(|it| it.to == 2);
+    assert_eq!(appends.map(|it| it.index).collect::<Vec<_>>(), [matched]);
+}
