@@ -46,7 +46,7 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
         return Some((Tone::Text, "it is no member at this step of the change".to_owned()));
     }
     if row.status.is_none() || !row.healthy() {
-        return Some(silent(row));
+        return Some(silent(row, shared.cluster.has_lost_quorum()));
     }
     let is_alone = row.cut_off || row.leaderless();
     let text = match shared.offers_recovery() {
@@ -71,22 +71,31 @@ fn sentence(shared: &Shared, row: &MemberRow) -> (Tone, String) {
 }
 
 /// Why the member does not answer. What that means for the cluster is in the headline only.
-fn silent(row: &MemberRow) -> (Tone, String) {
+fn silent(row: &MemberRow, has_lost_quorum: bool) -> (Tone, String) {
     let state = row.node.as_ref().map(|node| node.state);
+    // Replacing a member is a change of members, which needs a quorum.
+    let by_quorum = |with, without| if has_lost_quorum { without } else { with };
     let lost = match state {
         Some(NodeState::Removed) if row.process.as_ref().is_some_and(|it| it.host.is_some()) => {
-            "it is no member any more: press R to replace it"
+            by_quorum(
+                "it is no member any more: press R to replace it",
+                "it is no member any more: replace it when there is a quorum again",
+            )
         }
         Some(NodeState::Paused) => "it is paused: press p to resume it",
         Some(NodeState::Starting) => "it is starting",
         Some(NodeState::Stopped)
             if row.node.as_ref().is_some_and(|it| it.host.is_some() && it.why.is_some()) =>
         {
-            "its data is gone: press R to replace it"
+            by_quorum(
+                "its data is gone: press R to replace it",
+                "its data is gone: replace it when there is a quorum again",
+            )
         }
-        Some(state) if !state.is_live() => {
-            "it does not run: press s to start it, or R to replace it"
-        }
+        Some(state) if !state.is_live() => by_quorum(
+            "it does not run: press s to start it, or R to replace it",
+            "it does not run: press s to start it",
+        ),
         _ if row.reach == Reach::NotPolled && row.endpoint.is_some() => {
             return (Tone::Dim, "its state is not known yet".to_owned());
         }
