@@ -8,6 +8,7 @@ use std::process::Command;
 
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::kv_client::KvClient;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 
 use crate::support::client::Client;
 use crate::support::cluster::Cluster;
@@ -193,4 +194,29 @@ fn a_large_store_is_on_the_disk_once_through_snapshots_rebuilds_and_a_compaction
     let compact = pb::CompactionRequest { revision, physical: false };
     client.wait(KvClient::new(client.channel()).compact(compact)).unwrap();
     wait_for_size(24 * MIB);
+}
+
+#[test]
+fn a_backup_that_nobody_reads_lets_a_compaction_run_and_keeps_its_history() {
+    let cluster = Cluster::start(Engine::Ours, 1, &[]);
+    let (client, reader) = (patient(&cluster, 0), patient(&cluster, 0));
+    let revision = put_many(&client, 16, MIB);
+    let backup = |after_first_chunk: &dyn Fn()| {
+        let mut maintenance = MaintenanceClient::new(reader.channel());
+        let mut chunks = reader.wait(maintenance.snapshot(pb::SnapshotRequest {})).unwrap();
+        let mut blobs =
+            std::iter::from_fn(|| Some(reader.block_on(chunks.message()).unwrap()?.blob));
+        let first = blobs.next();
+        after_first_chunk();
+        first.into_iter().chain(blobs).collect::<Vec<_>>().concat()
+    };
+    let before = backup(&|| ());
+    let during = backup(&|| {
+        let compact = pb::CompactionRequest { revision, physical: true };
+        client.wait(KvClient::new(client.channel()).compact(compact)).unwrap();
+        assert!(client.status().unwrap().db_size_in_use < 2 * MIB as i64);
+    });
+    // The log position at the end of the file may differ.
+    let history = ..16 * MIB as usize;
+    assert!(during.len() == before.len() && during[history] == before[history]);
 }

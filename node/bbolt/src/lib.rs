@@ -24,7 +24,7 @@ mod tests;
 mod writer;
 
 pub use reader::{Entries, Reader, transaction};
-pub use writer::Writer;
+pub use writer::{Head, Writer};
 
 /// Why a file cannot be read or written.
 #[derive(Debug, thiserror::Error)]

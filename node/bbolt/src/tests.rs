@@ -8,14 +8,14 @@ use super::{Error, Reader, Writer};
 type Model = BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>>;
 
 fn write(model: &Model) -> Vec<u8> {
-    let mut writer = Writer::new(Cursor::new(Vec::new())).unwrap();
+    let mut writer = Writer::new(Vec::new());
     for (name, entries) in model {
-        let entries = entries.iter().map(|(key, value)| Ok((key.clone(), value.clone())));
-        writer.bucket::<Error>(name, entries).unwrap();
+        writer.bucket(name, entries).unwrap();
     }
-    let (file, size) = writer.finish().unwrap();
-    assert_eq!(file.get_ref().len() as u64, size);
-    file.into_inner()
+    let (head, rest) = writer.finish().unwrap();
+    let file = [head.pages, rest].concat();
+    assert_eq!(file.len() as u64, head.size);
+    file
 }
 
 fn read(bytes: &[u8]) -> Result<Model, Error> {
@@ -139,10 +139,10 @@ fn an_overflow_beyond_the_end_is_refused_before_it_is_read() {
 
 #[test]
 fn unsorted_and_invalid_keys_are_refused() {
-    let mut writer = Writer::new(Cursor::new(Vec::new())).unwrap();
+    let mut writer = Writer::new(Vec::new());
     let mut bucket = writer.begin(b"b");
-    bucket.put(b"2".to_vec(), Vec::new()).unwrap();
-    assert!(matches!(bucket.put(b"2".to_vec(), Vec::new()), Err(Error::OutOfOrder)));
-    assert!(matches!(bucket.put(Vec::new(), Vec::new()), Err(Error::KeyLength(0))));
-    assert!(matches!(bucket.put(vec![9; 40_000], Vec::new()), Err(Error::KeyLength(_))));
+    bucket.put(b"2", b"").unwrap();
+    assert!(matches!(bucket.put(b"2", b""), Err(Error::OutOfOrder)));
+    assert!(matches!(bucket.put(b"", b""), Err(Error::KeyLength(0))));
+    assert!(matches!(bucket.put(&[9; 40_000], b""), Err(Error::KeyLength(_))));
 }

@@ -1,10 +1,13 @@
 //! Writes a bbolt file in one pass, from sorted input.
 //!
 //! Pages are written as soon as they are full: leaf pages first, and a branch page when its level
-//! has enough children. The two meta pages at the start of the file are written last, because they
-//! contain the root page. Without them an incomplete file is invalid.
+//! has enough children. The two meta pages at the start of the file are known last, because they
+//! contain the root page. So the writer returns them, and the caller puts them in front.
+//!
+//! # Invariant
+//! The same input gives the same bytes. So a first pass into a sink finds the [`Head`] of a stream.
 
-use std::io::{Seek, SeekFrom, Write};
+use std::io::Write;
 
 use super::Error;
 use super::format::{
@@ -25,48 +28,49 @@ pub struct Writer<F> {
     buckets: Vec<(Vec<u8>, u64)>,
 }
 
+/// The beginning of a file.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Head {
+    /// The meta pages, which precede what the [`Writer`] wrote.
+    pub pages: Vec<u8>,
+    /// The size of the whole file in bytes.
+    pub size: u64,
+}
+
 /// A B+ tree that is being written.
 #[derive(Default)]
 struct Tree {
     leaf: Vec<Item>,
-    leaf_bytes: usize,
-    last: Option<Vec<u8>>,
+    /// The keys and values of `leaf`.
+    data: Vec<u8>,
+    last: Vec<u8>,
     /// Children without a branch page yet, for each level from the lowest up.
     levels: Vec<Vec<(Vec<u8>, u64)>>,
 }
 
 struct Item {
     flags: u32,
-    key: Vec<u8>,
-    value: Vec<u8>,
+    key_bytes: usize,
+    value_bytes: usize,
 }
 
-impl Item {
-    fn bytes(&self) -> usize {
-        ELEMENT + self.key.len() + self.value.len()
-    }
-}
-
-impl<F: Write + Seek> Writer<F> {
-    /// Starts a file; `file` must be empty, and should have a buffer.
-    pub fn new(mut file: F) -> Result<Self, Error> {
-        let meta_pages = [0; 2 * PAGE_BYTES];
-        file.write_all(&meta_pages).map_err(|error| Error::Io("write", error))?;
-        Ok(Self { file, next_page: 2, buckets: Vec::new() })
+impl<F: Write> Writer<F> {
+    /// Starts the part of a file that follows its [`Head`]. `file` should have a buffer.
+    pub fn new(file: F) -> Self {
+        Self { file, next_page: 2, buckets: Vec::new() }
     }
 
     /// Writes one bucket. The keys must be in ascending order.
-    pub fn bucket<E: From<Error>>(
+    pub fn bucket(
         &mut self,
         name: &[u8],
-        entries: impl IntoIterator<Item = Result<(Vec<u8>, Vec<u8>), E>>,
-    ) -> Result<(), E> {
+        entries: impl IntoIterator<Item = (impl AsRef<[u8]>, impl AsRef<[u8]>)>,
+    ) -> Result<(), Error> {
         let mut bucket = self.begin(name);
-        for entry in entries {
-            let (key, value) = entry?;
-            bucket.put(key, value)?;
+        for (key, value) in entries {
+            bucket.put(key.as_ref(), value.as_ref())?;
         }
-        Ok(bucket.finish()?)
+        bucket.finish()
     }
 
     /// Starts a bucket, to be filled entry by entry.
@@ -74,57 +78,54 @@ impl<F: Write + Seek> Writer<F> {
         Bucket { writer: self, name: name.to_vec(), tree: Tree::default() }
     }
 
-    /// Completes the file, and returns it with its size in bytes.
-    pub fn finish(mut self) -> Result<(F, u64), Error> {
+    /// Completes the file, without a flush.
+    pub fn finish(mut self) -> Result<(Head, F), Error> {
         self.buckets.sort();
         let mut tree = Tree::default();
         for (name, root) in std::mem::take(&mut self.buckets) {
             let value = [root.to_le_bytes(), 0u64.to_le_bytes()].concat();
-            self.put(&mut tree, Item { flags: ELEMENT_BUCKET, key: name, value })?;
+            self.put(&mut tree, ELEMENT_BUCKET, &name, &value)?;
         }
         let root = self.finish_tree(tree)?;
         let freelist = self.page(FLAG_FREELIST, 0, &[])?;
         let end = self.next_page;
+        let mut pages = Vec::new();
         for transaction in [0, 1] {
-            let page_size = PAGE_BYTES as u32;
-            let meta = Meta { page_size, root, freelist, end, transaction };
-            let mut page = Vec::with_capacity(PAGE_BYTES);
             PageHeader { id: transaction, flags: FLAG_META, count: 0, overflow: 0 }
-                .encode(&mut page);
-            meta.encode(&mut page);
-            self.file
-                .seek(SeekFrom::Start(transaction * PAGE_BYTES as u64))
-                .and_then(|_| self.file.write_all(&page))
-                .map_err(|error| Error::Io("write", error))?;
+                .encode(&mut pages);
+            Meta { page_size: PAGE_BYTES as u32, root, freelist, end, transaction }
+                .encode(&mut pages);
+            pages.resize(pages.len().next_multiple_of(PAGE_BYTES), 0);
         }
-        self.file.flush().map_err(|error| Error::Io("write", error))?;
-        Ok((self.file, end * PAGE_BYTES as u64))
+        Ok((Head { pages, size: end * PAGE_BYTES as u64 }, self.file))
     }
 
-    fn put(&mut self, tree: &mut Tree, item: Item) -> Result<(), Error> {
-        if item.key.is_empty() || item.key.len() > KEY_BYTES_MAX {
-            return Err(Error::KeyLength(item.key.len()));
+    fn put(&mut self, tree: &mut Tree, flags: u32, key: &[u8], value: &[u8]) -> Result<(), Error> {
+        if key.is_empty() || key.len() > KEY_BYTES_MAX {
+            return Err(Error::KeyLength(key.len()));
         }
-        if item.value.len() > VALUE_BYTES_MAX {
-            return Err(Error::ValueLength(item.value.len()));
+        if value.len() > VALUE_BYTES_MAX {
+            return Err(Error::ValueLength(value.len()));
         }
-        if tree.last.as_ref().is_some_and(|last| *last >= item.key) {
+        if *tree.last >= *key {
             return Err(Error::OutOfOrder);
         }
-        tree.last = Some(item.key.clone());
-        if !tree.leaf.is_empty() && PAGE_HEADER + tree.leaf_bytes + item.bytes() > PAGE_BYTES {
+        key.clone_into(&mut tree.last);
+        let bytes = (tree.leaf.len() + 1) * ELEMENT + tree.data.len() + key.len() + value.len();
+        if !tree.leaf.is_empty() && PAGE_HEADER + bytes > PAGE_BYTES {
             self.flush_leaf(tree)?;
         }
-        tree.leaf_bytes += item.bytes();
-        tree.leaf.push(item);
+        tree.leaf.push(Item { flags, key_bytes: key.len(), value_bytes: value.len() });
+        tree.data.extend_from_slice(key);
+        tree.data.extend_from_slice(value);
         Ok(())
     }
 
     fn flush_leaf(&mut self, tree: &mut Tree) -> Result<(), Error> {
-        let items = std::mem::take(&mut tree.leaf);
-        tree.leaf_bytes = 0;
-        let first = items.first().map(|item| item.key.clone()).unwrap_or_default();
-        let id = self.leaf(&items)?;
+        let first = tree.data[..tree.leaf.first().map_or(0, |item| item.key_bytes)].to_vec();
+        let id = self.leaf(&tree.leaf, &tree.data)?;
+        tree.leaf.clear();
+        tree.data.clear();
         self.child(tree, 0, first, id)
     }
 
@@ -164,7 +165,7 @@ impl<F: Write + Seek> Writer<F> {
     /// Writes the remaining pages of a tree and returns its root page.
     fn finish_tree(&mut self, mut tree: Tree) -> Result<u64, Error> {
         if tree.levels.is_empty() {
-            return self.leaf(&std::mem::take(&mut tree.leaf));
+            return self.leaf(&tree.leaf, &tree.data);
         }
         if !tree.leaf.is_empty() {
             self.flush_leaf(&mut tree)?;
@@ -182,23 +183,19 @@ impl<F: Write + Seek> Writer<F> {
         }
     }
 
-    fn leaf(&mut self, items: &[Item]) -> Result<u64, Error> {
-        let mut elements = Vec::new();
+    fn leaf(&mut self, items: &[Item], data: &[u8]) -> Result<u64, Error> {
+        let mut elements = Vec::with_capacity(items.len() * ELEMENT);
         let mut data_bytes = 0;
         for (at, item) in items.iter().enumerate() {
             let position = (items.len() - at) * ELEMENT + data_bytes;
-            for number in [position, item.key.len(), item.value.len()] {
-                if elements.len() % ELEMENT == 0 {
-                    elements.extend_from_slice(&item.flags.to_le_bytes());
-                }
+            elements.extend_from_slice(&item.flags.to_le_bytes());
+            for number in [position, item.key_bytes, item.value_bytes] {
                 // All three are below 2^31, because a large item has a page of its own.
                 elements.extend_from_slice(&(number as u32).to_le_bytes());
             }
-            data_bytes += item.key.len() + item.value.len();
+            data_bytes += item.key_bytes + item.value_bytes;
         }
-        let mut parts: Vec<&[u8]> = vec![&elements];
-        parts.extend(items.iter().flat_map(|item| [&item.key[..], &item.value]));
-        self.page(FLAG_LEAF, items.len(), &parts)
+        self.page(FLAG_LEAF, items.len(), &[&elements, data])
     }
 
     fn branch(&mut self, children: &[(Vec<u8>, u64)]) -> Result<u64, Error> {
@@ -240,10 +237,10 @@ pub struct Bucket<'a, F> {
     tree: Tree,
 }
 
-impl<F: Write + Seek> Bucket<'_, F> {
+impl<F: Write> Bucket<'_, F> {
     /// Adds an entry; its key must be greater than all previous ones.
-    pub fn put(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<(), Error> {
-        self.writer.put(&mut self.tree, Item { flags: 0, key, value })
+    pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
+        self.writer.put(&mut self.tree, 0, key, value)
     }
 
     /// Completes the bucket.

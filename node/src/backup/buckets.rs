@@ -12,6 +12,7 @@
 //!
 //! Numbers are big-endian, so that keys sort by number.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -61,7 +62,7 @@ pub(super) type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// `leasepb.LeaseRow`.
 #[derive(Clone, PartialEq, prost::Message)]
-struct LeaseRow {
+pub(super) struct LeaseRow {
     #[prost(int64, tag = "1")]
     id: i64,
     #[prost(int64, tag = "2")]
@@ -100,13 +101,13 @@ pub(super) fn parse_revision_key(key: &[u8]) -> Result<(Revision, bool), Error> 
 }
 
 /// Encodes an mvcc record as a row.
-pub(super) fn record_row(record: &Record) -> (Vec<u8>, Vec<u8>) {
+pub(super) fn record_row(record: &Record) -> (Vec<u8>, Cow<'_, [u8]>) {
     match &record.kind {
-        RecordKind::Put(kv) => (revision_key(record.revision, false), kv.encoded().to_vec()),
+        RecordKind::Put(kv) => (revision_key(record.revision, false), kv.encoded().into()),
         RecordKind::Tombstone(key) => {
             let key = Bytes::copy_from_slice(key);
             let value = mvccpb::KeyValue { key, ..Default::default() };
-            (revision_key(record.revision, true), value.encode_to_vec())
+            (revision_key(record.revision, true), value.encode_to_vec().into())
         }
     }
 }
@@ -141,15 +142,24 @@ pub(super) fn key_of(value: &[u8]) -> Result<Vec<u8>, Error> {
     Ok(mvccpb::KeyValue::decode(value).map_err(|_| bad)?.key.to_vec())
 }
 
-/// The rows of all buckets except `key`. Includes empty buckets, because etcd expects them.
+/// Copies the leases. There may be many, so [`lease_rows`] encodes them without the lock of the state.
+pub(super) fn leases(state: &State) -> Vec<LeaseRow> {
+    let mut checkpoints = state.leases.checkpoints().peekable();
+    let row = |(id, ttl)| {
+        let remaining_ttl = checkpoints.next_if(|it| it.0 == id).map_or(0, |it| it.1);
+        LeaseRow { id, ttl, remaining_ttl }
+    };
+    state.leases.export().map(row).collect()
+}
+
+pub(super) fn lease_rows(leases: &[LeaseRow]) -> Rows {
+    leases.iter().map(|row| (row.id.to_be_bytes().to_vec(), row.encode_to_vec())).collect()
+}
+
+/// The rows of all buckets except `key` and `lease`. Includes empty buckets, because etcd expects them.
 pub(super) fn tables(state: &State) -> BTreeMap<&'static str, Rows> {
     let mut tables =
         BTreeMap::from([AUTH_ROLES, AUTH_USERS, CLUSTER].map(|bucket| (bucket, Rows::new())));
-    let leases = state.leases.export().map(|(id, ttl)| {
-        let remaining_ttl = state.leases.remaining_ttl(id).unwrap_or(0);
-        (id.to_be_bytes().to_vec(), LeaseRow { id, ttl, remaining_ttl }.encode_to_vec())
-    });
-    tables.insert(LEASE, leases.collect());
     let alarms = state.alarms.list(AlarmType::None);
     tables
         .insert(ALARM, alarms.iter().map(|raised| (raised.encode_to_vec(), Vec::new())).collect());

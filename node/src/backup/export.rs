@@ -1,24 +1,29 @@
 //! Writes the applied state of a running member to an etcd database file.
 //!
 //! [`begin`] copies the small tables and the log position under one lock of the state.
-//! [`BackupJob::write`] then reads the mvcc records at that revision from the store, while later
-//! compactions wait. So the member keeps applying entries while the file is written.
+//! The mvcc records at that revision are then read from the store twice, while later compactions
+//! wait: [`BackupJob::measure`] finds the size and the first pages of the file, and
+//! [`MeasuredBackup::write`] writes it in order. The member keeps applying entries meanwhile.
+//!
+//! # Invariant
+//! A file gets its SHA-256 only if both passes found the same first pages and number of records.
 
 use std::collections::BTreeMap;
-use std::io::{BufWriter, Seek, Write};
+use std::io::{self, Write};
 use std::ops::ControlFlow;
 
+use ring::digest::{Context, Digest, SHA256};
+
 use super::Error;
-use super::buckets::{self, Rows};
+use super::buckets::{self, LeaseRow, Rows};
 use crate::state::apply::State;
 use crate::state::mvcc::RevisionSet;
 use crate::storage::store::CompactionPause;
 
-const BUFFER_BYTES: usize = 256 << 10;
-
 /// A backup with a fixed revision that is not written yet.
 pub struct BackupJob {
     tables: BTreeMap<&'static str, Rows>,
+    leases: Vec<LeaseRow>,
     revision: i64,
     compacted: i64,
     pause: CompactionPause,
@@ -30,7 +35,8 @@ pub fn begin(state: &State, mut pause: CompactionPause) -> BackupJob {
     let compacted = state.kv.compacted();
     // Otherwise backups that follow each other would starve a compaction.
     pause.allow_compaction(compacted);
-    BackupJob { tables: buckets::tables(state), revision: state.kv.revision(), compacted, pause }
+    let (tables, leases) = (buckets::tables(state), buckets::leases(state));
+    BackupJob { tables, leases, revision: state.kv.revision(), compacted, pause }
 }
 
 impl BackupJob {
@@ -39,20 +45,31 @@ impl BackupJob {
         self.compacted
     }
 
-    /// Writes the backup to the empty `file`, and returns the file with its size in bytes. Blocks.
-    /// `keep` has the changes that a compaction at [`BackupJob::compacted`] keeps.
-    pub fn write<F: Write + Seek>(self, keep: &RevisionSet, file: F) -> Result<(F, u64), Error> {
-        let file = BufWriter::with_capacity(BUFFER_BYTES, file);
-        let mut writer = bbolt::Writer::new(file)?;
+    /// Blocks. `keep` has the changes that a compaction at [`BackupJob::compacted`] keeps.
+    pub fn measure(mut self, keep: RevisionSet) -> Result<MeasuredBackup, Error> {
+        self.tables.insert(buckets::LEASE, buckets::lease_rows(&self.leases));
+        let (head, records) = self.write_pages(&keep, &mut io::sink())?;
+        Ok(MeasuredBackup { job: self, keep, head, records })
+    }
+
+    /// Also returns the number of records.
+    fn write_pages(
+        &self,
+        keep: &RevisionSet,
+        out: &mut dyn Write,
+    ) -> Result<(bbolt::Head, u64), Error> {
+        let mut writer = bbolt::Writer::new(out);
         let mut keys = writer.begin(buckets::KEY.as_bytes());
-        let mut failed = None;
+        let (mut failed, mut records) = (None, 0);
         self.pause.scan(self.revision, &mut |record| {
             let at = record.revision;
             if at.main <= self.compacted && !keep.contains(&at) {
                 return ControlFlow::Continue(());
             }
-            let (key, value) = buckets::record_row(&record.to_record());
-            match keys.put(key, value) {
+            records += 1;
+            let record = record.to_record();
+            let (key, value) = buckets::record_row(&record);
+            match keys.put(&key, &value) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(error) => {
                     failed = Some(error);
@@ -64,12 +81,56 @@ impl BackupJob {
             return Err(error.into());
         }
         keys.finish()?;
-        for (name, rows) in self.tables {
-            writer.bucket::<bbolt::Error>(name.as_bytes(), rows.into_iter().map(Ok))?;
+        for (name, rows) in &self.tables {
+            writer.bucket(name.as_bytes(), rows)?;
         }
-        let (file, size) = writer.finish()?;
-        let file =
-            file.into_inner().map_err(|error| bbolt::Error::Io("write", error.into_error()))?;
-        Ok((file, size))
+        Ok((writer.finish()?.0, records))
+    }
+}
+
+/// A backup whose size is known.
+pub struct MeasuredBackup {
+    job: BackupJob,
+    keep: RevisionSet,
+    head: bbolt::Head,
+    records: u64,
+}
+
+impl MeasuredBackup {
+    /// Compactions of later revisions wait for this backup.
+    pub fn compacted(&self) -> i64 {
+        self.job.compacted
+    }
+
+    /// The size of the database in bytes.
+    pub fn size(&self) -> u64 {
+        self.head.size
+    }
+
+    /// Writes the database to `out`, which should have a buffer, and returns its SHA-256. Blocks.
+    pub fn write(self, out: &mut dyn Write) -> Result<Digest, Error> {
+        let failed = |error| bbolt::Error::Io("write", error);
+        let mut out = Hashed { out, hash: Context::new(&SHA256) };
+        out.write_all(&self.head.pages).map_err(failed)?;
+        if self.job.write_pages(&self.keep, &mut out)? != (self.head, self.records) {
+            return Err(Error::Changed);
+        }
+        out.flush().map_err(failed)?;
+        Ok(out.hash.finish())
+    }
+}
+
+struct Hashed<'a> {
+    out: &'a mut dyn Write,
+    hash: Context,
+}
+
+impl Write for Hashed<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.out.write(bytes).inspect(|count| self.hash.update(&bytes[..*count]))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
     }
 }

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 
 use super::Error;
 use super::buckets::{self, Rows};
@@ -142,7 +142,7 @@ fn check(file: &mut Counted<File>, path: &Path) -> Result<(), Error> {
         return Err(Error::NoHash);
     }
     file.rewind().map_err(read())?;
-    let mut hash = Sha256::new();
+    let mut hash = Context::new(&SHA256);
     let mut left = size - HASH_BYTES;
     let mut buffer = vec![0; 64 << 10];
     while left > 0 {
@@ -153,10 +153,10 @@ fn check(file: &mut Counted<File>, path: &Path) -> Result<(), Error> {
     }
     let mut expected = [0; HASH_BYTES as usize];
     file.read_exact(&mut expected).map_err(read())?;
-    let found: [u8; 32] = hash.finalize().into();
-    if found != expected {
-        let hex = |bytes: [u8; 32]| bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        return Err(Error::WrongHash { expected: hex(expected), found: hex(found) });
+    let found = hash.finish();
+    if found.as_ref() != expected {
+        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        return Err(Error::WrongHash { expected: hex(&expected), found: hex(found.as_ref()) });
     }
     Ok(())
 }

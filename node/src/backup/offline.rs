@@ -8,11 +8,8 @@
 //!
 //! Both operations lock the data directory. An export changes in it only what a start would change.
 
-use std::fs::File;
-use std::io::{Read, Seek, Write};
+use std::io::{BufWriter, Write};
 use std::path::Path;
-
-use sha2::{Digest, Sha256};
 
 use super::{Error, TemporaryDirectory, export as database};
 use crate::bootstrap;
@@ -66,28 +63,17 @@ pub fn export(data_dir: &Path, wal_dir: Option<&Path>, to: &Path) -> Result<Expo
     let work = TemporaryDirectory(beside);
     files::create_directory(&work.0).map_err(Error::io("create", &work.0))?;
     let part = work.0.join("db");
-    let file = files::create_file(&part).map_err(Error::io("create", &part))?;
+    let mut file = files::create_file(&part).map_err(Error::io("create", &part))?;
     let job = database::begin(&state, store.pause_compaction());
-    let (file, size) = job.write(&state.kv.keep_at(state.kv.compacted()), file)?;
-    append_hash(file).map_err(Error::io("write", &part))?;
+    let backup = job.measure(state.kv.keep_at(state.kv.compacted()))?;
+    let size = backup.size();
+    let hash = backup.write(&mut BufWriter::with_capacity(256 << 10, &file))?;
+    file.write_all(hash.as_ref())
+        .and_then(|()| file.sync_all())
+        .map_err(Error::io("write", &part))?;
     // Unlike `rename`, `hard_link` never replaces an existing file.
     std::fs::hard_link(&part, to).map_err(Error::io("create", to))?;
     files::sync_parent(to).map_err(Error::io("sync the directory of", to))?;
     let index = state.applied.index;
     Ok(Exported { revision: state.kv.revision(), index, size, left_out })
-}
-
-/// Appends the SHA-256 of the file's contents and syncs the file.
-fn append_hash(mut file: File) -> std::io::Result<()> {
-    file.rewind()?;
-    let mut hash = Sha256::new();
-    let mut buffer = vec![0; 64 << 10];
-    loop {
-        match file.read(&mut buffer)? {
-            0 => break,
-            length => hash.update(&buffer[..length]),
-        }
-    }
-    file.write_all(&hash.finalize())?;
-    file.sync_all()
 }

@@ -56,8 +56,9 @@ fn save(state: &State, store: &Store, to: &Path) {
     let job = export::begin(state, store.pause_compaction());
     let _ = std::fs::remove_file(to);
     let keep = state.kv.keep_at(job.compacted());
-    job.write(&keep, files::create_file(to).unwrap()).unwrap();
+    let hash = job.measure(keep).unwrap().write(&mut files::create_file(to).unwrap()).unwrap();
     seal(to);
+    assert!(std::fs::read(to).unwrap().ends_with(hash.as_ref()));
 }
 
 fn seal(file: &Path) {
@@ -250,9 +251,10 @@ fn a_damaged_file_is_refused_and_leaves_no_files() {
 
 /// Writes a file with these rows in the bucket `key`.
 fn with_keys(file: &Path, rows: Vec<(Vec<u8>, Vec<u8>)>) {
-    let mut writer = bbolt::Writer::new(File::create(file).unwrap()).unwrap();
-    writer.bucket::<bbolt::Error>(b"key", rows.into_iter().map(Ok)).unwrap();
-    writer.finish().unwrap();
+    let mut writer = bbolt::Writer::new(Vec::new());
+    writer.bucket(b"key", rows).unwrap();
+    let (head, rest) = writer.finish().unwrap();
+    std::fs::write(file, [head.pages, rest].concat()).unwrap();
     seal(file);
 }
 
@@ -371,13 +373,15 @@ fn a_backup_holds_back_only_later_compactions() {
     compact_to(&mut state, 3);
     let job = export::begin(&state, store.pause_compaction());
     let keep = state.kv.keep_at(job.compacted());
+    let backup = job.measure(keep).unwrap();
     compact_to(&mut state, 4);
     drop(earlier);
     let (compacted, is_compacted) = std::sync::mpsc::channel();
     let waiting = store.clone();
     std::thread::spawn(move || compacted.send(waiting.wait_compacted(3)));
     is_compacted.recv_timeout(std::time::Duration::from_secs(30)).unwrap().unwrap();
-    let (file, _) = job.write(&keep, std::io::Cursor::new(Vec::new())).unwrap();
+    let mut file = std::io::Cursor::new(Vec::new());
+    backup.write(&mut file).unwrap();
     assert_eq!(bbolt::Reader::open(file).unwrap().entries(b"key").count(), 2);
 }
 

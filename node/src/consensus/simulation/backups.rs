@@ -14,8 +14,7 @@ use super::checker::Checked;
 use super::cluster::{Event, SimulatedCluster, TICK};
 use super::watches::KeyEvent;
 use crate::backup::Error;
-use crate::backup::export::{self, BackupJob};
-use crate::state::mvcc::RevisionSet;
+use crate::backup::export::{self, MeasuredBackup};
 use crate::storage::store::StoreError;
 
 /// The length of a revision in a row's key. A tombstone's key has one more byte.
@@ -23,8 +22,8 @@ const REVISION_BYTES: usize = 17;
 
 /// A backup that has begun.
 pub struct Backup {
-    job: BackupJob,
-    keep: RevisionSet,
+    /// The first pass, which has run or will run right before the second.
+    measure: Box<dyn FnOnce() -> Result<MeasuredBackup, Error>>,
     revision: i64,
     compacted: i64,
 }
@@ -39,22 +38,29 @@ impl SimulatedCluster {
         let job = export::begin(&run.state, run.store.pause_compaction());
         let (revision, compacted) = (run.state.kv.revision(), run.state.kv.compacted());
         let keep = run.state.kv.keep_at(compacted);
-        run.backup = Some(Backup { job, keep, revision, compacted });
+        let measure: Box<dyn FnOnce() -> _> = if revision % 2 == 0 {
+            let measured = job.measure(keep);
+            Box::new(|| measured)
+        } else {
+            Box::new(|| job.measure(keep))
+        };
+        run.backup = Some(Backup { measure, revision, compacted });
         let (incarnation, took) =
             (self.member(node).incarnation, self.random.between(0, 10 * TICK));
         self.after(took, Event::WriteBackup { node, incarnation });
     }
 
     pub fn write_backup(&mut self, node: u64) -> Checked {
-        let Some(Backup { job, keep, revision, compacted }) = self.running(node).backup.take()
-        else {
+        let Some(Backup { measure, revision, compacted }) = self.running(node).backup.take() else {
             return Ok(());
         };
-        let file = match job.write(&keep, Cursor::new(Vec::new())) {
-            Ok((file, _)) => file,
+        let mut file = Cursor::new(Vec::new());
+        match measure().and_then(|backup| backup.write(&mut file)) {
+            Ok(_) => {}
+            Err(error @ Error::Changed) => return Err(format!("member {node}: {error}")),
             Err(Error::Store(StoreError::Replaced)) => return Ok(()),
             Err(error) => return self.explain(node, &error, true),
-        };
+        }
         let found = events_in(file).map_err(|error| format!("a backup is unreadable: {error}"))?;
         let expected: Vec<_> = self.watches.events_through(revision).cloned().collect();
         let after = |events: &[KeyEvent]| events.partition_point(|it| it.0 <= compacted);

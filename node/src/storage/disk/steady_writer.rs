@@ -6,7 +6,7 @@
 //! # Invariant
 //! Less than one step of the file is not synced, until the time for syncs is used up.
 
-use std::io::{self, Seek, SeekFrom, Write};
+use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use super::File;
@@ -47,11 +47,5 @@ impl Write for SteadyWriter {
 
     fn flush(&mut self) -> io::Result<()> {
         self.file.flush()
-    }
-}
-
-impl Seek for SteadyWriter {
-    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        self.file.seek(to)
     }
 }

@@ -15,11 +15,14 @@ fn database_file(writes: &[Write]) -> File {
         let mark: &[u8] = if size.is_none() { b"t" } else { b"" };
         let value = vec![b'v'; size.unwrap_or(0)].into();
         let record = KeyValue { key: key.clone().into(), value, ..KeyValue::default() };
-        Ok(([&revision.to_be_bytes()[..], b"_", &[0; 8], mark].concat(), record.encode_to_vec()))
+        ([&revision.to_be_bytes()[..], b"_", &[0; 8], mark].concat(), record.encode_to_vec())
     };
-    let mut writer = bbolt::Writer::new(tempfile::tempfile().expect("a file")).expect("a writer");
-    writer.bucket::<bbolt::Error>(b"key", (2..).zip(writes).map(row)).expect("written");
-    writer.finish().expect("written").0
+    let mut writer = bbolt::Writer::new(Vec::new());
+    writer.bucket(b"key", (2..).zip(writes).map(row)).expect("written");
+    let (head, rest) = writer.finish().expect("written");
+    let mut file = tempfile::tempfile().expect("a file");
+    std::io::Write::write_all(&mut file, &[head.pages, rest].concat()).expect("written");
+    file
 }
 
 fn naive(writes: &[Write], is_counted: impl Fn(&[u8]) -> bool) -> Usage {
