@@ -60,6 +60,8 @@ pub struct BaseSnapshot {
 pub struct Prune {
     pub newest: Place,
     pub log_first: u64,
+    /// Tells snapshots at one place apart: after a compaction, the later one needs fewer files.
+    snapshot_count: u64,
 }
 
 /// See the module's documentation.
@@ -70,6 +72,7 @@ pub struct LogKeeper {
     /// The newest snapshot that this member has made or installed, and the size of its own file.
     newest: Place,
     newest_bytes: u64,
+    snapshot_count: u64,
     is_snapshot_due: bool,
     /// [`Store::dropped_bytes`] when the newest snapshot was requested, and when the next one was.
     dropped: (u64, Option<u64>),
@@ -91,6 +94,7 @@ impl LogKeeper {
             sizes,
             newest: (base.meta.index, base.meta.term),
             newest_bytes: base.bytes,
+            snapshot_count: 0,
             is_snapshot_due: base.is_to_replace,
             dropped: (0, None),
             damaged_at: 0,
@@ -134,7 +138,8 @@ impl LogKeeper {
             match job {
                 LogJob::Snapshot { meta, size, is_installed } => {
                     self.newest = self.newest.max((meta.index, meta.term));
-                    (self.newest_bytes, self.is_snapshot_due, self.pruned) = (size, false, None);
+                    (self.newest_bytes, self.is_snapshot_due) = (size, false);
+                    self.snapshot_count += 1;
                     self.dropped.0 = self.dropped.1.take().unwrap_or(self.dropped.0);
                     inputs.extend((!is_installed).then_some(Input::SnapshotBuilt(meta)));
                 }
@@ -149,7 +154,8 @@ impl LogKeeper {
 
     /// The removal of old snapshots that is due. It stays due until [`LogJob::Pruned`].
     pub fn prune(&self) -> Option<Prune> {
-        let prune = Prune { newest: self.newest, log_first: self.wal.first_index() };
+        let Self { newest, snapshot_count, .. } = *self;
+        let prune = Prune { newest, log_first: self.wal.first_index(), snapshot_count };
         Some(prune).filter(|prune| prune.newest.0 > 0 && self.pruned != Some(*prune))
     }
 
@@ -212,9 +218,7 @@ mod tests {
     use crate::storage::disk::SimulatedDisk;
     use crate::storage::store::StoreOptions;
 
-    #[test]
-    fn the_log_before_an_installed_snapshot_is_released_at_once() {
-        let disk = SimulatedDisk::new();
+    fn keeper_with_entries(disk: &SimulatedDisk) -> LogKeeper {
         let identity = Identity { cluster_id: 1, member_id: 1, directory_id: [1; 16] };
         let options = WalOptions { segment_bytes: 1 << 10, ..WalOptions::default() };
         let mut wal = Wal::create(&disk.root().join("wal"), &identity, options).unwrap();
@@ -224,7 +228,29 @@ mod tests {
         }
         let options = StoreOptions { linger: std::time::Duration::ZERO, ..StoreOptions::default() };
         let (store, _) = Store::open(&disk.root().join("state"), options).unwrap();
-        let mut keeper = LogKeeper::new(wal, store, &BaseSnapshot::default(), LogSizes::default());
+        LogKeeper::new(wal, store, &BaseSnapshot::default(), LogSizes::default())
+    }
+
+    /// On an idle member, a long compaction causes several snapshots at one index.
+    #[test]
+    fn a_removal_does_not_count_for_a_later_snapshot_at_the_same_index() {
+        let disk = SimulatedDisk::new();
+        let mut keeper = keeper_with_entries(&disk);
+        let mut due_after = |job| {
+            keeper.add(job).and_then(|()| keeper.sync()).and_then(|_| keeper.finish()).unwrap();
+            keeper.prune()
+        };
+        let meta = SnapshotMetadata { index: 20, term: 1, ..SnapshotMetadata::default() };
+        let snapshot = || LogJob::Snapshot { meta: meta.clone(), size: 0, is_installed: false };
+        let (first, second) = (due_after(snapshot()).unwrap(), due_after(snapshot()).unwrap());
+        assert_eq!(due_after(LogJob::Pruned(first)), Some(second));
+        assert_eq!(due_after(LogJob::Pruned(second)), None);
+    }
+
+    #[test]
+    fn the_log_before_an_installed_snapshot_is_released_at_once() {
+        let disk = SimulatedDisk::new();
+        let mut keeper = keeper_with_entries(&disk);
         let meta = SnapshotMetadata { index: 100, term: 1, ..SnapshotMetadata::default() };
         keeper.add(LogJob::Snapshot { meta, size: 0, is_installed: true }).unwrap();
         keeper.add(LogJob::Trim(Vec::new())).unwrap();
