@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 /// Not much less: while etcd sends a snapshot it cannot reuse pages, so its file may grow.
 const BYTES_PER_SECOND: f64 = (128 << 20) as f64;
-/// For each part. Our own member writes a file before it sends the first one.
+/// For each part. Our own member reads its store before the first, and may write a file before a later one.
 const PART_WITHIN: Duration = Duration::from_secs(60);
 /// What stays free on the disk, besides as much as the file has for sorting its keys.
 const FREE_BYTES_MIN: u64 = 256 << 20;
