@@ -144,6 +144,7 @@ pub(super) fn key_of(value: &[u8]) -> Result<Vec<u8>, Error> {
 
 /// Copies the leases. There may be many, so [`lease_rows`] encodes them without the lock of the state.
 pub(super) fn leases(state: &State) -> Vec<LeaseRow> {
+    // Both lists have the same order, which saves a lookup for each lease.
     let mut checkpoints = state.leases.checkpoints().peekable();
     let row = |(id, ttl)| {
         let remaining_ttl = checkpoints.next_if(|it| it.0 == id).map_or(0, |it| it.1);

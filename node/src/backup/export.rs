@@ -1,9 +1,10 @@
 //! Writes the applied state of a running member to an etcd database file.
 //!
 //! [`begin`] copies the small tables and the log position under one lock of the state.
-//! The mvcc records at that revision are then read from the store twice, while later compactions
-//! wait: [`BackupJob::measure`] finds the size and the first pages of the file, and
-//! [`MeasuredBackup::write`] writes it in order. The member keeps applying entries meanwhile.
+//! Two passes then read the mvcc records at that revision from the store.
+//! [`BackupJob::measure`] finds the size and the first pages of the file.
+//! [`MeasuredBackup::write`] writes the file from its first byte to its last.
+//! Later compactions wait for both passes. Writes do not.
 //!
 //! # Invariant
 //! A file gets its SHA-256 only if both passes found the same first pages and number of records.

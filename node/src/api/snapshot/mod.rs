@@ -100,6 +100,7 @@ fn unnamed_file(directory: &Path, bytes: u64) -> io::Result<disk::File> {
     std::fs::remove_file(&path)?;
     match file.allocate(bytes) {
         Err(error) if error.kind() == io::ErrorKind::StorageFull => Err(error),
+        // Not every file system can reserve space.
         _ => Ok(file),
     }
 }

@@ -83,7 +83,7 @@ pub struct Transfer<'a> {
 
 impl Transfer<'_> {
     /// Sends `steps` until they end. `create` makes a temporary file for so many bytes.
-    /// `compaction` ends when one waits for the thread.
+    /// `compaction` completes when a compaction has to wait for this backup.
     pub async fn send_all(
         &mut self,
         mut steps: Receiver<Bytes>,
@@ -92,7 +92,7 @@ impl Transfer<'_> {
         create: impl FnOnce(u64) -> io::Result<File> + Send + 'static,
         compaction: impl Future<Output = ()>,
     ) -> Result<(), Error> {
-        while let Some(waited) = self.wait_for_room(waits_left).await {
+        while let Some(waited) = self.wait_for_client(waits_left).await {
             waits_left = waits_left.saturating_sub(waited);
             let Some(step) = steps.recv().await else { return Ok(()) };
             self.send(step).await?;
@@ -104,12 +104,12 @@ impl Transfer<'_> {
         };
         let mut compaction = std::pin::pin!(compaction.fuse());
         loop {
-            let has_room = tokio::select! {
+            let may_send = tokio::select! {
                 biased;
                 () = &mut compaction => false,
-                waited = self.wait_for_room(stall_max) => waited.is_some(),
+                waited = self.wait_for_client(stall_max) => waited.is_some(),
             };
-            if !has_room && !steps.is_closed() {
+            if !may_send && !steps.is_closed() {
                 return Err(why_not.into());
             }
             let Some(step) = steps.recv().await else { return Ok(()) };
@@ -118,9 +118,9 @@ impl Transfer<'_> {
     }
 
     /// The time until a step can be sent without waiting, if that is below `limit`.
-    async fn wait_for_room(&self, limit: Duration) -> Option<Duration> {
+    async fn wait_for_client(&self, limit: Duration) -> Option<Duration> {
         let began = Instant::now();
-        let _room =
+        let _permits =
             tokio::time::timeout(limit, self.chunks.reserve_many(STEP_CHUNKS)).await.ok()?;
         Some(began.elapsed()).filter(|waited| *waited < limit)
     }
