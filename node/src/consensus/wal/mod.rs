@@ -22,8 +22,8 @@
 //!
 //! # Invariants
 //! - A file gets its segment name only when it consists of a header and zeros, and is durable. So
-//!   `fdatasync` need not write metadata, except for very large records, for which the zeros are
-//!   only allocated.
+//!   `fdatasync` need not write metadata, except after large records, when the zeros are only
+//!   allocated (`zeros`).
 //! - Every checksum includes the segment's random epoch and the previous checksum, across segments.
 //!   So old bytes of a recycled file, a misplaced record or a missing segment are always detected.
 //! - A segment's header repeats the hard state and the last snapshot marker. So an old segment is
@@ -60,6 +60,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 mod writer;
+mod zeros;
 
 pub(crate) use recover::{inspect, is_ours};
 pub use writer::Wal;

@@ -15,6 +15,7 @@ use raft::eraftpb::HardState;
 
 use super::batch::{self, Item};
 use super::record::{self, Chain, Kind};
+use super::zeros::Zeros;
 use super::{FORMAT_VERSION, Identity, SnapshotMarker, WalError, WalOptions};
 use crate::storage::codec::{CodecError, Decoder, put_number};
 use crate::storage::disk::{self, File};
@@ -136,16 +137,6 @@ pub(super) fn read_header(bytes: &[u8], path: &Path) -> Result<(Header, usize, C
         .map_err(|error| bad(format!("the segment's header cannot be decoded: {error}")))?;
     let chain = Chain { epoch: header.epoch, previous: framed.chain.previous };
     Ok((header, framed.end, chain))
-}
-
-/// How a file gets its zeros.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Zeros {
-    /// They are written. A later sync of a record then has no metadata to write.
-    #[default]
-    Written,
-    /// The space is only allocated, as in etcd. That halves the bytes that the log writes.
-    Allocated,
 }
 
 /// What another thread asks of a preparation.

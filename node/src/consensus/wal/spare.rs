@@ -25,7 +25,8 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use super::segment::{Urgency, ZeroedFile, Zeros, sync_directory};
+use super::segment::{Urgency, ZeroedFile, sync_directory};
+use super::zeros::Zeros;
 use super::{WalError, WalOptions};
 use crate::storage::disk::{self, File};
 

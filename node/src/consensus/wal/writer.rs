@@ -11,10 +11,11 @@ use raft::eraftpb::{Entry, HardState};
 
 use super::record::{HEADER_BYTES, PAYLOAD_BYTES_MAX, framed_bytes};
 use super::recover::{self, Resume};
-use super::segment::{FullSegment, Header, Name, Segment, ZeroedFile, Zeros};
+use super::segment::{FullSegment, Header, Name, Segment, ZeroedFile};
 use super::spans::{RecordAt, Spans, Written};
 use super::spare::Spares;
 use super::state::LogState;
+use super::zeros::{LARGE_RECORD_BYTES, RecentRecords, Zeros};
 use super::{Identity, Recovered, SnapshotMarker, WalError, WalOptions, batch};
 use crate::storage::files;
 use crate::util::pieces::Pieces;
@@ -22,8 +23,6 @@ use crate::util::simulated;
 
 /// A buffer that has grown beyond this is freed after its sync.
 const BUFFER_BYTES_KEPT: usize = 4 << 20;
-/// With records of this size the disk's bandwidth is the limit, and not the time of a sync.
-const LARGE_RECORD_BYTES: usize = 256 << 10;
 
 /// The write-ahead log of one member, open for appending.
 #[derive(Debug)]
@@ -45,6 +44,7 @@ struct Segments {
     /// The earlier segments, oldest first.
     full: VecDeque<FullSegment>,
     spares: Spares,
+    recent: RecentRecords,
     /// Offset in the active segment at which the first spare file is prepared; `None` after that.
     spare_from: Option<u64>,
     /// Size of the records after the one with the last snapshot marker.
@@ -116,13 +116,14 @@ impl Wal {
     fn resume(dir: &Path, options: WalOptions, resume: Resume) -> Result<Self, WalError> {
         let Resume { identity, active, full, state, spans, bytes_since_snapshot } = resume;
         let spares = Spares::start(dir, options)?;
+        let recent = RecentRecords::default();
         let soon = active.offset as u64 + active.bytes / 16;
         let spare_from = Some(soon.min(active.bytes / 4 * 3));
         Ok(Self {
             dir: dir.to_owned(),
             options,
             identity,
-            segments: Segments { active, full, spares, spare_from, bytes_since_snapshot },
+            segments: Segments { active, full, spares, recent, spare_from, bytes_since_snapshot },
             staged: state.clone(),
             durable: state,
             spans,
@@ -218,6 +219,7 @@ impl Wal {
                 return Err(WalError::TooLarge { bytes: payload });
             }
             let record_bytes = framed_bytes(payload);
+            wal.segments.recent.add(record_bytes);
             if !wal.segments.active.has_room_for(record_bytes) {
                 wal.roll(record_bytes)?;
             }
@@ -232,7 +234,7 @@ impl Wal {
             let written = wal.segments.active.offset as u64;
             wal.segments.spares.set_has_time(written < wal.segments.active.bytes / 2);
             if wal.segments.spare_from.take_if(|from| written >= *from).is_some() {
-                wal.segments.spares.start_preparing(zeros_after(record_bytes));
+                wal.segments.spares.start_preparing(wal.segments.recent.choose_zeros());
             }
             let since = &mut wal.segments.bytes_since_snapshot;
             *since = if wal.pending.has_marker { 0 } else { *since + record_bytes as u64 };
@@ -347,7 +349,7 @@ impl Wal {
             hard_state: self.durable.hard_state.clone(),
             marker: self.durable.marker.as_deref().cloned(),
         };
-        let zeroed = self.segments.spares.take(zeros_after(record_bytes))?;
+        let zeroed = self.segments.spares.take(self.segments.recent.choose_zeros())?;
         let new = Segment::begin(zeroed, &self.dir, &header, record_bytes, self.options)?;
         let old = std::mem::replace(&mut self.segments.active, new);
         let used = old.offset as u64;
@@ -372,11 +374,6 @@ impl Wal {
         self.poisoned = result.is_err();
         result
     }
-}
-
-/// Written zeros make each sync faster, but double the bytes: too many if the records are large.
-fn zeros_after(record_bytes: usize) -> Zeros {
-    if record_bytes < LARGE_RECORD_BYTES { Zeros::Written } else { Zeros::Allocated }
 }
 
 /// Random, so that a recycled file never gets the same epoch again. Never 0, the epoch of headers.

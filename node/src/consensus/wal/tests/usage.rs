@@ -313,7 +313,7 @@ fn bytes_since_the_last_snapshot_include_those_before_a_restart() {
 
 #[test]
 fn a_recycled_file_holds_only_zeros_however_they_are_made() {
-    use crate::consensus::wal::segment::{ZeroedFile, Zeros};
+    use crate::consensus::wal::{segment::ZeroedFile, zeros::Zeros};
     let temp = tempfile::tempdir().unwrap();
     let path = temp.path().join("spare.tmp");
     for (zeros, size) in
