@@ -21,7 +21,7 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -258,7 +258,9 @@ class Recorder:
         with self.member(made, first) as client, self.member(received, second, *joining) as other:
             learner = added["member"]["ID"]
             eventually("promotion", lambda: client.call("cluster/member/promote", ID=learner))
-            client.call("maintenance/transfer-leadership", targetID=learner)
+            # The call may fail although leadership has moved. The removal works in either case.
+            with suppress(RuntimeError):
+                client.call("maintenance/transfer-leadership", targetID=learner)
             eventually("removal", lambda: other.call("cluster/member/remove", ID=founder))
             revision = other.put("alone", "now")
         self.keep_member(received, revision)
