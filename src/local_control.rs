@@ -1,26 +1,37 @@
 //! Lets plans work on the nodes of a local cluster, through its supervisor.
+//!
+//! Invariant: the supervisor starts and stops every node. All other tasks run the scripts that remote hosts
+//! get, so that a rehearsal is the real procedure.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use hosts::{Control, Error, Launch, Member, Outcome, Process, Ran, Runs, Site, Task};
-use playground::spec::ClusterSpec;
+use hosts::{Claim, Control, Error, Launch, Member, Outcome, Process, Ran, Runs, Site, Task};
+use playground::spec::{ClusterSpec, NodeSpec};
 use playground::{Client, Home, PlaygroundError, engine};
-use protocol::{NodeAction, NodeState, NodeView, Request};
+use protocol::request::HostTask;
+use protocol::{NodeAction, NodeState, Request};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 pub struct LocalControl {
     home: Home,
     client: Client,
+    /// The nodes that a plan is about to create.
+    joining: Vec<String>,
     sites: Mutex<Vec<Site>>,
 }
 
 /// Follows the nodes of a running cluster, as long as the result is used.
-pub async fn start(home: &Home, cluster: &str) -> Result<Arc<LocalControl>, PlaygroundError> {
+pub async fn start(
+    home: &Home,
+    cluster: &str,
+    joining: Vec<String>,
+) -> Result<Arc<LocalControl>, PlaygroundError> {
     let client = Client::connect(home, cluster).await?;
-    let control = Arc::new(LocalControl { home: home.clone(), client, sites: Mutex::default() });
+    let control =
+        Arc::new(LocalControl { home: home.clone(), client, joining, sites: Mutex::default() });
     control.look().await?;
     let weak = Arc::downgrade(&control);
     tokio::spawn(async move {
@@ -34,61 +45,96 @@ pub async fn start(home: &Home, cluster: &str) -> Result<Arc<LocalControl>, Play
     Ok(control)
 }
 
+/// Linux marks the path of a program that was replaced while it runs.
+fn own_program() -> String {
+    std::env::current_exe()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .trim_end_matches(" (deleted)")
+        .to_owned()
+}
+
 impl LocalControl {
     async fn look(&self) -> Result<(), PlaygroundError> {
         let (view, dirs) = (self.client.view().await?, self.home.cluster(&self.client.cluster));
-        let spec = ClusterSpec::load(&dirs.spec())?;
-        let site = |node: &NodeView| {
-            let mut words =
-                engine::command::command(&spec, spec.node(&node.name)?, &dirs, 0, None).shown;
-            let program = words.drain(..1).collect();
+        let mut spec = ClusterSpec::load(&dirs.spec())?;
+        while self.joining.iter().any(|name| spec.node(name).is_none()) {
+            spec.enroll(spec.plan_joining()?);
+        }
+        let site = |node: &NodeSpec| {
+            let mut arguments = engine::command::command(&spec, node, &dirs, 0, None).shown;
+            let program =
+                if spec.binary_of(node).is_some() { arguments.remove(0) } else { own_program() };
+            let launch = Launch {
+                program,
+                arguments,
+                user: nix::unistd::getuid().to_string(),
+                ..Launch::default()
+            };
+            let (shown, data) =
+                (view.node(&node.name), launch.wal_dir().and_then(|it| hosts::ids_in(&it)));
             let member = Member {
-                id: node.member_id.unwrap_or(0),
+                id: shown.and_then(|it| it.member_id).or(data.map(|ids| ids.member)).unwrap_or(0),
                 name: node.name.clone(),
-                peer_urls: vec![node.peer_url.clone()],
-                client_urls: vec![node.client_url.clone()],
+                peer_urls: vec![node.peer_url()],
+                client_urls: vec![node.client_url()],
                 is_learner: false,
             };
-            let is_paused = node.state == NodeState::Paused;
-            let process =
-                node.pid.map(|pid| Process { pid: Some(pid), is_paused, ..Process::default() });
-            let runs = Runs::Supervised { cluster: view.cluster.clone() };
-            Some(Site::new(
+            let process = shown.filter(|it| it.state.is_live()).map(|it| Process {
+                pid: it.pid,
+                is_paused: it.state == NodeState::Paused,
+                ..Process::default()
+            });
+            let mut site = Site::new(
                 member,
-                runs,
-                Launch { program, arguments: words, ..Launch::default() },
+                Runs::Supervised { cluster: view.cluster.clone() },
+                launch,
                 process,
-            ))
+            );
+            site.data = data;
+            site
         };
         *self.sites.lock().unwrap_or_else(PoisonError::into_inner) =
-            view.nodes.iter().filter_map(site).collect();
+            spec.nodes.iter().map(site).collect();
         Ok(())
     }
 
-    async fn carry_out(&self, site: &Site, task: Task) -> Result<Outcome, Error> {
+    async fn carry_out(
+        &self,
+        site: &Site,
+        task: Task,
+        claim: Option<&Claim>,
+    ) -> Result<Outcome, Error> {
         let (node, failed) =
-            (site.name.clone(), |error: PlaygroundError| Error::Failed(error.to_string()));
-        let action = match task {
-            Task::Act(action) => action,
-            Task::CheckProgram(_) if site.launch.program == "node" => {
+            (|| site.name.clone(), |error: PlaygroundError| Error::Failed(error.to_string()));
+        let (host, act) = (
+            |task| Request::Host { node: node(), task },
+            |action| Request::Act { action, selector: node() },
+        );
+        let requests = match task {
+            Task::Act(NodeAction::Start) => vec![host(HostTask::Start)],
+            Task::Act(NodeAction::Stop) => vec![host(HostTask::Stop)],
+            Task::Act(action) => vec![act(action)],
+            Task::MoveAside { .. } => vec![host(HostTask::Stop), host(HostTask::MoveAside)],
+            Task::Forget => vec![host(HostTask::Stop), host(HostTask::Forget)],
+            Task::Join { initial_cluster, .. } => vec![host(HostTask::Join(initial_cluster))],
+            Task::Upgrade(program) => vec![
+                Request::SetProgram { node: node(), program: program.into() },
+                act(NodeAction::Restart),
+            ],
+            Task::NewCluster { .. } => {
+                hosts::run(site, &task, claim).await?;
+                vec![host(HostTask::Adopt)]
+            }
+            Task::CheckProgram(_) if site.launch.is_ours() => {
                 let why = "it runs the builtin engine: rehearse an upgrade on a cluster of `up --engine etcd`";
                 return Err(Error::Refused(why.to_owned()));
             }
-            Task::CheckProgram(program) => return hosts::check_program_here(site, &program).await,
-            Task::Upgrade(program) => {
-                self.client
-                    .perform(Request::SetProgram { node: node.clone(), program: program.into() })
-                    .await
-                    .map_err(failed)?;
-                NodeAction::Restart
-            }
-            _ => {
-                return Err(Error::Refused(
-                    "the supervisor of a local cluster has its own way".to_owned(),
-                ));
-            }
+            _ => return hosts::run(site, &task, claim).await,
         };
-        self.client.act(action, &node).await.map_err(failed)?;
+        for request in requests {
+            self.client.perform(request).await.map_err(failed)?;
+        }
         self.look().await.map_err(failed).map(|()| Outcome::Done)
     }
 }
@@ -101,12 +147,30 @@ impl Control for LocalControl {
     /// The supervisor knows them.
     fn expect(self: Arc<Self>, _members: Vec<Member>) {}
 
-    fn perform(self: Arc<Self>, name: String, task: Task) -> BoxFuture<'static, Ran> {
+    fn directory(&self) -> Option<std::path::PathBuf> {
+        Some(self.home.cluster(&self.client.cluster).path().to_owned())
+    }
+
+    fn inspect(self: Arc<Self>) -> BoxFuture<'static, Vec<Site>> {
+        Box::pin(async move {
+            let seen = self.look().await.map_err(|why| why.to_string());
+            let mut sites = self.sites();
+            sites.iter_mut().for_each(|site| site.seen = Some(seen.clone()));
+            sites
+        })
+    }
+
+    fn perform(
+        self: Arc<Self>,
+        name: String,
+        task: Task,
+        claim: Option<Claim>,
+    ) -> BoxFuture<'static, Ran> {
         Box::pin(async move {
             let site = self.sites().into_iter().find(|site| site.name == name).unwrap_or_default();
             Ran {
                 commands: hosts::commands(&site, &task),
-                outcome: self.carry_out(&site, task).await,
+                outcome: self.carry_out(&site, task, claim.as_ref()).await,
             }
         })
     }

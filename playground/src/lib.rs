@@ -2,7 +2,7 @@
 //!
 //! `etcd-tui up` ([`launch`]) plans a cluster ([`spec`], [`ports`], [`dirs`]) and starts a detached
 //! [`supervisor`], which the [`client`] reaches over a Unix socket. Decisions are made by pure state
-//! machines: [`nodes`] for processes, [`membership`] for adding and removing members. [`links`]
+//! machines: [`nodes`] for processes, `autopilot` for healing the cluster. [`links`]
 //! carries the traffic between members and injects network faults; [`faults`] are those of nodes.
 //!
 //! Invariants:
@@ -14,6 +14,7 @@
 //! This crate does not depend on the crate `node`: nodes are separate processes, ours or etcd's, and
 //! are used through etcd's API.
 
+mod autopilot;
 pub mod certificates;
 pub mod client;
 pub mod client_proxies;
@@ -28,7 +29,7 @@ pub mod lifetime;
 pub mod link_selector;
 pub mod logs;
 pub mod membership;
-mod membership_client;
+
 pub mod nodes;
 pub mod owner_session;
 pub mod ownership;

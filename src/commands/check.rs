@@ -11,7 +11,7 @@ use serde::Serialize;
 use text::order::Order as _;
 
 use super::target::{Found, Target};
-use crate::contexts::Contexts;
+use crate::contexts::{self, Contexts};
 use crate::output::{self, Meter};
 use crate::state_dir;
 
@@ -59,7 +59,15 @@ impl Scope {
         let wants = |check: &str| !self.skip.iter().any(|it| it == check);
         found.credentials.metrics_urls.clone_from(&self.metrics_urls);
         // Also of a local cluster: what its supervisor has said is old when an election ends.
-        let survey = checks::survey(found.observer(), found.view.is_some(), wants).await;
+        let observer = found.observer();
+        // Only a name stands for one cluster: URLs may be those of a tunnel.
+        let is_saved = found.view.is_none() && contexts::is_name(&found.title);
+        let memory = is_saved.then(|| contexts::edit_context(&found.title, observer.pool.clone()));
+        let remembered = memory.as_ref().map(|it| it.remembered()).unwrap_or_default();
+        let survey = checks::survey(observer, found.view.is_some(), &remembered, wants).await;
+        memory.inspect(|it| {
+            it.remember(&survey.cluster, survey.rivals.is_empty() && survey.doubt.is_none())
+        });
         (Checked::new(found.title, checks::findings(&survey, wants)), survey)
     }
 }

@@ -23,7 +23,8 @@ pub struct Connect {
     /// Save the connection under a name; connect NAME opens it again
     #[arg(long, value_name = "NAME")]
     pub save: Option<String>,
-    /// Allow changing keys and moving leadership; the default is read-only
+    /// Allow all changes: keys, leases, users, authentication, members and, with a route, their processes
+    /// and data. A context that is saved with --write always opens writable
     #[arg(long)]
     pub write: bool,
     /// Where members serve /metrics, if not at their client URLs (their --listen-metrics-urls)

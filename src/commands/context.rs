@@ -45,7 +45,8 @@ pub struct Add {
     /// Client URLs of the members, the same as --endpoints
     #[arg(value_name = "URL", value_delimiter = ',')]
     pub urls: Vec<String>,
-    /// Allow changes in its sessions; the default is read-only
+    /// Open it writable in the UI from now on, which allows all changes: keys, users, members and their
+    /// processes. Commands still need their own --write
     #[arg(long)]
     pub write: bool,
     #[command(flatten)]
@@ -104,8 +105,11 @@ pub async fn save(
 ) -> anyhow::Result<SavedContext> {
     let contexts = Contexts::open()?;
     let mut context = context.routed_like(route.context(), client.names_members());
+    contexts.check_name(name)?;
+    // The name may stand for another cluster from now on.
+    contexts::edit_context(name, std::sync::Arc::new(client::Pool::new(Default::default())))
+        .forget();
     if route.is_set() {
-        contexts.check_name(name)?;
         let remote =
             Connection::open(Some(name), client, &context).await?.supervise(Duration::from_secs(1));
         context.read_key |= contexts::is_allowed(name);

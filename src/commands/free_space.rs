@@ -5,8 +5,8 @@ use super::plan::{self, PlanFlags};
 use std::process::ExitCode;
 
 use clap::Args;
-use operations::plan_run::PlanRun;
-use operations::plans::PlanKind;
+
+use operations::plans::{Argument, PlanError, PlanKind};
 use playground::PlaygroundError;
 
 use super::target::Target;
@@ -30,15 +30,15 @@ pub struct FreeSpace {
 pub async fn run(arguments: &FreeSpace) -> anyhow::Result<ExitCode> {
     let found = arguments.target.find(arguments.name.as_deref()).await?;
     found.permits(arguments.flags.permission)?;
-    let mut observer = found.observer();
-    observer.survey().await;
-    if let Some(failure) = observer.cluster.unreachable() {
-        anyhow::bail!("cannot reach {}: {failure}", found.title);
-    }
-    let context = found.edits(observer.pool.clone())?;
-    let plan =
-        PlanRun::new(observer, context, &PlanKind::FreeSpace, arguments.keep.as_deref()).await;
-    let plan = plan.map_err(|why| PlaygroundError::Usage(format!("--keep: {why}")))?;
+    let usage = |why: &dyn std::fmt::Display| {
+        anyhow::Error::from(PlaygroundError::Usage(format!("--keep: {why}")))
+    };
+    let keep = arguments.keep.as_deref().map(str::parse).transpose().map_err(|why| usage(&why))?;
+    let plan = plan::open(&found, &PlanKind::FreeSpace, keep.map(Argument::Keep), false).await;
+    let plan = plan.map_err(|error| match error.downcast_ref() {
+        Some(PlanError::Invalid(why)) => usage(why),
+        _ => error,
+    })?;
     plan::run(plan, &found.title, arguments.flags, "the members finish the step that had begun")
         .await
 }

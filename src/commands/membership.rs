@@ -3,7 +3,7 @@
 //! They take a while, so the events of the cluster are printed to standard error meanwhile.
 
 use operations::cluster::member_row::MemberRow;
-use operations::plans::{MemberPlan, PlanKind};
+use operations::plans::{MemberPlan, NodePlan, PlanKind};
 use playground::PlaygroundError;
 use protocol::selector::Eligible;
 use protocol::{NodeState, NodeView};
@@ -35,12 +35,31 @@ pub struct Resize {
 
 pub async fn replace(home: &Home, members: Members) -> anyhow::Result<ExitCode> {
     match members.local(home, "replace", Eligible::Any).await? {
-        Some(_) if members.permission.dry_run => Ok(ExitCode::SUCCESS),
+        Some(cluster) if members.permission.dry_run => rehearse_locally(&members, cluster).await,
         Some(cluster) => {
             change(home, cluster, Request::Replace { selector: members.selector.clone() }).await
         }
         None => replace_remotely(&members).await,
     }
+}
+
+/// Shows the plan that the supervisor would run for each node, with its checks.
+async fn rehearse_locally(members: &Members, cluster: &str) -> anyhow::Result<ExitCode> {
+    let found = members.target.local(cluster).await?;
+    let names = members
+        .selector
+        .parse::<Selector>()?
+        .resolve(&found.view.clone().unwrap_or_default(), Eligible::Any);
+    let flags = PlanFlags { force: false, json: false, permission: members.permission };
+    for name in names.map_err(PlaygroundError::from)? {
+        let plan =
+            plan::open(&found, &PlanKind::Nodes(NodePlan::Replace(name)), None, false).await?;
+        let status = plan::run(plan, cluster, flags, GOES_ON).await?;
+        if status != ExitCode::SUCCESS {
+            return Ok(status);
+        }
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Runs the plan for each member. Where its host is not reached, the user starts the new one.

@@ -29,6 +29,7 @@ pub mod interrupt;
 pub mod keeper;
 pub mod learn;
 pub mod links;
+mod local_change;
 pub mod login;
 pub mod logs;
 pub mod ls;

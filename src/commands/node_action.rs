@@ -2,7 +2,7 @@
 //! a local cluster, or on the members of a remote one.
 
 use clap::Args;
-use operations::cluster::quorum::{self, Severity};
+use operations::cluster::quorum;
 use playground::PlaygroundError;
 use protocol::selector::Eligible;
 use std::process::ExitCode;
@@ -14,13 +14,13 @@ use protocol::selector::Selector;
 
 use super::target::{POLL_EVERY, Permission, Target};
 use super::{perform, plan, supervisor};
-use crate::output::{self, Meter};
+use crate::output;
 
 #[derive(Debug, Args)]
 pub struct Members {
     /// Nodes: n2 (or n1,n3), leader, follower, follower:2, followers, minority, majority, all
     pub selector: String,
-    /// Go on without a question if a remote cluster would lose its quorum
+    /// On a remote cluster, accept an outage without a prompt; no check is skipped
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -102,29 +102,15 @@ async fn remotely(action: protocol::NodeAction, members: &Members) -> anyhow::Re
     let targets: Vec<_> =
         nodes.iter().map(|node| cluster.target(node.member_id.unwrap_or(0))).collect();
     let effect = quorum::of_several(cluster.voters(), &targets, action);
-    let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-    let title = format!("{} {}", action.as_str(), names.join(", "));
+    let flags =
+        plan::PlanFlags { force: members.force, json: false, permission: members.permission };
     if members.permission.dry_run {
-        let sites = names.iter().filter_map(|name| cluster.site(name));
-        let commands = sites.flat_map(|site| hosts::commands(site, &hosts::Task::Act(action)));
-        let mut lines = vec![format!("· {title}: {}", effect.sentence)];
-        lines.extend(commands.map(|command| format!("    {command}")));
-        output::print_lines(&lines)?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    let said = format!("{title}: {}", effect.sentence);
-    if effect.severity >= Severity::Outage && !members.force && !plan::accepts(&found.title, &said)
-    {
-        anyhow::bail!("{said}; --force accepts that");
+        return plan::run(remote.action(action, &nodes).await?, &found.title, flags, "").await;
     }
     if !matches!(action, protocol::NodeAction::Start | protocol::NodeAction::Resume) {
         output::print_error(&effect.sentence);
     }
-    let mut meter = Meter::default();
-    meter.print(&format!("{title} …"));
-    // By name, since the roles may have changed during the question.
-    let done = remote.perform(Request::Act { action, selector: names.join(",") }).await;
-    drop(meter);
+    let done = remote.act(action, &nodes, &mut plan::Terminal::new(&found.title, flags)).await;
     output::print_lines(&done.map_err(PlaygroundError::from)?)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,22 +1,27 @@
-//! Runs a plan on the command line: prints each step when it has ended, and asks before writes stop.
+//! Runs a plan on the command line: prints each step when it has ended, and prompts for each risk.
 
 use std::process::ExitCode;
 
 use clap::Args;
-use operations::plan_run::{PlanRun, StepReport, StepState};
-use operations::plans::PlanKind;
+use operations::cluster::risk::{self, Risk};
+use operations::observer::Observer;
+use operations::plan_run::{Operator, PlanRun, StepReport, StepState};
+use operations::plans::{Argument, Finding, NodePlan, PlanKind, Status};
 
 use super::interrupt::or_interrupted;
 use super::target::{Found, POLL_EVERY, Permission};
 use crate::output::{self, Meter};
 use crate::{local_control, state_dir};
 
-pub const EXIT_CODES: &str =
-    "Exit codes: 0 done, 1 a step has failed, 2 wrong usage, 3 done with a step left out.";
+pub const EXIT_CODES: &str = "Exit codes: 0 done, 1 a step or a check has failed, 2 wrong usage, 3 done with a step left out.";
+
+/// Each step waits for a poll, and those of local nodes cost nothing.
+const LOCAL_POLL_EVERY: std::time::Duration = std::time::Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, Args)]
 pub struct PlanFlags {
-    /// Go on without a question where writes would stop; `free-space` also passes a silent member
+    /// Accept outages and stated assumptions without a prompt, but skip no check; `free-space` also
+    /// leaves out unreachable members
     #[arg(long)]
     pub force: bool,
     /// Print JSON
@@ -40,33 +45,106 @@ fn with_commands(step: &StepReport) -> Vec<String> {
     [line(step)].into_iter().chain(step.commands.iter().map(|it| format!("    {it}"))).collect()
 }
 
-/// Whether the user accepts an outage, by typing the name of the cluster.
-pub fn accepts(title: &str, outage: &str) -> bool {
-    let name = tui::typed_name(title);
-    output::ask(&format!(
-        "{}.\nType {name} to go on: ",
-        text::capitalized(outage.trim_end_matches('.'))
-    )) == Some(name)
+fn check_line(finding: &Finding) -> String {
+    let mark = match finding.status {
+        Status::Passed => '✓',
+        Status::Warning => '!',
+        Status::Failed => '✗',
+    };
+    format!("{mark} preflight: {}", finding.text)
+}
+
+/// The user of a command line.
+pub struct Terminal<'a> {
+    title: &'a str,
+    flags: PlanFlags,
+    meter: Meter,
+    /// The commands that the running step leaves to the user, until they are printed.
+    commands: Option<Vec<String>>,
+    /// The facts that were printed before a prompt.
+    said: Vec<String>,
+}
+
+impl<'a> Terminal<'a> {
+    pub fn new(title: &'a str, flags: PlanFlags) -> Self {
+        Self { title, flags, meter: Meter::default(), commands: None, said: Vec::new() }
+    }
+
+    fn print(&mut self, lines: &[String]) -> anyhow::Result<()> {
+        self.meter = Meter::default();
+        if !self.flags.json {
+            output::print_lines(lines)?;
+        }
+        Ok(())
+    }
+}
+
+impl Operator for Terminal<'_> {
+    fn accepts(&mut self, plan: &PlanRun, risks: &[Risk]) -> bool {
+        let mut facts = plan.facts();
+        facts.retain(|fact| !self.said.contains(fact));
+        let is_shown =
+            self.print(&facts.iter().map(|fact| format!("  {fact}")).collect::<Vec<_>>()).is_ok();
+        self.said.extend(facts);
+        for risk in risks.iter().filter(|_| self.flags.force) {
+            output::print_error(&format!("! --force accepts: {}", risk.text));
+        }
+        self.flags.force && is_shown
+    }
+
+    fn confirms(&mut self, risks: &[Risk]) -> bool {
+        let name = tui::typed_name(self.title);
+        output::ask(&format!("{}.\nType {name} to go on: ", risk::describe(risks))) == Some(name)
+    }
+
+    fn is_forced(&self) -> bool {
+        self.flags.force
+    }
+
+    fn progress(&mut self, text: &str, is_users_turn: bool) {
+        if let Some(lines) = self.commands.take_if(|_| is_users_turn) {
+            self.meter = Meter::default();
+            lines.iter().for_each(|line| output::print_error(line));
+        }
+        self.meter.print(text);
+    }
+
+    fn warn(&mut self, text: &str) {
+        if !self.flags.permission.dry_run {
+            self.meter = Meter::default();
+            output::print_error(&format!("! {text}"));
+        }
+    }
 }
 
 /// Opens a plan that works on the members' hosts, as far as they are reached.
 pub async fn open(
     found: &Found,
     kind: &PlanKind,
-    setting: Option<&str>,
+    argument: Option<Argument>,
     is_anew: bool,
 ) -> anyhow::Result<PlanRun> {
     if let Some(remote) = found.supervisor(POLL_EVERY).await {
-        return Ok(remote.plan(kind, setting, is_anew).await?);
+        return Ok(remote.plan(kind, argument, is_anew).await?);
     }
-    let mut observer = found.observer();
+    let every = if found.view.is_some() { LOCAL_POLL_EVERY } else { POLL_EVERY };
+    let mut observer = Observer::start(found.endpoints.clone(), found.credentials.clone(), every);
     let mut context = found.edits(observer.pool.clone())?;
     if found.view.is_some() {
-        let control = local_control::start(&state_dir::open()?, &found.title).await?;
+        let joining = if let PlanKind::Nodes(NodePlan::Add(names)) = kind {
+            names.clone()
+        } else {
+            Vec::new()
+        };
+        let control = local_control::start(&state_dir::open()?, &found.title, joining).await?;
+        observer.cluster.given = hosts::Control::sites(&*control)
+            .into_iter()
+            .flat_map(|it| it.member.client_urls)
+            .collect();
         observer.control_by(control.clone(), &found.title);
         context.means.control = Some(control);
     }
-    Ok(PlanRun::open(observer, context, kind, setting, is_anew).await?)
+    Ok(PlanRun::open(observer, context, kind, argument, is_anew).await?)
 }
 
 /// Runs the steps that are left, or shows them. `interrupted` says what Ctrl-C leaves behind.
@@ -77,61 +155,60 @@ pub async fn run(
     interrupted: &str,
 ) -> anyhow::Result<ExitCode> {
     let dry_run = flags.permission.dry_run;
-    let mut said = Vec::new();
-    if !dry_run {
-        or_interrupted(carry_out(&mut plan, title, flags, &mut said), || interrupted.to_owned())
-            .await?;
+    let mut terminal = Terminal::new(title, flags);
+    if dry_run {
+        plan.dry_run(&mut terminal).await;
+    } else {
+        let ended =
+            or_interrupted(carry_out(&mut plan, &mut terminal), || interrupted.to_owned()).await;
+        plan.close().await;
+        ended?;
     }
+    let Terminal { said, meter, .. } = terminal;
+    drop(meter);
     let steps = plan.steps();
     let has = |state| steps.iter().any(|step| step.state == state);
     if flags.json {
         output::print_json(
-            &serde_json::json!({ "cluster": title, "dry_run": dry_run, "steps": steps }),
+            &serde_json::json!({ "cluster": title, "dry_run": dry_run, "steps": steps, "checks": plan.findings(), "way_on": plan.way_on() }),
         )?;
     } else {
         let mut facts = if dry_run { plan.facts() } else { plan.result() };
         facts.retain(|fact| !said.contains(fact));
         output::print_lines(&facts)?;
-        let planned = steps.iter().filter(|_| dry_run);
-        output::print_lines(&planned.flat_map(with_commands).collect::<Vec<_>>())?;
+        if dry_run {
+            output::print_lines(
+                &steps
+                    .iter()
+                    .flat_map(with_commands)
+                    .chain(plan.findings().iter().map(check_line))
+                    .collect::<Vec<_>>(),
+            )?;
+        }
+        output::print_lines(&Vec::from_iter(
+            plan.way_on().map(|it| text::capitalized(&format!("{it}."))),
+        ))?;
     }
-    Ok(ExitCode::from(match (has(StepState::Failed), has(StepState::LeftOut)) {
+    let is_refused = plan.findings().iter().any(|it| it.status == Status::Failed);
+    Ok(ExitCode::from(match (is_refused || has(StepState::Failed), has(StepState::LeftOut)) {
         (true, _) => 1,
         (false, true) => 3,
         (false, false) => 0,
     }))
 }
 
-/// `said` gets the facts that are printed before a step that stops writes.
-async fn carry_out(
-    plan: &mut PlanRun,
-    title: &str,
-    flags: PlanFlags,
-    said: &mut Vec<String>,
-) -> anyhow::Result<()> {
-    let print = |lines: &[String]| if flags.json { Ok(()) } else { output::print_lines(lines) };
-    if let Some(next @ 1..) = plan.next() {
-        print(&[format!("going on with step {} of the plan that was interrupted", next + 1)])?;
+async fn carry_out(plan: &mut PlanRun, terminal: &mut Terminal<'_>) -> anyhow::Result<()> {
+    if let Some(next) = plan.next().filter(|_| plan.is_resumed()) {
+        terminal.print(&[format!(
+            "going on with step {} of the plan that was interrupted",
+            next + 1
+        )])?;
     }
     while let Some(next) = plan.next() {
-        if plan.outage().is_some() && said.is_empty() {
-            *said = plan.facts();
-            print(&said.iter().map(|fact| format!("  {fact}")).collect::<Vec<_>>())?;
-        }
-        let is_forced = flags.force || plan.outage().is_some_and(|outage| accepts(title, &outage));
         let step = &plan.steps()[next];
-        let mut commands = step.needs_user.then(|| with_commands(step));
-        let mut meter = Meter::default();
-        let progress = |text: &str, is_users_turn: bool| {
-            if let Some(lines) = commands.take_if(|_| is_users_turn) {
-                meter = Meter::default();
-                lines.iter().for_each(|line| output::print_error(line));
-            }
-            meter.print(text);
-        };
-        plan.run_step(is_forced, progress).await;
-        drop(meter);
-        print(&[line(&plan.steps()[next])])?;
+        terminal.commands = step.needs_user.then(|| with_commands(step));
+        plan.run_step(terminal).await;
+        terminal.print(&[line(&plan.steps()[next])])?;
     }
     Ok(())
 }

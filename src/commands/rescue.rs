@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use clap::Args;
-use operations::plans::PlanKind;
+use operations::plans::{Argument, PlanKind};
 
 use super::plan::{self, PlanFlags};
 use super::target::{Found, Target};
@@ -67,9 +67,9 @@ impl Rolling {
         &self,
         found: &Found,
         kind: PlanKind,
-        setting: Option<&str>,
+        argument: Option<Argument>,
     ) -> anyhow::Result<ExitCode> {
-        let plan = plan::open(found, &kind, setting, self.anew).await?;
+        let plan = plan::open(found, &kind, argument, self.anew).await?;
         plan::run(plan, &found.title, self.flags, GOES_ON).await
     }
 }
@@ -83,26 +83,17 @@ pub async fn upgrade(arguments: &Upgrade) -> anyhow::Result<ExitCode> {
     if found.view.is_some() {
         to = std::path::absolute(&to)?.display().to_string();
     }
-    arguments.plan.run(&found, PlanKind::Upgrade, Some(&to)).await
+    arguments.plan.run(&found, PlanKind::Upgrade, Some(Argument::Program(to))).await
 }
 
 pub async fn recover(arguments: &Recover) -> anyhow::Result<ExitCode> {
     let found = arguments.plan.find().await?;
-    if found.view.is_some() {
-        let name = &found.title;
-        bail!(
-            "{name} is a local cluster: {} starts its nodes; if most have lost their data, {} \
-             saves that of a running one, and {} begins again with it",
-            advice::start("all", name),
-            advice::backup(name),
-            advice::restore(name)
-        );
-    }
+
     let file = arguments.snapshot.as_ref().map(|file| {
         std::fs::canonicalize(file).with_context(|| format!("cannot read {}", file.display()))
     });
-    let file = file.transpose()?.map(|file| file.display().to_string());
-    let setting: Vec<String> = file.into_iter().chain(arguments.from.clone()).collect();
-    let setting = Some(setting.join(" on ")).filter(|it| !it.is_empty());
-    arguments.plan.run(&found, PlanKind::Recover, setting.as_deref()).await
+    let (snapshot, member) = (file.transpose()?, arguments.from.clone());
+    let source =
+        (snapshot.is_some() || member.is_some()).then_some(Argument::Source { snapshot, member });
+    arguments.plan.run(&found, PlanKind::Recover, source).await
 }

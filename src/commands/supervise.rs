@@ -34,7 +34,12 @@ pub async fn run(cluster: &str) -> anyhow::Result<ExitCode> {
         .init();
     let guard = std::env::current_exe().context("cannot locate the etcd-tui executable")?;
     let node = node_program().unwrap_or_else(|| guard.clone());
-    let programs = Programs { node, guard, client_proxies: client_proxy::Proxies::local };
+    let programs = Programs {
+        node,
+        guard,
+        client_proxies: client_proxy::Proxies::local,
+        run_change: super::local_change::run,
+    };
     supervisor::supervise(home.cluster(cluster), programs).await?;
     Ok(ExitCode::SUCCESS)
 }

@@ -46,10 +46,10 @@ pub struct Target {
 /// The flags of a command that changes a cluster.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct Permission {
-    /// Allow changing a remote cluster
+    /// Allow this command to change a remote cluster; needed even if its context was saved with --write
     #[arg(long)]
     pub write: bool,
-    /// Show what would be done, and change nothing
+    /// Show what would be done, run its checks, and change nothing
     #[arg(long)]
     pub dry_run: bool,
 }

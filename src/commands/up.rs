@@ -31,6 +31,9 @@ pub struct Up {
     /// Delete the data when the cluster is stopped; without -d, it stops with the terminal UI
     #[arg(long)]
     pub ephemeral: bool,
+    /// Restart nodes that crash or are killed, and replace those that cannot return
+    #[arg(long)]
+    pub autopilot: bool,
     #[command(flatten)]
     pub new: NewCluster,
     #[command(flatten)]
@@ -48,6 +51,9 @@ pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
     order.request.tied = arguments.ephemeral && !returns && frame.is_none();
     let mut up = bring_up(home, &order).await?;
     start_if_all_are_down(&mut up).await?;
+    if arguments.autopilot {
+        up.client.perform(protocol::Request::Autopilot(true)).await?;
+    }
     if let Some(frame) = frame {
         if up.outcome != UpOutcome::Attached {
             wait_ready(&up).await?;

@@ -149,6 +149,6 @@ pub fn edit_context(title: &str, pool: Arc<client::Pool>) -> EditContext {
     let state_directory = state_dir::open().ok().map(|home| home.path().to_owned());
     let journal = state_directory.as_deref().map(Journal::new);
     let save_snapshot = Some(tui::snapshots_for_plans(download::for_terminal_ui()));
-    let means = Means { control: None, save_snapshot, state_directory };
+    let means = Means { save_snapshot, state_directory, ..Means::default() };
     EditContext { pool, journal, cluster: title.to_owned(), others: None, means }
 }

@@ -242,7 +242,7 @@ async fn local_session(
 ) -> anyhow::Result<(tui::Session, JoinHandle<()>)> {
     let view = client.view().await?;
     let (supervisor, port) = link();
-    let control = local_control::start(home, &view.cluster).await?;
+    let control = local_control::start(home, &view.cluster, Vec::new()).await?;
     let session = tui::Session {
         is_local: true,
         control: Some(control.clone()),
@@ -350,6 +350,8 @@ fn execute(
             let started = drills.start(&id, application, own_cluster, updates.clone());
             started.map_err(|error| error.to_string())
         }
+        // Local nodes are there to be taken down.
+        SupervisorCommand::AcceptOutage(_) => Ok(()),
         SupervisorCommand::StopDrill => {
             drills.stop();
             Ok(())

@@ -17,12 +17,14 @@ pub async fn bridge(remote: Arc<Remote>, port: SupervisorPort) {
     let mut interval = tokio::time::interval(VIEW_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     remote.mirror_logs();
+    let mut outage = None;
     loop {
         tokio::select! {
             command = commands.recv() => match command {
                 Some(SupervisorCommand::Perform(requests)) => {
-                    tokio::spawn(perform(remote.clone(), requests, updates.clone()));
+                    tokio::spawn(perform(remote.clone(), requests, outage.take(), updates.clone()));
                 }
+                Some(SupervisorCommand::AcceptOutage(absent)) => outage = Some(absent),
                 // The UI offers the others only for a local cluster.
                 Some(_) => {}
                 None => return,
@@ -44,11 +46,12 @@ pub async fn bridge(remote: Arc<Remote>, port: SupervisorPort) {
 async fn perform(
     remote: Arc<Remote>,
     requests: Vec<Request>,
+    outage: Option<Vec<String>>,
     updates: mpsc::Sender<SupervisorUpdate>,
 ) {
     // Sending fails only when the UI has ended.
     for request in requests {
-        let sentences = match remote.perform(request).await {
+        let sentences = match remote.perform(request, outage.as_deref()).await {
             Ok(sentences) => sentences,
             Err(refusal) => {
                 return drop(updates.send(SupervisorUpdate::CommandFailed(refusal.text)).await);

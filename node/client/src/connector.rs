@@ -57,6 +57,13 @@ impl Connector {
         Ok(Self { grpc: dialer(tls), pages: dialer(pages), options })
     }
 
+    /// The same connector on another route.
+    pub fn by(&self, route: Arc<dyn Route>) -> Self {
+        let options = ConnectOptions { route: Some(route), ..self.options.clone() };
+        let by = |dialer: &Dialer| dialer.clone().by(options.route.clone());
+        Self { grpc: by(&self.grpc), pages: by(&self.pages), options }
+    }
+
     /// What opens its connections for gRPC, and for HTTP/1.1.
     pub fn dialers(&self) -> (Dialer, Dialer) {
         (self.grpc.clone(), self.pages.clone())

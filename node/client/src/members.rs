@@ -33,6 +33,12 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
+    /// Whether it knows of the alarm CORRUPT of this member. Unlike the list of alarms, this needs no quorum.
+    pub fn reports_corrupt(&self, member: u64) -> bool {
+        let words = [format!("memberID:{member}"), "alarm:CORRUPT".to_owned()];
+        self.errors.iter().any(|error| error.split_whitespace().eq(&words))
+    }
+
     /// How much of its quota the member uses, if it reports one.
     pub fn quota_percent(&self) -> Option<i64> {
         let quota = self.quota.filter(|quota| *quota > 0)?;
@@ -138,7 +144,7 @@ where
     }
 }
 
-fn member_status(answer: StatusResponse) -> Result<MemberStatus, Failure> {
+pub fn member_status(answer: StatusResponse) -> Result<MemberStatus, Failure> {
     let Some(header) = answer.header else {
         let text = "something answers there, but not as an etcd v3 server";
         return Err(Failure::new(FailureKind::NotEtcd, text));

@@ -16,6 +16,7 @@ macro_rules! files {
 
 files!(
     "add-before-remove",
+    "autopilot",
     "bridge",
     "bridge-of-five",
     "clock-jump",
@@ -44,6 +45,7 @@ files!(
     "one-way-follower",
     "pause-leader",
     "quota",
+    "recover",
     "remove-leader",
     "replace-dead",
     "restore",

@@ -55,6 +55,7 @@ pub(super) fn unsupported(drill: &Drill, view: &ClusterView) -> Option<String> {
     {
         return Some("its `put` would change data of others".to_owned());
     }
+
     let engines = &drill.requires.engines;
     if !engines.is_empty() && !engines.contains(&view.engine) {
         return Some(format!(
@@ -98,7 +99,8 @@ fn not_remotely(action: &Action, view: &ClusterView) -> Option<String> {
         Action::Grow(_) | Action::Shrink(_) | Action::MemberAdd(_) => {
             Some(format!("`{action}` needs other machines"))
         }
-        Action::Run(_) => Some(format!("`{action}` needs a local cluster")),
+        Action::Recovery(crate::format::recovery::RecoveryAction::Autopilot(_))
+        | Action::Run(_) => Some(format!("`{action}` needs a local cluster")),
         Action::Compact | Action::Recovery(_) => {
             Some(format!("`{action}` would destroy data of others"))
         }
@@ -119,6 +121,9 @@ pub(super) fn unsuitable(drill: &Drill, view: &ClusterView) -> Option<String> {
     }
     if let Some(why) = &drill.requires.own_cluster {
         return Some(why.clone());
+    }
+    if view.autopilot.is_some() {
+        return Some("the autopilot would undo its faults".to_owned());
     }
     let (wanted, there) = (drill.cluster.nodes, view.nodes.len());
     (there < wanted)

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::inspect::{Candidate, host_of, inspect, is_loopback};
 use crate::ssh::{self, Destination, Master};
 use crate::{
-    ControlSettings, Error, Launch, Member, Memory, Process, Ran, Reach, Runs, Site, Task,
+    Claim, ControlSettings, Error, Launch, Member, Memory, Process, Ran, Reach, Runs, Site, Task,
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -28,11 +28,24 @@ pub trait Control: Send + Sync {
     /// As last seen, also those that are no members any more.
     fn sites(&self) -> Vec<Site>;
 
+    /// Where the progress of plans is kept, if not in the state directory.
+    fn directory(&self) -> Option<std::path::PathBuf> {
+        None
+    }
+
     /// Takes the member list.
     fn expect(self: Arc<Self>, members: Vec<Member>);
 
-    /// Carries out a task for the member with this name.
-    fn perform(self: Arc<Self>, name: String, task: Task) -> BoxFuture<'static, Ran>;
+    /// Inspects all hosts now, at the same time.
+    fn inspect(self: Arc<Self>) -> BoxFuture<'static, Vec<Site>>;
+
+    /// Carries out a task for the member with this name, unless another operator's claim conflicts.
+    fn perform(
+        self: Arc<Self>,
+        name: String,
+        task: Task,
+        claim: Option<Claim>,
+    ) -> BoxFuture<'static, Ran>;
 }
 
 /// The members of a remote cluster on their hosts.
@@ -71,39 +84,7 @@ impl Fleet {
 
     /// Takes a member list; a member keeps the site of the one that had its peer URL.
     pub fn take_members(&self, members: Vec<Member>) {
-        let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
-        self.update(|sites| {
-            sites.iter_mut().for_each(|site| site.is_listed = false);
-            for mut member in members {
-                let free = |it: &Site| !it.is_listed;
-                let at = (sites
-                    .iter()
-                    .position(|it| free(it) && member.id != 0 && it.member.id == member.id))
-                .or_else(|| {
-                    sites.iter().position(|it| free(it) && it.member.peer_urls == member.peer_urls)
-                });
-                match at.map(|at| &mut sites[at]) {
-                    Some(site) => {
-                        if member.name.is_empty() {
-                            member.name.clone_from(&site.member.name);
-                            member.client_urls.clone_from(&site.member.client_urls);
-                        }
-                        (site.member, site.is_listed) = (member, true);
-                    }
-                    // It gets a site when it has a name.
-                    None if member.name.is_empty() => {}
-                    None => {
-                        let mut name = text::escape(member.name.as_bytes()).replace(',', "\\x2c");
-                        sites.retain(|it| it.name != name || ids.contains(&it.member.id));
-                        if sites.iter().any(|it| it.name == name) {
-                            name = format!("{name}-{:x}", member.id);
-                        }
-                        sites.push(Site { name, member, is_listed: true, ..Site::default() });
-                    }
-                }
-            }
-            sites.order_by_key(|site| text::natural(&site.name));
-        });
+        self.update(|sites| assign_sites(sites, members));
     }
 
     /// For a cluster in which no member answers: takes the members from the flags of one.
@@ -283,6 +264,41 @@ impl Fleet {
     }
 }
 
+/// Gives each member of a list a site.
+pub fn assign_sites(sites: &mut Vec<Site>, members: Vec<Member>) {
+    let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+
+    sites.iter_mut().for_each(|site| site.is_listed = false);
+    for mut member in members {
+        let free = |it: &Site| !it.is_listed;
+        let at =
+            (sites.iter().position(|it| free(it) && member.id != 0 && it.member.id == member.id))
+                .or_else(|| {
+                    sites.iter().position(|it| free(it) && it.member.peer_urls == member.peer_urls)
+                });
+        match at.map(|at| &mut sites[at]) {
+            Some(site) => {
+                if member.name.is_empty() {
+                    member.name.clone_from(&site.member.name);
+                    member.client_urls.clone_from(&site.member.client_urls);
+                }
+                (site.member, site.is_listed) = (member, true);
+            }
+            // It gets a site when it has a name.
+            None if member.name.is_empty() => {}
+            None => {
+                let mut name = text::escape(member.name.as_bytes()).replace(',', "\\x2c");
+                sites.retain(|it| it.name != name || ids.contains(&it.member.id));
+                if sites.iter().any(|it| it.name == name) {
+                    name = format!("{name}-{:x}", member.id);
+                }
+                sites.push(Site { name, member, is_listed: true, ..Site::default() });
+            }
+        }
+    }
+    sites.order_by_key(|site| text::natural(&site.name));
+}
+
 /// Only a plain process has no other place for its secrets.
 fn to_remember(site: &Site) -> Site {
     let mut site = site.clone();
@@ -338,7 +354,25 @@ impl Control for Fleet {
         self.watch();
     }
 
-    fn perform(self: Arc<Self>, name: String, task: Task) -> BoxFuture<'static, Ran> {
-        Box::pin(async move { crate::perform::perform(&self, &name, &task).await })
+    fn perform(
+        self: Arc<Self>,
+        name: String,
+        task: Task,
+        claim: Option<Claim>,
+    ) -> BoxFuture<'static, Ran> {
+        Box::pin(async move { crate::perform::perform(&self, &name, &task, claim.as_ref()).await })
+    }
+
+    fn inspect(self: Arc<Self>) -> BoxFuture<'static, Vec<Site>> {
+        Box::pin(async move {
+            // The search for a host that was never found takes long, and goes on in the background.
+            let is_wanted = |site: &Site| match site.seen {
+                Some(_) => site.runs.is_some(),
+                None => site.is_watched(),
+            };
+            let sites: Vec<Site> = self.sites().into_iter().filter(is_wanted).collect();
+            futures::future::join_all(sites.iter().map(|site| self.look(&site.name, false))).await;
+            self.sites()
+        })
     }
 }

@@ -64,12 +64,17 @@ unused() {
     if is_used "$1"; then fail "a process still uses $1"; fi
 }
 
-await_use() {
-    tenths=100
+# Waits up to $2 seconds until a member has opened $1.
+is_opened() {
+    limit=$(($(date +%s) + $2))
     until is_used "$1"; do
-        [ $((tenths -= 1)) -ge 0 ] || fail "the member has not opened $1 within 10 s"
+        [ "$(date +%s)" -lt "$limit" ] || return 1
         sleep 0.1
     done
+}
+
+await_use() {
+    is_opened "$1" 30 || fail "the member has not opened $1 within 30 s"
 }
 
 # Creates the data directory $1 for the user $2, if it is gone.
@@ -103,11 +108,85 @@ own_as() {
     [ "$(id -u)" != 0 ] || chown -hR "$(stat -Lc %u:%g "$1")" "$2"
 }
 
-# Moves $1 to $2, if it is there. Nothing is replaced.
+# Moves the directory $1 to $2, if it is there. Nothing is replaced.
 move_aside() {
-    [ -e "$1" ] || return 0
+    [ -d "$1" ] || [ -L "$1" ] || return 0
     unused "$1"
     if [ -e "$2" ]; then mv "$1" "$2.$$"; else mv "$1" "$2"; fi
+}
+
+# Renames the log directory $1, and links it from the plan's directory $2, which may be on another
+# volume. A log inside `member` has already moved with that.
+move_log_aside() {
+    [ -d "$1" ] || return 0
+    move_aside "$1" "$1.${2##*/}"
+    [ -e "$2/wal" ] || ln -s "$1.${2##*/}" "$2/wal"
+}
+
+# Puts a file in the place of `member` in $1. Without it, a reboot would start the member empty and with
+# the flags of its first start, with which it may found a second cluster.
+block_start() {
+    [ -e "$1/member" ] || echo "etcd-tui is rebuilding this member: run its command again. Old data: $2" >"$1/member"
+}
+
+unblock_start() {
+    [ ! -f "$1/member" ] || rm "$1/member"
+}
+
+has_log() {
+    for segment in "$1"/*.wal; do [ -e "$segment" ] || return 1; done
+}
+
+# After a first start that has failed: blocks further starts in $1 unless the log $2 exists. $3 is the plan.
+fail_to_join() {
+    has_log "$2" || { move_aside "$1/member" "$3/unfinished" && block_start "$1" "$3"; } 2>/dev/null
+    exit 1
+}
+
+# Copies the data directory $1 with the log $2 to $3. Links are followed, so the copy shares no file.
+copy_data() {
+    unused "$1/member"
+    rm -rf "$3"
+    mkdir -m 700 "$3"
+    cp -RLp "$1/member" "$3/member"
+    if [ "$(readlink -f "$2")" != "$(readlink -f "$1/member/wal")" ]; then
+        rm -rf "$3/member/wal"
+        cp -RLp "$2" "$3/member/wal"
+    fi
+}
+
+# Gives the data directory $1 with the log $2 the restored data of the plan $3. It can be interrupted at
+# any line and run again.
+swap_data() {
+    if [ -d "$3/new/member" ]; then
+        own_as "$1" "$3/new"
+        if [ ! -e "$3/swapping" ]; then
+            move_aside "$1/member" "$3/member"
+            block_start "$1" "$3"
+            [ ! -d "$3/new/member/wal" ] || move_log_aside "$2" "$3"
+            touch "$3/swapping"
+        fi
+        # A log inside `member` has no parent directory yet.
+        [ ! -d "$(dirname "$2")" ] || place_log "$3/new/member/wal" "$2"
+        sync
+        unblock_start "$1"
+        [ ! -e "$1/member" ] || fail "$1/member has appeared again: stop the member, and move it away"
+        mv "$3/new/member" "$1/member"
+    fi
+    [ -d "$2" ] || place_log "$1/member/wal" "$2"
+}
+
+# Moves the restored log $1 to $2, which appears whole or not at all.
+place_log() {
+    [ -d "$1" ] || return 0
+    if [ ! -d "$2" ]; then
+        rm -rf "$2.etcd-tui-new"
+        mkdir -p "$(dirname "$2")"
+        cp -Rp "$1" "$2.etcd-tui-new"
+        sync
+        mv "$2.etcd-tui-new" "$2"
+    fi
+    rm -r "$1"
 }
 
 # Starts a command in a session of its own: with the log $1, as the user $2, in the directory $3.
@@ -174,36 +253,40 @@ last_error() {
     { grep -E '"(fatal|panic)"|^panic|^flag | C \| ' "$1" || tail -n 1 "$1"; } | head -n 1 | cut -c1-400
 }
 
-# Fails unless the file system of $1 has room for $2 KiB.
-has_room() {
-    free=$(df -Pk "$1" | tail -n 1 | tr -s ' ' | cut -d' ' -f4)
-    [ "$free" -gt "$2" ] || fail "$1 has $((free / 1024)) MiB free, and this needs $(($2 / 1024)) MiB"
-}
-
-# Puts the etcd $3 and the tool that restores its snapshots into $1, with the command $2 (cp or ln -s).
-take_programs() {
-    [ ! -x "$1/etcdutl" ] || return 0
-    minor=$("$3" --version | sed -n '1s/.* \([0-9]*\.[0-9]*\)\..*/\1/p')
-    [ -n "$minor" ] || fail "$3 cannot be run: start the member, or install the same etcd on its host"
-    beside=$(dirname "$3")
-    for tool in "$beside/etcdutl" "$(dirname "$(readlink -f "$3")")/etcdutl" \
+# Prints the tool that restores snapshots of the etcd $1.
+tool_of() {
+    minor=$(minor_of "$1")
+    [ -n "$minor" ] || fail "$1 cannot be run: start the member, or install the same etcd on its host"
+    beside=$(dirname "$1")
+    for tool in "$beside/etcdutl" "$(dirname "$(readlink -f "$1")")/etcdutl" \
         "$(command -v etcdutl)" "$beside/etcdctl" "$(command -v etcdctl)"; do
         if ETCDCTL_API=3 "$tool" version 2>/dev/null | head -n 1 | grep -qF " $minor." &&
             ETCDCTL_API=3 "$tool" snapshot restore --help 2>&1 | grep -q -- --data-dir; then
-            rm -f "$1/etcd"
-            $2 "$3" "$1/etcd"
-            "$1/etcd" --version >/dev/null || fail "no program can be run in $1: is it mounted noexec?"
-            $2 "$tool" "$1/etcdutl"
+            printf '%s\n' "$tool"
             return 0
         fi
     done
-    fail "there is no etcdutl $minor beside $3 or in \$PATH: install it"
+    fail "there is no etcdutl $minor beside $1 or in \$PATH: install it"
 }
 
-# The flags that raise the revision, if the tool $1 has them.
+minor_of() {
+    "$1" --version | sed -n '1s/.* \([0-9]*\.[0-9]*\)\..*/\1/p'
+}
+
+# Puts the etcd $3 and its tool into $1, with the command $2 (cp or ln -s).
+take_programs() {
+    [ ! -x "$1/etcdutl" ] || return 0
+    tool=$(tool_of "$3")
+    rm -f "$1/etcd"
+    $2 "$3" "$1/etcd"
+    "$1/etcd" --version >/dev/null || fail "no program can be run in $1: is it mounted noexec?"
+    $2 "$tool" "$1/etcdutl"
+}
+
+# The flags that raise the revision by $2, if the tool $1 has them.
 raising() {
     if ETCDCTL_API=3 "$1" snapshot restore --help 2>&1 | grep -q -- --bump-revision; then
-        echo --bump-revision=1000000000 --mark-compacted
+        echo "--bump-revision=$2" --mark-compacted
     fi
 }
 
@@ -274,4 +357,20 @@ follow() {
     pid=$!
     { cat >/dev/null && kill "$pid"; } <&3 >/dev/null 2>&1 &
     wait "$pid"
+}
+
+# Exits if another marker has a key of this one. $0 is `etcd-tui-lock KIND TOKEN KEY,KEY HOLDER`.
+sole_holder() {
+    token=$(printf %s "$0" | cut -d' ' -f3) keys=$(printf %s "$0" | cut -d' ' -f4 | tr , '|')
+    other=$(grep -lsx sh /proc/[0-9]*/comm | sed 's/comm$/cmdline/' | xargs cat 2>/dev/null | tr '\0' '\n' |
+        grep -aE "^etcd-tui-lock [a-z]+ [0-9a-f]+ [0-9a-f,]*($keys)" | grep -avF " $token " | sort | head -n 1)
+    [ -n "$other" ] || return 0
+    printf '%s\n' "$other" | cut -d' ' -f5- >&2
+    case $other in "etcd-tui-lock script "*) exit 98 ;; *) exit 97 ;; esac
+}
+
+# Prints a zero, and runs until its input closes or is silent for $1 seconds.
+hold_lock() {
+    printf '\0'
+    while timeout "$1" sh -c 'read -r _'; do :; done
 }

@@ -14,11 +14,13 @@
 
 mod access;
 mod child;
+mod claim;
 mod commands;
 mod fleet;
 mod inspect;
 mod kube;
 mod launch;
+mod lock;
 mod logs;
 mod memory;
 mod perform;
@@ -29,15 +31,18 @@ mod ssh;
 mod task;
 
 pub use access::{Access, Source};
+pub use claim::{Claim, Holder};
 pub use commands::commands;
-pub use fleet::{Control, Fleet};
+pub use fleet::{Control, Fleet, assign_sites};
+pub use inspect::ids_in;
 pub use launch::Launch;
+pub use lock::{LOCK_EXPIRES_AFTER, LOCK_RENEWED_EVERY, Marker};
 pub use logs::Mirror;
 pub use memory::Memory;
-pub use perform::check_program_here;
-pub use reach::{Reach, Way};
+pub use perform::{is_done, refusal, run};
+pub use reach::{Reach, Way, own_route};
 pub use site::{ControlKind, ControlSettings, Ids, Member, Process, Runs, Site};
-pub use task::{LogEnd, Outcome, Ran, Task};
+pub use task::{LogEnd, Need, Outcome, Ran, Task};
 
 /// Why something could not be done on a host.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,4 +56,7 @@ pub enum Error {
     /// Nothing was tried, because of this.
     #[error("{0}")]
     Refused(String),
+    /// Another operator holds the lock, so nothing was tried.
+    #[error("{0}")]
+    Locked(Holder),
 }

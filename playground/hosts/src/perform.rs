@@ -8,9 +8,9 @@ use protocol::NodeAction;
 use text::order::Order as _;
 use text::shell::quote;
 
-use crate::commands::{self, copied_wal, script};
+use crate::commands::{self, checks, copied_wal, script};
 use crate::shell::Shell;
-use crate::{Control as _, Error, Fleet, Ids, LogEnd, Outcome, Ran, Runs, Site, Task};
+use crate::{Claim, Control as _, Error, Fleet, Ids, LogEnd, Need, Outcome, Ran, Runs, Site, Task};
 
 /// The flags that a minor version of etcd has removed, for images, which cannot be asked.
 const REMOVED: [((u32, u32), &[&str]); 2] = [
@@ -18,7 +18,7 @@ const REMOVED: [((u32, u32), &[&str]); 2] = [
     ((3, 7), &["--experimental-", "--discovery-fallback", "--discovery-proxy"]),
 ];
 
-pub async fn perform(fleet: &Fleet, name: &str, task: &Task) -> Ran {
+pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Claim>) -> Ran {
     let mut commands = Vec::new();
     let outcome = async {
         let site = fleet.look(name, false).await?;
@@ -29,7 +29,7 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task) -> Ran {
             fleet.sites().iter().filter(|it| it.is_listed).map(|it| it.member.id).collect();
         refusal(&site, task, &listed).map_or(Ok(()), |why| Err(Error::Refused(why)))?;
         commands = commands::commands(&site, task);
-        let outcome = run(&site, task).await;
+        let outcome = run(&site, task, claim).await;
         if task.writes() {
             // The site keeps the failure.
             let _ = fleet.look(name, false).await;
@@ -45,7 +45,8 @@ fn owners(site: &Site) -> impl Iterator<Item = Ids> {
     site.process.as_ref().and_then(|process| process.ids).into_iter().chain(site.data)
 }
 
-fn is_done(site: &Site, task: &Task) -> bool {
+/// Whether the task has nothing left to do.
+pub fn is_done(site: &Site, task: &Task) -> bool {
     match task {
         Task::Act(NodeAction::Start) => site.process.is_some(),
         Task::Join { member, .. } => {
@@ -56,10 +57,12 @@ fn is_done(site: &Site, task: &Task) -> bool {
 }
 
 /// Why a task is not carried out. `listed` are the ids of the present members.
-pub(crate) fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
+pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
     let name = &site.name;
+    // All that is in the directory of a local node belongs to it.
     let foreign = |is_own: &dyn Fn(Ids) -> bool| {
-        let Ids { member, cluster, .. } = owners(site).find(|ids| !is_own(*ids))?;
+        let Ids { member, cluster, .. } =
+            owners(site).find(|ids| !is_own(*ids) && !site.is_local())?;
         let (host, directory) = (site.host(), site.launch.data_dir().unwrap_or_default());
         Some(format!(
             "{directory} on {host} belongs to member {member:x} of cluster {cluster:x}, not to {name}: nothing was touched"
@@ -68,13 +71,13 @@ pub(crate) fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String
     let not_its_own = || foreign(&|ids| ids.member == site.member.id);
     let runs = || site.process.as_ref().map(|_| format!("{name} still runs: stop it first"));
     match task {
-        Task::Act(action @ NodeAction::Start) => site.refusal(*action),
+        Task::Act(action @ (NodeAction::Start | NodeAction::Restart)) => {
+            site.refusal(*action).or_else(not_its_own).or_else(|| site.start_refusal())
+        }
         Task::Act(action @ NodeAction::Wipe) => {
             site.refusal(*action).or_else(runs).or_else(not_its_own)
         }
-        Task::Act(action @ (NodeAction::Stop | NodeAction::Restart)) => {
-            site.refusal(*action).or_else(not_its_own)
-        }
+        Task::Act(action @ NodeAction::Stop) => site.refusal(*action).or_else(not_its_own),
         Task::Act(action) => site
             .refusal(*action)
             .or_else(not_its_own)
@@ -94,9 +97,13 @@ pub(crate) fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String
         Task::Join { member, .. } => {
             site.rebuild_refusal().or_else(|| foreign(&|ids| ids.member == *member)).or_else(runs)
         }
-        Task::CheckProgram(_) | Task::Upgrade(_) => site.upgrade_refusal().or_else(not_its_own),
-        Task::ReadLog if site.data.is_none() => Some("its data is gone".to_owned()),
-        Task::ReadLog => not_its_own(),
+        Task::CheckProgram(_) | Task::Upgrade(_) => {
+            site.upgrade_refusal().or_else(not_its_own).or_else(|| site.start_refusal())
+        }
+        Task::Check(_) => None,
+        Task::Forget => Some(format!("{name} is no node of a local cluster")),
+        Task::ReadLog | Task::Examine if site.data.is_none() => Some("its data is gone".to_owned()),
+        Task::ReadLog | Task::Examine => not_its_own(),
         Task::Prepare { .. } => site.rebuild_refusal().or_else(not_its_own),
         Task::Copy { .. } => site.rebuild_refusal().or_else(runs).or_else(not_its_own),
         // The script knows whether the data in place is the new one already.
@@ -104,7 +111,8 @@ pub(crate) fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String
     }
 }
 
-async fn run(site: &Site, task: &Task) -> Result<Outcome, Error> {
+/// Runs the script of a task on the host of `site`.
+pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outcome, Error> {
     let shell = Shell::at(site.ssh.as_ref())?;
     let is_ours = site.data.is_some_and(|ids| ids.is_ours);
     let lines = match (task, &site.runs) {
@@ -115,26 +123,59 @@ async fn run(site: &Site, task: &Task) -> Result<Outcome, Error> {
         (Task::ReadLog, _) if is_ours => return read_our_log(&shell, site).await,
         (Task::ReadLog, _) => return read_log(&shell, site).await,
         (Task::Prepare { snapshot, .. }, _) => {
-            let output =
-                shell.run_with(&script(site, task).join("\n"), snapshot.as_deref()).await?;
-            return Ok(Outcome::Prepared { raises_revision: output.ends_with(b"raises\n") });
+            shell.run_with(claim, &script(site, task).join("\n"), snapshot.as_deref()).await?;
+            return Ok(Outcome::Done);
         }
-        (Task::NewCluster { work, is_from_snapshot: false }, Some(runs)) if !is_ours => {
+        (Task::Check(need), Some(runs)) => return check(&shell, site, runs, need).await,
+        (Task::Examine, _) if is_ours => return examine_ours(&shell, site).await,
+        (Task::Examine, _) => return examine(&shell, site).await,
+        (Task::NewCluster { work, is_from_snapshot: false, cluster }, Some(runs)) if !is_ours => {
             let (before, wal_dir) = copied_wal(site, work);
             let patch = summary(&shell, &before.join("\n"), wal_dir).await?.commit_record();
-            commands::new_cluster(site, runs, work, false, patch.as_ref())
+            commands::new_cluster(site, runs, work, false, *cluster, patch.as_ref())
         }
         _ => script(site, task),
     };
     if !lines.is_empty() {
-        shell.run(&lines.join("\n")).await?;
+        // A first start may wait long for a quorum, and must not lock out those who restore one.
+        let claim = claim.filter(|_| !matches!(task, Task::Join { .. }));
+        shell.run_with(claim, &lines.join("\n"), None).await?;
     }
     Ok(Outcome::Done)
 }
 
-/// Checks a program for a node of a local cluster.
-pub async fn check_program_here(site: &Site, program: &str) -> Result<Outcome, Error> {
-    check_program(&Shell::Here, site, program).await
+async fn check(shell: &Shell, site: &Site, runs: &Runs, need: &Need) -> Result<Outcome, Error> {
+    let mut bytes = 0;
+    if let Need::NewCluster { snapshot: Some(file) } = need {
+        let unreadable = |why| Error::Refused(format!("cannot read {}: {why}", file.display()));
+        bytes = file.metadata().map_err(unreadable)?.len();
+    }
+    let output = shell.run(&checks::check(site, runs, need, bytes).join("\n")).await?;
+    let output = String::from_utf8_lossy(&output);
+    let notes = output.lines().filter_map(|it| it.strip_prefix("note ")).map(text::printable);
+    Ok(Outcome::Checked { notes: notes.collect(), raises_revision: output.ends_with("raises\n") })
+}
+
+async fn examine(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
+    let output = shell.run(&checks::examine(site)).await?;
+    let output = String::from_utf8_lossy(&output);
+    if let Some(why) = output.strip_prefix("damaged ") {
+        return Ok(Outcome::Damaged(text::printable(why.trim().trim_start_matches("Error: "))));
+    }
+    let status: serde_json::Value = serde_json::from_str(&output).unwrap_or_default();
+    Ok(Outcome::Sound { revision: status["revision"].as_i64().unwrap_or(0) })
+}
+
+/// `doctor` cannot read the directory of a running node, which has verified its data at its start.
+async fn examine_ours(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
+    if site.process.is_some() {
+        return Ok(Outcome::Sound { revision: 0 });
+    }
+    let report = doctor(shell, site).await?;
+    Ok(match report["problems"][0]["text"].as_str().filter(|_| report["starts"] == false) {
+        Some(why) => Outcome::Damaged(text::printable(why)),
+        None => Outcome::Sound { revision: report["revision"].as_i64().unwrap_or(0) },
+    })
 }
 
 async fn check_program(shell: &Shell, site: &Site, program: &str) -> Result<Outcome, Error> {
@@ -156,11 +197,8 @@ async fn check_program(shell: &Shell, site: &Site, program: &str) -> Result<Outc
 }
 
 fn check_image(site: &Site, image: &str) -> Result<Outcome, Error> {
-    let tag = image.split('@').next().and_then(|it| it.rsplit_once(':')).map_or("", |(_, tag)| tag);
-    let version = tag.trim_start_matches('v').split('-').next().unwrap_or_default();
-    let numbers: Vec<u32> = version.split('.').map_while(|it| it.parse().ok()).collect();
     let is_plain = image.chars().all(|c| c.is_ascii_alphanumeric() || "./:@-_".contains(c));
-    let (&[major, minor, _], true) = (&numbers[..], is_plain) else {
+    let (Some([major, minor, patch]), true) = (checks::image_version(image), is_plain) else {
         return Err(Error::Refused(format!(
             "{} runs from an image: name one with its version, like etcd:3.7.4-0",
             site.name
@@ -171,7 +209,7 @@ fn check_image(site: &Site, image: &str) -> Result<Outcome, Error> {
     let flags =
         site.launch.settings().into_iter().filter_map(|it| Some(it.split_once('=')?.0.to_owned()));
     let removed = flags.filter(|flag| gone.iter().any(|start| flag.starts_with(start))).collect();
-    Ok(Outcome::Program { version: version.to_owned(), removed })
+    Ok(Outcome::Program { version: format!("{major}.{minor}.{patch}"), removed })
 }
 
 /// Reads the last two segments of etcd's log. They are never written to the disk of this machine.
@@ -204,19 +242,25 @@ async fn read_log(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
     }
 }
 
-async fn read_our_log(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
+async fn doctor(shell: &Shell, site: &Site) -> Result<serde_json::Value, Error> {
+    let wal = site.launch.get("wal-dir").and(site.launch.wal_dir());
+    let wal = wal.map(|it| quote(&format!("--wal-dir={it}"))).unwrap_or_default();
     let (program, directory) =
         (quote(&site.launch.program), quote(&site.launch.data_dir().unwrap_or_default()));
     // Its exit code tells of the directory, and the report has that, too.
-    let output =
-        shell.run(&format!("as_etcd_tui {program} doctor --json {directory} || true")).await?;
+    let output = shell
+        .run(&format!("as_etcd_tui {program} doctor --json {wal} {directory} || true"))
+        .await?;
     let report: serde_json::Value = serde_json::from_slice(&output).unwrap_or_default();
-    match ["last_term", "last_index", "commit"]
-        .map(|field| report["directories"][0][field].as_u64())
-    {
+    Ok(report["directories"][0].clone())
+}
+
+async fn read_our_log(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
+    let report = doctor(shell, site).await?;
+    match ["last_term", "last_index", "commit"].map(|field| report[field].as_u64()) {
         [Some(term), Some(index), Some(commit)] => {
             Ok(Outcome::Log(LogEnd { tip: etcd_log::Tip::new(term, index), commit }))
         }
-        _ => Err(Error::Failed(format!("its program's `doctor` cannot read {directory}"))),
+        _ => Err(Error::Failed("its program's `doctor` cannot read its log".to_owned())),
     }
 }

@@ -75,7 +75,7 @@ impl Reach {
         let gateways = self.gateways.lock().clone();
         for gateway in gateways {
             let master = Master::of(&gateway)?;
-            match master.trouble().await {
+            match Master::trouble(&master).await {
                 None => return Ok(master),
                 Some(error) => drop(failure.get_or_insert(error)),
             }
@@ -84,14 +84,7 @@ impl Reach {
     }
 
     async fn tunnel(&self, url: &Url) -> Result<Socket, NoTunnel> {
-        let port = match &url.address {
-            SocketAddress::Tcp(address) => {
-                address.rsplit(':').next().and_then(|it| it.parse().ok())
-            }
-            SocketAddress::Unix(_) => None,
-        };
-        let no_port = || NoTunnel::Route(Error::Route("it carries no Unix sockets".to_owned()));
-        let port = port.ok_or_else(no_port)?;
+        let port = port_of(url)?;
         let Some(kube) = self.kube.clone() else {
             let master = self.gateway().await.map_err(NoTunnel::Route)?;
             return master.tunnel(url.host(), port).await.map(Socket::Unix);
@@ -107,16 +100,7 @@ impl Reach {
 
 impl Route for Reach {
     fn open(self: Arc<Self>, url: Url) -> Routing<Result<Socket, DialError>> {
-        Box::pin(async move {
-            self.tunnel(&url).await.map_err(|why| match why {
-                NoTunnel::Route(why) => {
-                    DialError { step: DialStep::Route, cause: io::Error::other(why) }
-                }
-                NoTunnel::Target(why) => {
-                    DialError { step: DialStep::Connect, cause: io::Error::other(why) }
-                }
-            })
-        })
+        Box::pin(async move { self.tunnel(&url).await.map_err(dial_error) })
     }
 
     fn trouble(self: Arc<Self>) -> Routing<Option<String>> {
@@ -127,5 +111,40 @@ impl Route for Reach {
             };
             trouble.map(|why| why.to_string())
         })
+    }
+}
+
+fn port_of(url: &Url) -> Result<u16, NoTunnel> {
+    let port = match &url.address {
+        SocketAddress::Tcp(address) => address.rsplit(':').next().and_then(|it| it.parse().ok()),
+        SocketAddress::Unix(_) => None,
+    };
+    port.ok_or_else(|| NoTunnel::Route(Error::Route("it carries no Unix sockets".to_owned())))
+}
+
+fn dial_error(why: NoTunnel) -> DialError {
+    match why {
+        NoTunnel::Route(why) => DialError { step: DialStep::Route, cause: io::Error::other(why) },
+        NoTunnel::Target(why) => {
+            DialError { step: DialStep::Connect, cause: io::Error::other(why) }
+        }
+    }
+}
+
+/// The route through a member's own host, which no partition between the members cuts.
+pub fn own_route(site: &crate::Site) -> Option<Arc<dyn Route>> {
+    Some(Master::of(site.ssh.as_ref()?).ok()?)
+}
+
+impl Route for Master {
+    fn open(self: Arc<Self>, url: Url) -> Routing<Result<Socket, DialError>> {
+        Box::pin(async move {
+            let port = port_of(&url).map_err(dial_error)?;
+            self.tunnel(url.host(), port).await.map(Socket::Unix).map_err(dial_error)
+        })
+    }
+
+    fn trouble(self: Arc<Self>) -> Routing<Option<String>> {
+        Box::pin(async move { Master::trouble(&self).await.map(|why| why.to_string()) })
     }
 }

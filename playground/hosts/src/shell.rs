@@ -14,13 +14,15 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::Child;
 
 use crate::ssh::{Destination, Master};
-use crate::{Error, child};
+use crate::{Claim, Error, Holder, child};
 
 const READ_AND_RUN: &str = r#"read -r s && eval "$(printf %s "$s" | base64 -d)""#;
 /// The functions that scripts use.
-const FUNCTIONS: &str = include_str!("functions.sh");
+const FUNCTIONS: &str = concat!(include_str!("functions.sh"), include_str!("checks.sh"));
 /// ssh's exit code for its own failures.
 const SSH_FAILED: i32 = 255;
+/// The exit codes of `sole_holder`: another operator holds the lock, or only a script of one.
+const LOCKED: [i32; 2] = [97, 98];
 
 #[derive(Clone, Debug)]
 pub enum Shell {
@@ -37,6 +39,11 @@ impl Shell {
 
     /// Starts a script. The rest of its standard input is the caller's.
     pub async fn spawn(&self, script: &str) -> Result<Child, Error> {
+        self.spawn_marked(None, script).await
+    }
+
+    /// The same. With a label the script is a marker of the lock, and runs only if no other conflicts.
+    pub async fn spawn_marked(&self, label: Option<&str>, script: &str) -> Result<Child, Error> {
         let mut command = match self {
             Self::Here => {
                 let mut shell = child::command("/bin/sh")?;
@@ -51,7 +58,14 @@ impl Shell {
         };
         let started = command.stdin(Stdio::piped()).spawn();
         let mut child = started.map_err(|error| child::not_run("a shell", &error))?;
-        let line = STANDARD.encode(format!("{FUNCTIONS}\n{script}\n")) + "\n";
+        let encode = |script: String| STANDARD.encode(script) + "\n";
+        let line = match label.map(text::shell::quote) {
+            Some(label) => {
+                encode(format!("exec sh -c '{READ_AND_RUN}' {label}"))
+                    + &encode(format!("{FUNCTIONS}\nsole_holder\n{script}\n"))
+            }
+            None => encode(format!("{FUNCTIONS}\n{script}\n")),
+        };
         if let Some(input) = &mut child.stdin {
             // If it has ended already, its exit code says why.
             let _ = input.write_all(line.as_bytes()).await;
@@ -61,11 +75,16 @@ impl Shell {
 
     /// Runs a script, and returns its output.
     pub async fn run(&self, script: &str) -> Result<Vec<u8>, Error> {
-        self.run_with(script, None).await
+        self.run_with(None, script, None).await
     }
 
-    /// The same, with a file of this machine as its input.
-    pub async fn run_with(&self, script: &str, file: Option<&Path>) -> Result<Vec<u8>, Error> {
+    /// The same, under a claim of the lock and with a file of this machine as its input.
+    pub async fn run_with(
+        &self,
+        claim: Option<&Claim>,
+        script: &str,
+        file: Option<&Path>,
+    ) -> Result<Vec<u8>, Error> {
         let unreadable =
             |file: &Path, error| Error::Refused(format!("cannot read {}: {error}", file.display()));
         let file = match file {
@@ -74,8 +93,10 @@ impl Shell {
             }
             None => None,
         };
+        let label = claim.map(|claim| claim.label("script"));
         // What a login script prints comes before the zero.
-        let mut child = self.spawn(&format!("printf '\\0'\n{script}")).await?;
+        let mut child =
+            self.spawn_marked(label.as_deref(), &format!("printf '\\0'\n{script}")).await?;
         let input = child.stdin.take();
         let feed = async {
             if let (Some(mut file), Some(mut input)) = (file, input) {
@@ -83,7 +104,12 @@ impl Shell {
                 let _ = tokio::io::copy(&mut file, &mut input).await;
             }
         };
-        let (output, ()) = tokio::join!(child.wait_with_output(), feed);
+        tokio::join!(self.finish(child), feed).0
+    }
+
+    /// Waits for a script, and returns its output.
+    pub async fn finish(&self, child: Child) -> Result<Vec<u8>, Error> {
+        let output = child.wait_with_output().await;
         let mut output = output.map_err(|error| child::not_run("a shell", &error))?;
         match self {
             _ if output.status.success() => {
@@ -93,6 +119,10 @@ impl Shell {
             Self::Ssh(master) if output.status.code().is_none_or(|code| code == SSH_FAILED) => {
                 let said = format!("ssh {}: {}", master.destination, child::last_words(&output));
                 Err(master.trouble().await.unwrap_or(Error::Route(said)))
+            }
+            _ if output.status.code().is_some_and(|code| LOCKED.contains(&code)) => {
+                let is_finishing = output.status.code() == Some(LOCKED[1]);
+                Err(Error::Locked(Holder { name: child::last_words(&output), is_finishing }))
             }
             _ => Err(Error::Failed(child::last_words(&output))),
         }
@@ -115,7 +145,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let bytes: Vec<u8> = (0..300_000u32).map(|it| it as u8).collect();
         std::fs::write(file.path(), &bytes).unwrap();
-        assert_eq!(Shell::Here.run_with("cat", Some(file.path())).await.unwrap(), bytes);
+        assert_eq!(Shell::Here.run_with(None, "cat", Some(file.path())).await.unwrap(), bytes);
     }
 
     #[tokio::test]

@@ -255,6 +255,36 @@ impl Site {
         Some(why.to_owned())
     }
 
+    /// Whether scripts can run on its host now.
+    pub fn has_shell(&self) -> bool {
+        self.known().is_ok_and(|runs| !matches!(runs, Runs::Pod { .. }))
+    }
+
+    /// Whether it is a node of a local cluster.
+    pub fn is_local(&self) -> bool {
+        matches!(self.runs, Some(Runs::Supervised { .. }))
+    }
+
+    /// Whether `data` shows what its data directory holds. Otherwise `None` there means "unknown".
+    pub fn has_known_data_dir(&self) -> bool {
+        let Launch { program, config, .. } = &self.launch;
+        let has_flags = !program.is_empty() && self.launch.config_file().is_none();
+        self.known().is_ok() && (has_flags || config.is_some()) && self.launch.wal_dir().is_some()
+    }
+
+    /// Why a start would not bring this member back. Without its data it has forgotten its votes, and may
+    /// found a second cluster.
+    pub fn start_refusal(&self) -> Option<String> {
+        let joins = self.member.is_learner
+            && self.launch.get("initial-cluster-state").is_some_and(|it| it == "existing");
+        (self.has_known_data_dir() && self.data.is_none() && !joins).then(|| {
+            format!(
+                "the data of {} is gone, and a start could found a second cluster: `replace` it",
+                self.name
+            )
+        })
+    }
+
     /// Whether a chart, an operator or a distribution manages the membership.
     pub fn is_managed(&self) -> bool {
         matches!(self.runs, Some(Runs::Pod { .. } | Runs::K3s | Runs::Rke2))
@@ -274,7 +304,7 @@ impl Site {
             Ok(Runs::StaticPod { is_editable: false, .. }) => {
                 "its manifest does not have a line for each flag"
             }
-            Ok(Runs::Supervised { .. }) => "the supervisor of a local cluster does this",
+
             Ok(Runs::Container { network, .. }) if network != "host" => {
                 "its container has a network of its own, in which no other can take its place"
             }

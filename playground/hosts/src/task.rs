@@ -15,6 +15,12 @@ pub enum Task {
     Act(NodeAction),
     /// Checks that it can be given other data, and that its process and its directory are its own.
     Verify { cluster: u64 },
+    /// Checks that its host has what a later task needs.
+    Check(Need),
+    /// Checks the pages of its database, and reads its revision.
+    Examine,
+    /// Takes a former member out of its local cluster. Its data is moved aside.
+    Forget,
     /// Stops it, and moves the data of this former member aside.
     MoveAside { work: String, cluster: u64, member: u64 },
     /// Starts it as the new member `member` of a cluster with these peers.
@@ -25,18 +31,48 @@ pub enum Task {
     Upgrade(String),
     /// Reads where its log ends.
     ReadLog,
-    /// Gets the programs and the room for a new cluster. A snapshot is sent and restored.
-    Prepare { work: String, snapshot: Option<PathBuf> },
+    /// Gets the programs and the room for a new cluster. A snapshot is sent, and restored with a
+    /// revision above `revision`.
+    Prepare { work: String, snapshot: Option<PathBuf>, revision: i64 },
     /// Copies its data, while it is stopped.
     Copy { work: String },
     /// Makes it the only member of a new cluster, with the data of the copy or of the snapshot.
-    NewCluster { work: String, is_from_snapshot: bool },
+    /// `cluster` is the id of the old one.
+    NewCluster { work: String, is_from_snapshot: bool, cluster: u64 },
+}
+
+/// What a task needs of a host. Sizes are those of the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Need {
+    Start,
+    Defragment {
+        bytes: u64,
+    },
+    /// To move its data aside, and to receive new data.
+    Rebuild {
+        bytes: u64,
+    },
+    /// `drops_v2` if the new version refuses v2 keys.
+    Upgrade {
+        program: String,
+        drops_v2: bool,
+    },
+    NewCluster {
+        snapshot: Option<PathBuf>,
+    },
 }
 
 impl Task {
     /// Whether it changes the host.
     pub fn writes(&self) -> bool {
-        !matches!(self, Self::Verify { .. } | Self::CheckProgram(_) | Self::ReadLog)
+        !matches!(
+            self,
+            Self::Verify { .. }
+                | Self::CheckProgram(_)
+                | Self::ReadLog
+                | Self::Check(_)
+                | Self::Examine
+        )
     }
 
     /// What it does to the member with this name, for the journal.
@@ -48,6 +84,9 @@ impl Task {
             Self::Join { .. } => format!("start {name} as a new member"),
             Self::CheckProgram(program) => format!("check {program} for {name}"),
             Self::Upgrade(program) => format!("restart {name} with {program}"),
+            Self::Check(_) => format!("check the host of {name}"),
+            Self::Examine => format!("examine the database of {name}"),
+            Self::Forget => format!("remove the node {name}"),
             Self::ReadLog => format!("read the log of {name}"),
             Self::Prepare { .. } => format!("prepare {name} for a new cluster"),
             Self::Copy { .. } => format!("copy the data of {name}"),
@@ -71,10 +110,17 @@ pub enum Outcome {
         version: String,
         removed: Vec<String>,
     },
-    /// Whether the member's tools can raise the revision.
-    Prepared {
+    /// A check has passed.
+    Checked {
+        notes: Vec<String>,
         raises_revision: bool,
     },
+    /// The revision of a sound database; 0 if it is not known.
+    Sound {
+        revision: i64,
+    },
+    /// Why the database cannot be used.
+    Damaged(String),
 }
 
 /// A task that was tried.

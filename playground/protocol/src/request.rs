@@ -13,6 +13,7 @@
 //! | 4 | c834a619 | `measurements`, `login`, the reason of the health |
 //! | 5 | 0.2.0 | `newest` in the hello, `version` in a call; an unknown request is refused; `set_program` |
 //! | 6 | 0.2.0 | `clients`, `calls`, `call_fault`; clients as ends of links |
+//! | 7 | 0.3.0 | `host`, `recover`, `autopilot` |
 
 use std::{ops::RangeInclusive, path::PathBuf};
 
@@ -30,7 +31,7 @@ use crate::{
 };
 
 /// The latest version of the protocol. Raised when either side could misunderstand an older peer.
-pub const VERSION: u32 = 6;
+pub const VERSION: u32 = 7;
 /// The versions that a supervisor speaks. Clients of c834a619 accept only a hello that begins at 4.
 pub const SUPERVISOR_VERSIONS: RangeInclusive<u32> = 4..=VERSION;
 /// The versions that a client speaks.
@@ -101,6 +102,24 @@ impl InitialClusterState {
     }
 }
 
+/// What a plan asks of the supervisor as the host of a node.
+#[derive(Clone, Debug, Eq, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum HostTask {
+    /// Stop it, and wait for that.
+    Stop,
+    /// Start it, without waiting until it serves.
+    Start,
+    /// Move the data of the stopped node aside.
+    MoveAside,
+    /// Start it as a new member with this `--initial-cluster`. A node that is unknown is created.
+    Join(String),
+    /// Start it on the data of a new cluster.
+    Adopt,
+    /// Move the data of the stopped node aside, and delete the node.
+    Forget,
+}
+
 /// A request to the supervisor. Nodes are named, or selected: `leader`, `follower:2`, `majority`.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -139,6 +158,17 @@ pub enum Request {
     Shrink {
         /// The size to reach; `None` for the next lower odd one.
         nodes: Option<usize>,
+    },
+    /// Get a lost quorum back, as `recover --force` does.
+    Recover,
+    /// Turn the autopilot on or off.
+    Autopilot(bool),
+    /// Carry out one task of a plan.
+    Host {
+        /// The name of the node.
+        node: String,
+        /// The task.
+        task: HostTask,
     },
     /// Set the fault of every directed link from the first nodes to the second ones. `rest`, on
     /// one side, selects all nodes that the other side does not.
@@ -215,6 +245,7 @@ impl Request {
             Self::Measurements | Self::Login { .. } => version >= 4,
             Self::SetProgram { .. } => version >= 5,
             Self::Clients | Self::Calls { .. } | Self::CallFault(_) => version >= 6,
+            Self::Recover | Self::Autopilot(_) | Self::Host { .. } => version >= 7,
             Self::View
             | Self::Act { .. }
             | Self::Fault { .. }

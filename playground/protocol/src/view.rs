@@ -249,6 +249,9 @@ pub struct ClusterView {
     /// The directed links between these clients and the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub client_links: Vec<LinkView>,
+    /// What the autopilot does or waits for; `None` while it is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub autopilot: Option<String>,
 }
 
 impl ClusterView {

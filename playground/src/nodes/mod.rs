@@ -7,8 +7,8 @@
 //! Invariants:
 //! - A node has at most one process. Every start raises the node's *epoch*, and events carry the
 //!   epoch of their process, so that late events of an older process are ignored.
-//! - A node that has ended stays down until it is started by order. There is no automatic restart,
-//!   because users want to see the effect of a failure.
+//! - A node that has ended stays down until it is started by order. Users want to see the effect of
+//!   a failure, so only the autopilot orders restarts by itself.
 //! - Several nodes are stopped or restarted one at a time, the leader last. A leader that is stopped
 //!   tries to transfer leadership, which takes seconds if its peers are ending, too.
 

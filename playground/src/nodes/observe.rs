@@ -98,23 +98,6 @@ impl Nodes {
         known.map_or_else(|| format!("member {member:x}"), |(name, _)| name.clone())
     }
 
-    /// Whether the node serves and is a voter in the member list.
-    pub fn serves_as_voter(&self, name: &str) -> bool {
-        let Some(node) = self.nodes.get(name) else { return false };
-        let listed = |id| {
-            let members = self.latest_report().map(|report| report.members.iter());
-            members.is_some_and(|mut it| it.any(|member| member.id == id && !member.learner))
-        };
-        node.state == NodeState::Running && node.is_fresh() && node.member_id.is_some_and(listed)
-    }
-
-    /// Whether the node is in the member list.
-    pub fn is_listed(&self, name: &str) -> bool {
-        let id = self.member_id(name);
-        let members = self.latest_report().map(|report| report.members.iter());
-        members.is_some_and(|mut it| it.any(|member| Some(member.id) == id))
-    }
-
     /// The last known member id of a node, also after its process has ended.
     pub fn member_id(&self, name: &str) -> Option<u64> {
         self.nodes.get(name).and_then(|node| node.member_id)
@@ -157,6 +140,7 @@ impl Nodes {
             links: Vec::new(),
             clients: None,
             client_links: Vec::new(),
+            autopilot: None,
         }
     }
 

@@ -254,8 +254,7 @@ impl ClusterSpec {
     }
 
     /// Lets a node join the existing cluster at its next start.
-    pub fn rejoin(&mut self, name: &str) {
-        let everyone = self.initial_cluster();
+    pub fn rejoin(&mut self, name: &str, everyone: String) {
         if let Some(node) = self.nodes.iter_mut().find(|node| node.name == name) {
             node.initial_cluster = everyone;
             node.initial_cluster_state = InitialClusterState::Existing;
@@ -386,7 +385,7 @@ mod tests {
         let fourth = spec.plan_joining().unwrap();
         assert_eq!((fourth.name.as_str(), fourth.client_port), ("n4", 23820));
         spec.enroll(fourth);
-        spec.rejoin("n4");
+        spec.rejoin("n4", spec.initial_cluster());
         let expected = format!("{founders},n4=http://127.0.0.1:23821");
         assert_eq!(spec.node("n4").unwrap().initial_cluster, expected);
         assert_eq!(spec.node("n4").unwrap().initial_cluster_state, InitialClusterState::Existing);

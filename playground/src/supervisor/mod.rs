@@ -1,7 +1,7 @@
 //! The supervisor: the process that runs the nodes of one cluster.
 //!
 //! It holds the lock of the cluster while it runs, and carries out what the state machines decide
-//! ([`crate::nodes`], [`crate::membership`]). One task owns all state and handles one input at a time.
+//! ([`crate::nodes`], the autopilot). One task owns all state and handles one input at a time.
 //! Connections, probes and requests to the members have their own tasks and send their results to it.
 //! If the supervisor is killed, the kernel kills every node.
 
@@ -24,11 +24,12 @@ use tokio::time::Instant;
 
 use crate::{
     PlaygroundError,
+    autopilot::Autopilot,
     client_proxies::{ClientProxies, StartProxies},
     dirs::ClusterDirs,
     event_log::EventLog,
     lifetime,
-    membership::{MembershipChange, StepResult},
+    membership::RunChange,
     nodes::{Identity, NodeEvent, Nodes, Order, Signal},
     owner_session,
     probe::{QuorumRead, Report},
@@ -40,6 +41,7 @@ mod clients;
 mod connection;
 mod effects;
 mod faults;
+mod host;
 mod links;
 mod login;
 mod measurements;
@@ -48,6 +50,7 @@ mod recovery;
 mod requests;
 mod state;
 
+use membership::ActiveChange;
 use requests::Pending;
 
 /// Inputs that may wait. When the queue is full, senders wait.
@@ -70,8 +73,8 @@ pub(crate) enum Input {
     /// The result of a round of linearizable reads from a node in an epoch, and how long the latest
     /// took that was answered.
     QuorumReadDone(String, u64, QuorumRead, Option<Duration>),
-    /// The result of a step of the membership change with this number.
-    Stepped(u64, StepResult),
+    /// The change in progress has ended.
+    Changed(Result<String, Refusal>),
     /// A sentence for the event log.
     Noted(String),
     /// A backup has ended.
@@ -85,7 +88,7 @@ pub(crate) enum Input {
 enum Deadline {
     Node(String, u64),
     Duty(String, u64),
-    MembershipChange(u64),
+
     Pending,
     Rotation,
     Measurement,
@@ -102,16 +105,6 @@ struct Process {
     killed: bool,
     /// The member id in the state file.
     recorded: Option<u64>,
-}
-
-/// The membership change in progress.
-struct ActiveChange {
-    number: u64,
-    procedure: MembershipChange,
-    /// Nodes to be replaced after this one.
-    queue: Vec<String>,
-    said: Vec<String>,
-    answered: Option<Answered>,
 }
 
 struct Supervisor {
@@ -132,7 +125,7 @@ struct Supervisor {
     faults: faults::Faults,
     proxies: Option<LinkProxies>,
     clients: Option<Arc<dyn ClientProxies>>,
-    procedures: u64,
+    autopilot: Option<Autopilot>,
     inbox: mpsc::Sender<Input>,
     started: Instant,
     _lock: File,
@@ -147,6 +140,8 @@ pub struct Programs {
     pub guard: PathBuf,
     /// Runs in the supervisor, if the cluster has proxies for clients.
     pub client_proxies: StartProxies,
+    /// The engine for plans.
+    pub run_change: RunChange,
 }
 
 /// Runs the supervisor of a cluster until the cluster is stopped.
@@ -192,7 +187,7 @@ pub async fn supervise(dirs: ClusterDirs, programs: Programs) -> Result<(), Play
         faults: faults::Faults::default(),
         proxies: Supervisor::start_proxies(),
         clients: None,
-        procedures: 0,
+        autopilot: None,
         inbox,
         started: Instant::now(),
         _lock: lock,
@@ -295,7 +290,7 @@ impl Supervisor {
                 }
                 self.feed(&node, epoch, NodeEvent::QuorumReadDone(touch)).await;
             }
-            Input::Stepped(number, answer) => self.on_answer(number, answer).await,
+            Input::Changed(result) => self.on_changed(result),
             Input::Noted(text) => self.events.note(None, text),
             Input::Saved(saved) => self.on_saved(saved),
             Input::Restored(restored) => self.on_restored(restored),
@@ -311,9 +306,10 @@ impl Supervisor {
             match due {
                 Deadline::Node(node, epoch) => self.feed(&node, epoch, NodeEvent::TimerFired).await,
                 Deadline::Duty(node, number) => self.take_duty(&node, number),
-                Deadline::MembershipChange(number) => self.resume_procedure(number).await,
+
                 Deadline::Pending => {}
                 Deadline::Measurement => {
+                    self.steer();
                     self.measurements.end_second(self.nodes.revision());
                     self.due.push(Reverse((now + measurements::INTERVAL, Deadline::Measurement)));
                 }
@@ -332,7 +328,8 @@ impl Supervisor {
     }
 
     async fn close(&mut self, at_once: bool) {
-        self.abandon_procedure("the cluster is going down").await;
+        self.autopilot = None;
+        self.on_changed(Err(requests::refuse("the cluster is going down")));
         let effects = self.nodes.close(at_once, self.now());
         self.execute(effects).await;
     }

@@ -168,8 +168,7 @@ impl Supervisor {
 
     fn refuse_unless_all_down(&self) -> Result<(), Refusal> {
         if let Some(active) = &self.active {
-            let text =
-                format!("a membership change is in progress: {}", active.procedure.operation());
+            let text = format!("a membership change is in progress: {}", active.operation());
             return Err(refuse(text));
         }
         match self.nodes.names().into_iter().find(|name| self.nodes.is_live(name)) {

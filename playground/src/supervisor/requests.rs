@@ -10,6 +10,7 @@ use protocol::{ClusterView, NodeAction, NodeState, Refusal, Reply, Request, Role
 
 use super::{Answered, Deadline, Supervisor};
 use crate::faults::wal_files;
+use crate::membership::Change;
 use crate::nodes::Order;
 use crate::spec::ClusterSpec;
 use crate::{exit_reason, logs};
@@ -62,9 +63,16 @@ impl Supervisor {
             Request::Fault { selector, fault } => {
                 return self.fault(&selector, fault, answered).await;
             }
-            Request::Replace { selector } => return self.replace(&selector, answered).await,
-            Request::Grow { nodes } => return self.grow(nodes, answered).await,
-            Request::Shrink { nodes } => return self.shrink(nodes, answered).await,
+            Request::Replace { selector } => {
+                return self.request_changes(self.replacements(&selector), answered);
+            }
+            Request::Grow { nodes } => return self.request_changes(self.growth(nodes), answered),
+            Request::Shrink { nodes } => {
+                return self.request_changes(self.shrinkage(nodes), answered);
+            }
+            Request::Recover => return self.request_changes(Ok(vec![Change::Recover]), answered),
+            Request::Autopilot(is_on) => Ok(self.set_autopilot(is_on)),
+            Request::Host { node, task } => return self.host(node, task, answered).await,
             Request::Link { from, to, fault } => self.link(&from, &to, fault),
             Request::SetProgram { node, program } => self.set_program(&node, &program),
             Request::Heal => Ok(self.heal_links()),
@@ -109,7 +117,8 @@ impl Supervisor {
         }
         self.show_links(&mut view);
         self.show_clients(&mut view);
-        view.operation = self.active.as_ref().map(|active| active.procedure.operation());
+        view.autopilot = self.autopilot.as_ref().map(|it| it.status.clone());
+        view.operation = self.active.as_ref().map(|active| active.operation());
         view
     }
 
@@ -184,11 +193,8 @@ impl Supervisor {
     /// Refuses an order about a node that a membership change is working on.
     pub(super) fn refuse_during_change(&self, nodes: &[String]) -> Result<(), Refusal> {
         match &self.active {
-            Some(active) if nodes.iter().any(|node| active.procedure.concerns(node)) => {
-                Err(refuse(format!(
-                    "a membership change is in progress: {}",
-                    active.procedure.operation()
-                )))
+            Some(active) if nodes.iter().any(|node| active.concerns(node)) => {
+                Err(refuse(format!("a membership change is in progress: {}", active.operation())))
             }
             _ => Ok(()),
         }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a context that is saved as read-only is refused, whatever the flags say.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use client::{Failure, Wire};
@@ -10,7 +10,7 @@ use drills::run::Supervisor;
 use futures::future::BoxFuture;
 use operations::remote::Remote;
 use playground::PlaygroundError;
-use protocol::{ClusterEvent, ClusterView, Request};
+use protocol::{ClusterEvent, ClusterView, NodeAction, Request};
 use tokio::sync::mpsc;
 
 use crate::commands::target::Found;
@@ -19,7 +19,8 @@ use crate::contexts::{Connection, Contexts};
 /// A drill measures elections, which take a second or two.
 const POLL_EVERY: Duration = Duration::from_millis(200);
 
-struct Staging(Arc<Remote>);
+/// With the members that the drill has taken down. It accepts only an outage that it has caused alone.
+struct Staging(Arc<Remote>, Mutex<Vec<String>>);
 
 impl std::fmt::Debug for Staging {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -37,7 +38,7 @@ pub async fn open(name: &str, write: bool) -> anyhow::Result<Arc<dyn Supervisor>
             let remote =
                 Found::from(Connection::of_context(name).await?).controlled(POLL_EVERY).await?;
             remote.mirror_logs();
-            return Ok(Arc::new(Staging(remote)));
+            return Ok(Arc::new(Staging(remote, Mutex::default())));
         }
     };
     Err(PlaygroundError::Usage(refusal).into())
@@ -49,10 +50,28 @@ impl Supervisor for Staging {
     }
 
     fn perform(&self, request: Request) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        let mut down = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Request::Act { selector, .. } | Request::Replace { selector } = &request {
+            down.retain(|name| !selector.split(',').any(|it| it == name));
+            if matches!(
+                request,
+                Request::Act {
+                    action: NodeAction::Kill
+                        | NodeAction::Stop
+                        | NodeAction::Pause
+                        | NodeAction::Wipe,
+                    ..
+                }
+            ) {
+                down.extend(selector.split(',').map(str::to_owned));
+            }
+        }
+        let down = down.clone();
         // As with a supervisor, a request goes on if the drill is interrupted.
         let remote = self.0.clone();
-        let done =
-            tokio::spawn(async move { remote.perform(request).await.map_err(|why| why.text) });
+        let done = tokio::spawn(async move {
+            remote.perform(request, Some(&down)).await.map_err(|why| why.text)
+        });
         Box::pin(async { done.await.unwrap_or_else(|error| Err(error.to_string())) })
     }
 

@@ -8,7 +8,7 @@ use client::{Credentials, Failure, FailureKind, Pool};
 use hosts::Control;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 
 const RESULTS_WAITING: usize = 64;
@@ -27,9 +27,15 @@ pub struct Observer {
     control: Option<(Arc<dyn Control>, String)>,
     /// The members that it was last told.
     told: Vec<Member>,
-    clock: Clock,
+    pub clock: Clock,
     poll_now: Arc<Notify>,
-    polls: Polls,
+    source: Source,
+}
+
+enum Source {
+    Polls(Polls),
+    /// What another observer has found.
+    Mirror(watch::Receiver<Cluster>),
 }
 
 /// The task that polls one cluster. It remembers how far that has come.
@@ -65,10 +71,27 @@ impl Observer {
             told: Vec::new(),
             clock: Clock::default(),
             poll_now,
-            polls,
+            source: Source::Polls(polls),
         };
         observer.follow(first);
         observer
+    }
+
+    /// Follows another observer, which has this pool and this clock. It needs no survey of its own.
+    pub fn mirror(source: watch::Receiver<Cluster>, pool: Arc<Pool>, clock: Clock) -> Self {
+        let cluster = source.borrow().clone();
+        let (source, told, poll_now) = (Source::Mirror(source), Vec::new(), Arc::default());
+        Self {
+            pool,
+            cluster,
+            gone: None,
+            follows_any: false,
+            control: None,
+            told,
+            clock,
+            poll_now,
+            source,
+        }
     }
 
     /// Tells `control` the members from now on, and takes their sites into the cluster.
@@ -96,7 +119,19 @@ impl Observer {
 
     /// Waits for one result, and takes it into the cluster. Returns whether it ended a round.
     pub async fn next(&mut self) -> bool {
-        let Some(result) = self.polls.results.recv().await else {
+        let result = match &mut self.source {
+            Source::Polls(polls) => polls.results.recv().await,
+            Source::Mirror(source) => {
+                match source.wait_for(|it| it.rounds != self.cluster.rounds).await {
+                    Ok(cluster) => {
+                        self.cluster = cluster.clone();
+                        return true;
+                    }
+                    Err(_) => None,
+                }
+            }
+        };
+        let Some(result) = result else {
             return std::future::pending().await;
         };
         let is_last = result == PollResult::RoundEnded;
@@ -145,7 +180,9 @@ impl Observer {
                 Polling::Endpoints(urls) if self.gone.is_none() => self.pool.set_endpoints(&urls),
                 Polling::Anew { why, .. } if self.follows_any || self.cluster.is_recovering() => {
                     self.pool.forget_cluster();
-                    self.polls = Polls::start(&self.pool, &self.poll_now, self.polls.every);
+                    if let Source::Polls(polls) = &mut self.source {
+                        *polls = Polls::start(&self.pool, &self.poll_now, polls.every);
+                    }
                     let polling = self.cluster.begin_anew(&why);
                     self.follow(polling);
                 }

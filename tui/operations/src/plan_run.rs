@@ -1,17 +1,21 @@
 //! Runs a plan to its end without a screen.
 //!
-//! Invariant: no step starts after one has failed, and a step that would stop the writes of a cluster
-//! of several members starts only if the user accepts that.
+//! Invariant: no step starts after one has failed, and the lock is released before a prompt.
 
 use crate::cluster::Polling;
-use crate::cluster::quorum::Severity;
+use crate::cluster::risk::Risk;
+use crate::cluster::saved_plan::Choices;
 use crate::edits::EditContext;
 use crate::maintenance::Answer;
 use crate::observer::Observer;
-use crate::plans::{Check, Order, Plan, PlanKind, Runner, Situation, State};
+use crate::plans::{
+    Argument, Check, Finding, Order, Plan, PlanError, PlanKind, Runner, Situation, State, Status,
+    WayOn,
+};
 use client::Failure;
 use futures::future::BoxFuture;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 /// A plan on a cluster that is observed.
 pub struct PlanRun {
@@ -19,6 +23,9 @@ pub struct PlanRun {
     context: EditContext,
     plan: Box<dyn Plan>,
     runner: Runner,
+    /// Whether the last step has sent requests.
+    has_run: bool,
+    warned: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -43,6 +50,28 @@ pub struct StepReport {
     pub needs_user: bool,
 }
 
+/// Whoever runs a plan: a command line, a drill, or the supervisor of a local cluster.
+pub trait Operator: Send {
+    /// Whether these risks are accepted in advance.
+    fn accepts(&mut self, plan: &PlanRun, risks: &[Risk]) -> bool;
+
+    /// Prompts for them otherwise.
+    fn confirms(&mut self, _risks: &[Risk]) -> bool {
+        false
+    }
+
+    /// Whether an optional step that is blocked is left out.
+    fn is_forced(&self) -> bool {
+        false
+    }
+
+    /// What a step does now, and whether it waits for the user's commands.
+    fn progress(&mut self, _text: &str, _is_users_turn: bool) {}
+
+    /// A warning of the preflight.
+    fn warn(&mut self, _text: &str) {}
+}
+
 fn situation<'a>(observer: &'a Observer, title: &'a str) -> Situation<'a> {
     let with_certificate = observer.pool.credentials().with_certificate;
     Situation {
@@ -55,14 +84,16 @@ fn situation<'a>(observer: &'a Observer, title: &'a str) -> Situation<'a> {
 }
 
 impl PlanRun {
-    /// Makes the plan, or takes up one that the observed cluster has saved. `setting` replaces the plan's
+    /// Makes the plan, or takes up one that the observed cluster has saved. `argument` replaces the plan's
     /// own choice.
     pub async fn new(
         mut observer: Observer,
-        context: EditContext,
+        mut context: EditContext,
         kind: &PlanKind,
-        setting: Option<&str>,
-    ) -> Result<Self, Failure> {
+        argument: Option<Argument>,
+    ) -> Result<Self, PlanError> {
+        // Two plans of one session exclude each other, too.
+        context.means.lock = Default::default();
         observer.take_sites();
         let seen = situation(&observer, &context.cluster);
         let mut plan = kind.build(&seen);
@@ -72,9 +103,9 @@ impl PlanRun {
         {
             plan.surveyed(&seen, answer);
         }
-        setting.map(|text| plan.set(&seen, text)).transpose().map_err(Failure::local)?;
-        let runner = Runner::of(&*plan, &seen);
-        Ok(Self { observer, context, plan, runner })
+        argument.map(|it| plan.set(&seen, it)).transpose()?;
+        let runner = Runner::unattended(&*plan, &seen);
+        Ok(Self { observer, context, plan, runner, has_run: false, warned: BTreeSet::new() })
     }
 
     /// Surveys the cluster, and makes the plan. One that was interrupted goes on, unless `is_anew`.
@@ -82,21 +113,20 @@ impl PlanRun {
         mut observer: Observer,
         context: EditContext,
         kind: &PlanKind,
-        setting: Option<&str>,
+        argument: Option<Argument>,
         is_anew: bool,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, PlanError> {
         observer.cluster.saved_plans =
             context.saved_plans().into_iter().filter(|_| !is_anew).collect();
         observer.survey().await;
-        if let Some(failure) = observer.cluster.unreachable().filter(|_| *kind != PlanKind::Recover)
-        {
-            return Err(Failure::new(
-                failure.kind,
-                format!("cannot reach {}: {failure}", context.cluster),
-            ));
+        if let Some(failure) = kind.obstacle(&observer.cluster) {
+            return Err(PlanError::Unreachable {
+                cluster: context.cluster,
+                failure: failure.clone(),
+            });
         }
         let context = EditContext { pool: observer.pool.clone(), ..context };
-        Self::new(observer, context, kind, setting).await
+        Self::new(observer, context, kind, argument).await
     }
 
     pub fn title(&self) -> String {
@@ -108,14 +138,26 @@ impl PlanRun {
         self.runner.next().filter(|at| self.runner.rows[*at].state == State::Waiting)
     }
 
-    /// What the user has to accept before the next step: that writes stop.
-    pub fn outage(&self) -> Option<String> {
-        let seen = situation(&self.observer, &self.context.cluster);
-        let step = &self.runner.rows[self.next()?].step;
-        let Check::Ready(effect) = step.check(&seen) else { return None };
-        let said =
-            step.warning(&seen).or((seen.cluster.voters().total > 1).then_some(effect.sentence));
-        said.filter(|_| effect.severity >= Severity::Outage)
+    pub fn is_resumed(&self) -> bool {
+        self.runner.is_resumed
+    }
+
+    pub fn findings(&self) -> &[Finding] {
+        self.runner.findings()
+    }
+
+    /// `None` unless a step has failed.
+    pub fn way_on(&self) -> Option<WayOn> {
+        self.runner.way_on(&*self.plan)
+    }
+
+    /// The step that has failed, or else the first one that was left out.
+    pub fn shortfall(&self) -> Option<StepReport> {
+        let steps = self.steps();
+        [StepState::Failed, StepState::LeftOut]
+            .iter()
+            .find_map(|state| steps.iter().find(|it| it.state == *state))
+            .cloned()
     }
 
     /// Saves the progress. Without that, the plan goes on nevertheless.
@@ -167,47 +209,119 @@ impl PlanRun {
         self.runner.rows.iter().enumerate().map(report).collect()
     }
 
+    /// Runs the checks of all steps, and changes nothing.
+    pub async fn dry_run(&mut self, operator: &mut dyn Operator) {
+        for index in self.runner.dry_run() {
+            self.attempt(index, operator).await;
+            if !self.runner.take_result(&situation(&self.observer, &self.context.cluster), index) {
+                return;
+            }
+        }
+        let mut orders = Vec::new();
+        self.runner.rehearse(&situation(&self.observer, &self.context.cluster), &mut orders);
+        self.drive(orders, operator).await;
+    }
+
+    /// Runs all steps, and releases the lock.
+    pub async fn run(&mut self, operator: &mut dyn Operator) {
+        while self.run_step(operator).await.is_some() {}
+        self.close().await;
+    }
+
+    /// Releases the lock, also in the middle of a step, and remembers what the plan has made of the cluster.
+    pub async fn close(&mut self) {
+        self.runner.halt(State::Waiting);
+        self.unlock().await;
+        let is_recovered = matches!(self.plan.choices(), Some(Choices::Recover(it)) if it.has_begun && self.observer.pool.cluster_id() != it.cluster);
+        self.context.remember(&self.observer.cluster, is_recovered);
+    }
+
+    async fn unlock(&mut self) {
+        if let Some(request) = self.runner.unlock() {
+            // It cannot fail: what is not released expires.
+            let _ = self.context.clone().maintain(request).await;
+        }
+    }
+
     /// Runs the next step, and returns its number; `None` after the last one or a failed one.
-    /// `progress` hears what it does, and whether it waits for the user's commands.
-    pub async fn run_step(
-        &mut self,
-        is_forced: bool,
-        mut progress: impl FnMut(&str, bool),
-    ) -> Option<usize> {
+    pub async fn run_step(&mut self, operator: &mut dyn Operator) -> Option<usize> {
         let index = self.next()?;
-        if let Some(outage) = self.outage().filter(|_| !is_forced) {
-            let why = format!("{}; --force accepts that", outage.trim_end_matches('.'));
-            self.runner.rows[index].state = State::Failed(why);
-            return Some(index);
+        // It decides by what the step before it has changed.
+        if std::mem::take(&mut self.has_run) {
+            self.observer.follow(vec![Polling::Now]);
+            self.observer.round().await;
         }
         let seen = situation(&self.observer, &self.context.cluster);
         let row = &mut self.runner.rows[index];
         if let (true, Check::Blocked(why)) = (row.step.is_optional(), row.step.check(&seen)) {
-            row.state = match is_forced {
+            row.state = match operator.is_forced() {
                 true => State::Skipped(format!("left out: {why}")),
                 false => State::Failed(format!("{why}; --force leaves it out")),
             };
             return Some(index);
         }
-        let title = row.step.title(&seen);
-        row.is_confirmed = true;
+        while let Some(risks) = self.attempt(index, operator).await {
+            if !operator.accepts(self, &risks) {
+                self.unlock().await;
+                if !operator.confirms(&risks) {
+                    let texts: Vec<&str> = risks.iter().map(|it| it.text.as_str()).collect();
+                    self.runner.rows[index].state =
+                        State::Failed(format!("{}; --force accepts that", texts.join("; ")));
+                    break;
+                }
+                // The first round may have begun before the prompt.
+                self.observer.round().await;
+                self.observer.round().await;
+            }
+            self.runner.accept(&risks);
+        }
+        Some(index)
+    }
+
+    /// Runs a step until it ends, or returns the risks that it waits for.
+    async fn attempt(&mut self, index: usize, operator: &mut dyn Operator) -> Option<Vec<Risk>> {
         let mut orders = Vec::new();
         // The state of the step has the reason.
-        let _ = self.runner.start(&seen, &mut orders, index, false);
-        let has_run = self.runner.running().is_some();
+        let _ = self.runner.start(
+            &situation(&self.observer, &self.context.cluster),
+            &mut orders,
+            index,
+            false,
+        );
+        self.has_run = self.runner.running().is_some();
+        self.drive(orders, operator).await
+    }
+
+    async fn drive(
+        &mut self,
+        mut orders: Vec<Order>,
+        operator: &mut dyn Operator,
+    ) -> Option<Vec<Risk>> {
         let mut asked: BoxFuture<'static, Result<Answer, Failure>> =
             Box::pin(std::future::pending());
-        while let State::Running(_, text) = &self.runner.rows[index].state {
-            let seen = situation(&self.observer, &self.context.cluster);
-            progress(
-                &format!("{title}: {text}"),
-                self.runner.rows[index].step.is_users_turn(&seen),
-            );
+        loop {
             self.save();
-            for order in std::mem::take(&mut orders) {
-                if let Order::Ask(request) = order {
-                    asked = Box::pin(self.context.clone().maintain(request));
+            for finding in self.runner.findings().iter().filter(|it| it.status == Status::Warning) {
+                if self.warned.insert(finding.text.clone()) {
+                    operator.warn(&finding.text);
                 }
+            }
+            for order in std::mem::take(&mut orders) {
+                match order {
+                    Order::Ask(request) => asked = Box::pin(self.context.clone().maintain(request)),
+                    Order::Confirm { risks, .. } => return Some(risks),
+                    Order::PollNow | Order::Halted(_) => {}
+                }
+            }
+            let (row, seen) = (
+                &self.runner.rows[self.runner.running()?],
+                situation(&self.observer, &self.context.cluster),
+            );
+            if let State::Running(_, text) = &row.state {
+                operator.progress(
+                    &format!("{}: {text}", row.step.title(&seen)),
+                    self.runner.is_users_turn(&seen),
+                );
             }
             let answer = tokio::select! {
                 answer = &mut asked => Some(answer),
@@ -216,7 +330,7 @@ impl PlanRun {
             self.observer.take_sites();
             let seen = situation(&self.observer, &self.context.cluster);
             match (answer, &self.observer.gone) {
-                (_, Some(why)) => self.runner.rows[index].state = State::Failed(why.clone()),
+                (_, Some(why)) => self.runner.halt(State::Failed(why.clone())),
                 (Some(answer), None) => {
                     asked = Box::pin(std::future::pending());
                     self.runner.answered(&seen, &mut orders, answer);
@@ -224,12 +338,5 @@ impl PlanRun {
                 (None, None) => self.runner.polled(&seen, &mut orders),
             }
         }
-        self.save();
-        // The next step decides by what this one has changed.
-        if has_run {
-            self.observer.follow(vec![Polling::Now]);
-            self.observer.round().await;
-        }
-        Some(index)
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use client::Credentials;
 use futures::future::try_join_all;
-use hosts::{Control as _, ControlKind, Fleet, Mirror, Site, Task};
+use hosts::{Control as _, ControlKind, Fleet, Mirror, Site};
 use parking_lot::Mutex;
 use protocol::selector::{Eligible, Selector};
 use protocol::view::Operation;
@@ -21,11 +21,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::Cluster;
+use crate::cluster::risk::Risk;
 use crate::edits::EditContext;
-use crate::maintenance::Maintenance;
 use crate::observer::Observer;
-use crate::plan_run::{PlanRun, StepState};
-use crate::plans::{MemberPlan, PlanKind};
+use crate::plan_run::{Operator, PlanRun};
+use crate::plans::{Argument, MemberPlan, PlanError, PlanKind};
+use crate::time::Clock;
 
 /// How long the first look at the members may take.
 const SURVEY_WITHIN: Duration = Duration::from_secs(12);
@@ -43,10 +44,30 @@ pub struct Remote {
     pub context: EditContext,
     endpoints: Vec<String>,
     cluster: watch::Receiver<Cluster>,
+    clock: Clock,
     operation: Mutex<Option<Operation>>,
     /// `None` until logs are wanted.
     mirrors: Mutex<Option<HashMap<String, Mirror>>>,
     _observing: JoinSet<()>,
+}
+
+/// The UI or a drill, which cannot prompt in the middle of a request.
+struct Requester<'a> {
+    remote: &'a Remote,
+    title: Option<String>,
+    outage: Option<&'a [String]>,
+}
+
+impl Operator for Requester<'_> {
+    fn accepts(&mut self, _plan: &PlanRun, risks: &[Risk]) -> bool {
+        self.outage.is_some_and(|absent| risks.iter().all(|it| it.kind.is_outage_without(absent)))
+    }
+
+    fn progress(&mut self, text: &str, _is_users_turn: bool) {
+        if let Some(title) = self.title.clone() {
+            *self.remote.operation.lock() = Some(Operation { title, step: text.to_owned() });
+        }
+    }
 }
 
 fn refuse(text: impl Into<String>) -> Refusal {
@@ -87,6 +108,8 @@ impl Remote {
         mut context: EditContext,
         every: Duration,
     ) -> Arc<Self> {
+        // The memory of the hosts, which stands in for a missing one, is about to change.
+        context.remember(&Cluster::default(), false);
         let mut observer =
             Observer::start(endpoints.clone(), context.pool.credentials().clone(), every);
         observer.follows_any = true;
@@ -98,6 +121,7 @@ impl Remote {
         );
         fleet.watch();
         let (sender, cluster) = watch::channel(observer.cluster.clone());
+        let clock = observer.clock;
         let mut observing = JoinSet::new();
         observing.spawn(observe(observer, fleet.clone(), sender));
         let (operation, mirrors) = (Mutex::default(), Mutex::default());
@@ -106,6 +130,7 @@ impl Remote {
             context,
             endpoints,
             cluster,
+            clock,
             operation,
             mirrors,
             _observing: observing,
@@ -124,6 +149,7 @@ impl Remote {
         let is_done = |it: &Cluster| it.is_surveyed() && are_seen(it);
         let _ = timeout(SURVEY_WITHIN, async { drop(cluster.wait_for(is_done).await) }).await;
         let _ = timeout(HOSTS_WITHIN, async { drop(cluster.wait_for(are_seen).await) }).await;
+        self.context.remember(&self.cluster.borrow(), false);
     }
 
     /// Takes former members with these names into the view, and looks at their hosts.
@@ -198,17 +224,17 @@ impl Remote {
     }
 
     /// Answers when the request has taken effect, with a sentence for each node.
-    pub async fn perform(&self, request: Request) -> Result<Vec<String>, Refusal> {
+    /// With `outage`, the user has accepted that writes stop, knowing these voters to be absent.
+    pub async fn perform(
+        &self,
+        request: Request,
+        outage: Option<&[String]>,
+    ) -> Result<Vec<String>, Refusal> {
         let mut said = Vec::new();
         match request {
-            Request::Act { action: action @ NodeAction::Restart, selector } => {
-                for node in self.select(action, &selector)? {
-                    said.push(self.act(action, &node).await?);
-                }
-            }
             Request::Act { action, selector } => {
-                let nodes = self.select(action, &selector)?;
-                said = try_join_all(nodes.iter().map(|node| self.act(action, node))).await?;
+                let mut requester = Requester { remote: self, title: None, outage };
+                said = self.act(action, &self.select(action, &selector)?, &mut requester).await?;
             }
             Request::Replace { selector } => {
                 let view = self.view();
@@ -226,12 +252,47 @@ impl Remote {
         Ok(said)
     }
 
-    async fn act(&self, action: NodeAction, node: &NodeView) -> Result<String, Refusal> {
+    /// The plan of an action on these nodes.
+    pub async fn action(
+        &self,
+        action: NodeAction,
+        nodes: &[NodeView],
+    ) -> Result<PlanRun, PlanError> {
+        let observer =
+            Observer::mirror(self.cluster.clone(), self.context.pool.clone(), self.clock);
+        let kind = PlanKind::Act(action, nodes.iter().map(|node| node.name.clone()).collect());
+        PlanRun::new(observer, self.context.clone(), &kind, None).await
+    }
+
+    /// Runs that plan. The lock is held until started members serve.
+    pub async fn act(
+        &self,
+        action: NodeAction,
+        nodes: &[NodeView],
+        operator: &mut dyn Operator,
+    ) -> Result<Vec<String>, Refusal> {
+        let mut plan = self.action(action, nodes).await.map_err(|why| refuse(why.to_string()))?;
+        let acted = async {
+            let mut said = Vec::new();
+            while let Some(index) = plan.run_step(operator).await {
+                if let Some(step) = plan.shortfall() {
+                    return Err(refuse(format!("cannot {}: {}", step.title, step.text)));
+                }
+                let done =
+                    if action == NodeAction::Restart { &nodes[index..=index] } else { nodes };
+                said.extend(
+                    try_join_all(done.iter().map(|node| self.outcome(action, node))).await?,
+                );
+            }
+            Ok(said)
+        };
+        let acted = acted.await;
+        plan.close().await;
+        acted
+    }
+
+    async fn outcome(&self, action: NodeAction, node: &NodeView) -> Result<String, Refusal> {
         let name = &node.name;
-        let request = Maintenance::Host(name.clone(), Task::Act(action));
-        let failed =
-            |why: client::Failure| refuse(format!("cannot {} {name}: {why}", action.as_str()));
-        self.context.clone().maintain(request).await.map_err(failed)?;
         let was = if node.role == Role::Leader { " (it was the leader)" } else { "" };
         let is_pod = self
             .cluster()
@@ -311,13 +372,13 @@ impl Remote {
     pub async fn plan(
         &self,
         kind: &PlanKind,
-        setting: Option<&str>,
+        argument: Option<Argument>,
         is_anew: bool,
-    ) -> Result<PlanRun, client::Failure> {
+    ) -> Result<PlanRun, PlanError> {
         let mut observer =
             Observer::start(self.endpoints.clone(), self.credentials().clone(), PLAN_POLL_EVERY);
         observer.control_by(self.fleet.clone(), &self.context.cluster);
-        PlanRun::open(observer, self.context.clone(), kind, setting, is_anew).await
+        PlanRun::open(observer, self.context.clone(), kind, argument, is_anew).await
     }
 
     async fn replace(&self, node: &NodeView) -> Result<String, Refusal> {
@@ -326,13 +387,15 @@ impl Remote {
             return Err(refuse(format!("cannot replace {name}: {why}")));
         }
         let kind = PlanKind::Members(MemberPlan::Replace(node.member_id.unwrap_or(0)));
-        let mut plan = self.plan(&kind, None, false).await.map_err(|why| refuse(why.text))?;
-        let tell = |step: &str, _| {
-            *self.operation.lock() =
-                Some(Operation { title: format!("replacing {name}"), step: step.to_owned() });
-        };
-        while plan.run_step(false, tell).await.is_some() {}
-        match plan.steps().into_iter().find(|step| step.state == StepState::Failed) {
+        let mut plan =
+            self.plan(&kind, None, false).await.map_err(|why| refuse(why.to_string()))?;
+        plan.run(&mut Requester {
+            remote: self,
+            title: Some(format!("replacing {name}")),
+            outage: None,
+        })
+        .await;
+        match plan.shortfall() {
             Some(step) => Err(refuse(format!("{}: {}", step.title, step.text))),
             None => Ok(format!("{name} is replaced")),
         }

@@ -15,12 +15,21 @@ use operations::cluster::quorum::Severity;
 impl Model {
     /// Opens a question. The name of the cluster is typed for what cannot be undone. An edit of
     /// Kubernetes' keys gets its own, and needs no second one.
-    pub(super) fn ask(&mut self, confirm: Confirm) {
+    pub(super) fn ask(&mut self, mut confirm: Confirm) {
+        if let Some((_, command)) = confirm.buttons.last_mut()
+            && let Command::Perform(operation) = command
+            && self.costs_remote_quorum(operation)
+        {
+            let absent =
+                self.shared.cluster.rows().into_iter().filter(|row| row.voter && !row.serves(true));
+            *command =
+                Command::PerformWithOutage(operation.clone(), absent.map(|row| row.name).collect());
+        }
         match confirm.buttons.last() {
             Some((_, Command::Edit(edit))) if edit.key_of_kubernetes().is_some() => {
                 self.out.run(Command::Edit(edit.clone()))
             }
-            Some((_, command)) if is_final(command) || self.costs_remote_quorum(command) => {
+            Some((_, command)) if is_final(command) => {
                 let name = self.shared.session.typed_name();
                 self.overlay = Some(Overlay::Confirm(confirm.typing(name)));
             }
@@ -28,8 +37,7 @@ impl Model {
         }
     }
 
-    fn costs_remote_quorum(&self, command: &Command) -> bool {
-        let Command::Perform(operation) = command else { return false };
+    fn costs_remote_quorum(&self, operation: &Operation) -> bool {
         !self.shared.session.local && operation.question(&self.shared).severity >= Severity::Outage
     }
 
@@ -104,6 +112,7 @@ fn is_final(command: &Command) -> bool {
             .iter()
             .any(|it| matches!(it, AuthChange::DeleteUser { .. } | AuthChange::DeleteRole { .. })),
         Command::ConfirmStep { .. }
+        | Command::PerformWithOutage(..)
         | Command::RevokeLeases(_)
         | Command::Perform(Operation::Restore)
         | Command::Quit(Outcome::StopAll { purge: true }) => true,

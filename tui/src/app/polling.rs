@@ -46,6 +46,10 @@ impl Model {
         let Screens { logs, links, clients, drills, learn, home, connection, file, plan, .. } =
             std::mem::take(&mut self.screens);
         let is_planned = self.shared.cluster.is_recovering();
+        if !is_planned && plan.is_running() {
+            let id = self.out.next_id();
+            self.out.send(Effect::Maintain(id, operations::maintenance::Maintenance::Unlock));
+        }
         let plan = if is_planned { plan } else { Default::default() };
         self.screens = Screens {
             logs,
@@ -60,6 +64,7 @@ impl Model {
             ..Screens::default()
         };
         self.screens.cluster.offers = offers.anew();
+        self.screens.plan.lose_request(&self.shared, &mut self.out);
         self.shared.identity = None;
         self.overlay = None;
         self.edits.clear();

@@ -252,8 +252,11 @@ impl Model {
             Command::Perform(operation) => operation.perform(shared, out),
             Command::Ask(confirm) => self.ask(confirm),
             Command::ConfirmEdit(id, edit) => self.confirmed = Some(Effect::Edit(id, edit)),
-            Command::ConfirmStep { index, all } => {
-                self.screens.plan.confirm(shared, out, index, all)
+            Command::PerformWithOutage(operation, absent) => {
+                operation.perform_with_outage(shared, out, absent)
+            }
+            Command::ConfirmStep { index, all, risks } => {
+                self.screens.plan.confirm(shared, out, index, all, &risks)
             }
             Command::Prompt(prompt) => self.overlay = Some(Overlay::Prompt(prompt)),
             Command::Act(action) => self.act(action),

@@ -67,10 +67,13 @@ pub enum Command {
     Edit(EditRequest),
     /// Send an edit that was held back until its name was typed.
     ConfirmEdit(RequestId, EditRequest),
-    /// Start a step of the plan that cannot be undone, and with `all` those after it.
+    /// Perform an operation whose outage the user has accepted, while these voters were absent.
+    PerformWithOutage(Operation, Vec<String>),
+    /// Accept the risks of a step of the plan and start it, and with `all` those after it.
     ConfirmStep {
         index: usize,
         all: bool,
+        risks: Vec<operations::cluster::risk::Risk>,
     },
     /// Show the versions of a key.
     ShowHistory(Vec<u8>),

@@ -272,6 +272,12 @@ fn whole_cluster(shared: &Shared) -> Vec<Entry> {
         ("backup", "save a snapshot beside the cluster's data".to_owned(), Operation::Backup),
         ("restore", "create a new cluster from the last backup".to_owned(), Operation::Restore),
         ("heal", "remove the faults of all links".to_owned(), Operation::Heal),
+        (
+            "autopilot on",
+            "restart or replace nodes that fail".to_owned(),
+            Operation::Autopilot(true),
+        ),
+        ("autopilot off", "leave failed nodes to you".to_owned(), Operation::Autopilot(false)),
     ];
     entries.map(|(text, about, operation)| entry(shared, text, about, operation)).into()
 }

@@ -27,6 +27,8 @@ pub enum Operation {
     Grow(usize),
     /// Remove nodes until there are this many.
     Shrink(usize),
+    /// Turn the autopilot on or off.
+    Autopilot(bool),
     Backup,
     /// Create the cluster again from the last backup.
     Restore,
@@ -88,7 +90,7 @@ impl Operation {
                 matches!(action, NodeAction::Start | NodeAction::Resume)
             }
             Self::Member(..) => false,
-            Self::Backup | Self::Heal => true,
+            Self::Backup | Self::Heal | Self::Autopilot(_) => true,
             Self::Links(change) => change.is_harmless(),
             Self::Fault { fault, .. } => *fault == NodeFault::None,
             Self::CallFault(_) => false,
@@ -144,6 +146,7 @@ impl Operation {
                 Severity::Outage,
             ),
             Self::Backup => ("Save a backup?".to_owned(), "", Severity::Harmless),
+            Self::Autopilot(_) => (format!("Turn the {self}?"), "", Severity::Harmless),
             Self::Heal => ("Heal all links?".to_owned(), "", Severity::Harmless),
         };
         Question { title, lines: vec![line.to_owned()], severity }
@@ -168,6 +171,14 @@ impl Operation {
         out.request(self.requests());
     }
 
+    /// The same on a remote cluster, where an outage needs consent.
+    pub fn perform_with_outage(self, shared: &mut Shared, out: &mut Outbox, absent: Vec<String>) {
+        if self.refusal(shared).is_none() {
+            out.send(Effect::Supervisor(SupervisorCommand::AcceptOutage(absent)));
+        }
+        self.perform(shared, out);
+    }
+
     /// The requests that carry it out.
     fn requests(self) -> Vec<Request> {
         vec![match self {
@@ -177,6 +188,7 @@ impl Operation {
             Self::Shrink(nodes) => Request::Shrink { nodes: Some(nodes) },
             Self::Backup => Request::Backup,
             Self::Restore => return restore(),
+            Self::Autopilot(is_on) => Request::Autopilot(is_on),
             Self::Heal => Request::Heal,
             Self::CallFault(rule) => Request::CallFault(rule),
             Self::Links(change) => return change.requests(),
@@ -196,6 +208,7 @@ impl std::fmt::Display for Operation {
             Self::Shrink(nodes) => write!(f, "shrink to {}", text::count(*nodes, "node")),
             Self::Backup => f.write_str("backup"),
             Self::Restore => f.write_str("restore the last backup"),
+            Self::Autopilot(is_on) => write!(f, "autopilot {}", if *is_on { "on" } else { "off" }),
             Self::Heal => f.write_str("heal all links"),
             Self::CallFault(rule) => write!(f, "client {rule}"),
             Self::Links(change) => f.write_str(&change.title),

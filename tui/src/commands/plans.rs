@@ -29,10 +29,8 @@ pub fn entries(shared: &Shared) -> Vec<Entry> {
         entry("compare hashes", "whether all members have the same data", PlanKind::CompareHashes),
         entry("rolling restart", "restart one member after the other", PlanKind::RollingRestart),
         entry("upgrade", "restart each member with a new etcd", PlanKind::Upgrade),
+        entry("recover", "get a lost quorum back", PlanKind::Recover),
     ];
-    if !shared.session.local {
-        entries.push(entry("recover", "get a lost quorum back", PlanKind::Recover));
-    }
     entries.extend(
         shared.cluster.saved_plans.iter().map(|it| entry("continue", &it.title, PlanKind::of(it))),
     );

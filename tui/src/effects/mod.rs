@@ -118,6 +118,7 @@ impl Executor {
             control: options.control,
             save_snapshot: save_snapshot.clone().map(snapshot::for_plans),
             state_directory: options.state_directory,
+            ..Means::default()
         };
         let edits = EditContext { pool: pool.clone(), journal, cluster, others, means };
         // The channel is still empty.

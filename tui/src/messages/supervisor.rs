@@ -13,6 +13,8 @@ use tokio::sync::mpsc;
 /// What the UI asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SupervisorCommand {
+    /// The next requests may stop writes. The user knew these voters to be absent.
+    AcceptOutage(Vec<String>),
     /// Requests to the supervisor, one after the other. The first one that is refused ends them.
     Perform(Vec<Request>),
     /// Run a drill of the catalogue, on this cluster or on one created for it.

@@ -186,7 +186,40 @@ impl Scene {
 
     pub fn send(&mut self, msg: Msg) -> &mut Self {
         self.effects = self.model.update(msg, self.now);
+        while let Some((at, reply)) =
+            self.effects.iter().enumerate().find_map(|(at, it)| Some((at, self.gate_reply(it)?)))
+        {
+            self.effects.remove(at);
+            self.effects.extend(self.model.update(reply, self.now));
+        }
         self
+    }
+
+    /// The lock of plans is always free here, and the evidence agrees with the polls.
+    fn gate_reply(&self, effect: &Effect) -> Option<Msg> {
+        use operations::maintenance::lock::{Coverage, KeyState};
+        use operations::maintenance::{Answer, Contact, Maintenance};
+        let (Effect::Maintain(id, request), cluster) = (effect, &self.model.shared.cluster) else {
+            return None;
+        };
+        let answer = match request.clone() {
+            Maintenance::Lock(_) => {
+                Answer::Lock(Ok(Coverage { hosts: Vec::new(), key: KeyState::Held }))
+            }
+            Maintenance::Unlock => Answer::Done,
+            Maintenance::Inspect(mut evidence) => {
+                for it in
+                    evidence.witnesses.iter_mut().filter(|it| cluster.target(it.member.id).healthy)
+                {
+                    it.contact = if it.member.learner { Contact::Learner } else { Contact::Serves };
+                }
+                (evidence.members, evidence.alarms) =
+                    (Some(cluster.members.clone()), Some(Vec::new()));
+                Answer::Evidence(evidence)
+            }
+            _ => return None,
+        };
+        Some(Msg::Reply(*id, Ok(Reply::Maintenance(answer))))
     }
 
     pub fn supervisor(&mut self, update: SupervisorUpdate) -> &mut Self {

@@ -159,7 +159,7 @@ const WORDS: &str = "kill|stop|start|restart|pause|resume|wipe NODES, replace NO
                      shrink N, move-leader, member-add URL|NODE, member-remove NODES, fill COUNT SIZE, \
                      put KEY VALUE, delete-all, compact, defragment, disarm, link A>B FAULT, \
                      partition A|B, isolate NODES, bridge A B via C, heal, fault NODES FAULT, backup, \
-                     restore [bump N], bootstrap NODES new|existing TOKEN, \
+                     restore [bump N], recover, autopilot on|off, bootstrap NODES new|existing TOKEN, \
                      client pause|resume|crash|start CLIENTS, client FAULT [OPTIONS], \
                      need leases|watches|writes|login|leadership, touch, lose-answers, take-over, \
                      run COMMAND, pick NODES, wait TIME, say TEXT, \

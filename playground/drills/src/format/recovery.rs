@@ -14,6 +14,10 @@ pub enum RecoveryAction {
     Backup,
     /// Creates a new cluster of all nodes from the latest backup. All nodes must be down.
     Restore { bump_revision: u64 },
+    /// Gets a lost quorum back with the plan of the command `recover`.
+    Recover,
+    /// Turns the autopilot on or off.
+    Autopilot(bool),
     /// Starts nodes without data with another cluster token.
     Bootstrap { nodes: String, state: InitialClusterState, token: String },
 }
@@ -53,6 +57,10 @@ impl RecoveryAction {
                     None => wrong("bootstrap {victim} new another-token"),
                 }
             }
+            ("recover", []) => Ok(Self::Recover),
+            ("autopilot", [state @ ("on" | "off")]) => Ok(Self::Autopilot(*state == "on")),
+            ("recover", _) => wrong("recover"),
+            ("autopilot", _) => wrong("autopilot on"),
             ("backup", _) => wrong("backup"),
             ("restore", _) => wrong("restore"),
             ("bootstrap", _) => wrong("bootstrap {victim} new another-token"),
@@ -64,6 +72,8 @@ impl RecoveryAction {
     pub fn capability(&self) -> Option<&'static str> {
         match self {
             Self::Backup => None,
+            Self::Recover => Some("restore"),
+            Self::Autopilot(_) => Some("learner"),
             Self::Restore { bump_revision: 0 } => Some("restore"),
             Self::Restore { .. } => Some("restore.bump"),
             Self::Bootstrap { .. } => Some("proc.kill"),
@@ -82,6 +92,8 @@ impl RecoveryAction {
     pub fn request(&self, names: &[String]) -> Request {
         match self {
             Self::Backup => Request::Backup,
+            Self::Recover => Request::Recover,
+            Self::Autopilot(is_on) => Request::Autopilot(*is_on),
             Self::Restore { bump_revision } => {
                 Request::Restore { file: None, bump_revision: *bump_revision }
             }
@@ -98,6 +110,8 @@ impl fmt::Display for RecoveryAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Backup => f.write_str("backup"),
+            Self::Recover => f.write_str("recover"),
+            Self::Autopilot(is_on) => write!(f, "autopilot {}", if *is_on { "on" } else { "off" }),
             Self::Restore { bump_revision: 0 } => f.write_str("restore"),
             Self::Restore { bump_revision } => write!(f, "restore bump {bump_revision}"),
             Self::Bootstrap { nodes, state, token } => {
@@ -158,6 +172,9 @@ mod tests {
             "backup",
             "restore",
             "restore bump 1000",
+            "recover",
+            "autopilot on",
+            "autopilot off",
             "bootstrap {victim} existing another",
             "check cluster-id other",
             "await cluster-id same at {victim} within 5s",

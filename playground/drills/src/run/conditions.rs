@@ -288,6 +288,7 @@ mod tests {
             links: Vec::new(),
             clients: None,
             client_links: Vec::new(),
+            autopilot: None,
         }
     }
 

@@ -25,6 +25,7 @@ pub async fn everything(client: &dyn Supervisor, nodes: usize) -> Result<String,
         Ok(said) => done.extend(said),
         Err(why) => failed.push(why),
     };
+    note(autopilot(client).await);
     note(links(client).await);
     note(faults(client).await);
     note(resume(client).await);
@@ -45,6 +46,19 @@ pub async fn delete_traces(client: &dyn Supervisor) -> Result<Option<String>, St
     let target = leader_target(client, &client.view().await?).ok_or("no leader")?;
     let deleted = member_api::delete_traces(target.channel).await?;
     Ok((deleted > 0).then(|| format!("deleted {} of the drill", counted(deleted, "key"))))
+}
+
+/// No drill begins while the autopilot is on. A change that it has begun runs to its end.
+async fn autopilot(client: &dyn Supervisor) -> Result<Vec<String>, String> {
+    if client.view().await?.autopilot.is_none() {
+        return Ok(Vec::new());
+    }
+    let (said, deadline) =
+        (client.perform(Request::Autopilot(false)).await?, Instant::now() + TIMEOUT);
+    while client.view().await?.operation.is_some() && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Ok(said)
 }
 
 async fn links(client: &dyn Supervisor) -> Result<Vec<String>, String> {

@@ -6,7 +6,7 @@
 //! ```text
 //! DATA/member             what the member uses
 //! DATA/etcd-tui-TIME/     the directory of a plan
-//!   member, wal           the old data, untouched
+//!   member, wal           the old data, untouched; `wal` links to a log outside `member`
 //!   copy, new             the data on its way to a new cluster
 //! ```
 //!
@@ -14,39 +14,42 @@
 
 use text::shell::{printf, quote};
 
-use super::{command_line, start, words};
+use super::{command_line, hold, start, words};
 use crate::inspect::ONE_OFF;
 use crate::site::parked;
 use crate::{Launch, Runs, Site};
+
+/// A margin for the revisions that the old cluster has handed out unseen.
+const BUMP: i64 = 1_000_000_000;
 
 fn data_dir(site: &Site) -> String {
     site.launch.data_dir().unwrap_or_default()
 }
 
-/// The directory of its log, if that is not in its data directory.
-fn own_wal_dir(site: &Site) -> Option<String> {
-    site.launch.get("wal-dir").and(site.launch.wal_dir())
+/// Sets `$data` and `$wal`.
+pub fn paths(site: &Site) -> String {
+    format!(
+        "data={}; wal={}",
+        quote(&data_dir(site)),
+        quote(&site.launch.wal_dir().unwrap_or_default())
+    )
 }
 
-/// Sets `$data` and `$work`.
+/// Sets `$data`, `$wal` and `$work`.
 fn enter(site: &Site, work: &str) -> Vec<String> {
     vec![
-        format!("data={}; work=\"$data\"/{}", quote(&data_dir(site)), quote(work)),
+        format!("{}; work=\"$data\"/{}", paths(site), quote(work)),
         format!("data_directory \"$data\" {}", quote(&site.launch.user)),
         "work_in \"$work\"".to_owned(),
     ]
 }
 
-fn aside(site: &Site) -> Vec<String> {
-    let wal = own_wal_dir(site).map(|wal| format!("move_aside {} \"$work/wal\"", quote(&wal)));
-    wal.into_iter().chain([r#"move_aside "$data/member" "$work/member""#.to_owned()]).collect()
-}
-
 pub fn move_aside(site: &Site, work: &str) -> Vec<String> {
-    [enter(site, work), aside(site)].concat()
+    let moves = [r#"move_aside "$data/member" "$work/member""#, r#"move_log_aside "$wal" "$work""#];
+    [enter(site, work), moves.map(str::to_owned).into()].concat()
 }
 
-fn block(condition: &str, lines: Vec<String>) -> Vec<String> {
+pub fn block(condition: &str, lines: Vec<String>) -> Vec<String> {
     let lines = lines.into_iter().map(|line| format!("  {line}"));
     [format!("if {condition}; then")].into_iter().chain(lines).chain(["fi".to_owned()]).collect()
 }
@@ -69,7 +72,9 @@ pub fn join(site: &Site, runs: &Runs, work: &str, initial_cluster: &str) -> Vec<
         ("initial-cluster", initial_cluster.to_owned()),
         ("initial-cluster-state", "existing".to_owned()),
     ];
-    let mut lines = Vec::new();
+    // A reboot may have started its service since the data was moved.
+    let mut lines = hold(runs);
+    lines.push(r#"unblock_start "$data""#.to_owned());
     if let Runs::StaticPod { manifest, .. } = runs {
         // As after `kubeadm join`, the flags stay in the manifest.
         let manifest = quote(&parked(manifest));
@@ -92,9 +97,13 @@ pub fn join(site: &Site, runs: &Runs, work: &str, initial_cluster: &str) -> Vec<
                 .set_flags(&["config-file"], &[("config-file", format!("{inside}/{work}/config"))]);
             lines.push(r#"own_as "$data" "$work""#.to_owned());
         }
-        lines.push(format!("until_ready \"$work/join.log\" {}", one_off(&launch, runs)));
+        lines.push(format!(
+            r#"(until_ready "$work/join.log" {}) || fail_to_join "$data" "$wal" "$work""#,
+            one_off(&launch, runs)
+        ));
     }
-    [enter(site, work), once("joined", lines), start_once(site, runs)].concat()
+    let again = vec![r#"has_log "$wal" || rm -f "$work/joined""#.to_owned()];
+    [enter(site, work), again, once("joined", lines), start_once(site, runs)].concat()
 }
 
 fn one_off(launch: &Launch, runs: &Runs) -> String {
@@ -106,53 +115,50 @@ fn one_off(launch: &Launch, runs: &Runs) -> String {
     words(all.iter().chain([image]).chain(&launch.arguments))
 }
 
-fn is_ours(site: &Site) -> bool {
+pub fn is_ours(site: &Site) -> bool {
     site.launch.is_ours() || site.data.is_some_and(|ids| ids.is_ours)
 }
 
-/// Prints `raises` if the revision can be raised.
-pub fn prepare(site: &Site, work: &str, has_snapshot: bool) -> Vec<String> {
+/// Its etcd, as a word. That of an image can be read while the member runs.
+pub fn etcd(site: &Site) -> String {
+    match (&site.launch.mounts, site.process.as_ref().and_then(|it| Some((it.pid?, &it.program)))) {
+        (Some(_), Some((pid, program))) => quote(&format!("/proc/{pid}/root{program}")),
+        (Some(_), None) => r#""$(command -v etcd || echo etcd)""#.to_owned(),
+        (None, _) => quote(&site.launch.program),
+    }
+}
+
+const COPY: &str = r#"copy_data "$data" "$wal" "$work/copy""#;
+
+pub fn prepare(site: &Site, work: &str, has_snapshot: bool, revision: i64) -> Vec<String> {
     let mut lines = enter(site, work);
     lines.push(r#"forget_preparations "$data" "$work""#.to_owned());
-    let running = site.process.as_ref().and_then(|it| Some((it.pid?, &it.program)));
     let program = quote(&site.launch.program);
-    lines.push(match (&site.launch.mounts, running) {
+    lines.push(match site.launch.mounts {
         _ if is_ours(site) => {
             format!("ln -sf {program} \"$work/etcd\"; ln -sf {program} \"$work/etcdutl\"")
         }
-        // The programs are in the image, which can be read while the member runs.
-        (Some(_), Some((pid, program))) => {
-            format!("take_programs \"$work\" cp {}", quote(&format!("/proc/{pid}/root{program}")))
-        }
-        (Some(_), None) => {
-            r#"take_programs "$work" cp "$(command -v etcd || echo etcd)""#.to_owned()
-        }
-        (None, _) => format!("take_programs \"$work\" 'ln -s' {program}"),
+        Some(_) => format!("take_programs \"$work\" cp {}", etcd(site)),
+        None => format!("take_programs \"$work\" 'ln -s' {program}"),
     });
     if has_snapshot {
         let receive = r#"cat >"$work/snapshot.db""#.to_owned();
-        let restore = restore(site, work, r#""$work/snapshot.db""#);
+        let restore = restore(site, work, r#""$work/snapshot.db""#, BUMP.saturating_add(revision));
         lines.extend(once("restored", [vec![receive], restore].concat()));
         lines.push(r#"rm -f "$work/snapshot.db""#.to_owned());
-    } else {
-        lines.push(r#"has_room "$data" $((2 * $(du -sk "$data/member" | cut -f1)))"#.to_owned());
+    } else if site.process.is_none() {
+        // Its data may be why it does not run, so a copy is tried before the others stop.
+        lines.extend([
+            r#"trap 'rm -rf "$work/copy"' EXIT"#.to_owned(),
+            COPY.to_owned(),
+            run_alone(site),
+        ]);
     }
-    lines.push(r#"[ -z "$(raising "$work/etcdutl")" ] || echo raises"#.to_owned());
     lines
 }
 
 pub fn copy(site: &Site, work: &str) -> Vec<String> {
-    let mut lines: Vec<String> = [
-        r#"unused "$data/member""#,
-        r#"rm -rf "$work/copy"; mkdir -m 700 "$work/copy""#,
-        r#"cp -a "$data/member" "$work/copy/""#,
-    ]
-    .map(str::to_owned)
-    .into();
-    lines.extend(
-        own_wal_dir(site).map(|it| format!("cp -a {} \"$work/copy/member/wal\"", quote(&it))),
-    );
-    [enter(site, work), once("copied", lines)].concat()
+    [enter(site, work), once("copied", vec![COPY.to_owned()])].concat()
 }
 
 /// Commands that wait for an earlier attempt, and the log of the copy as a word.
@@ -173,24 +179,38 @@ fn alone(site: &Site) -> String {
 }
 
 /// Makes `$work/new` from a database file. The token gives the cluster an id that old members refuse.
-fn restore(site: &Site, work: &str, file: &str) -> Vec<String> {
+fn restore(site: &Site, work: &str, file: &str, bump: i64) -> Vec<String> {
     vec![
         r#"rm -rf "$work/new""#.to_owned(),
         format!(
             "quietly \"$work/restore.log\" env -i ETCDCTL_API=3 \"$work/etcdutl\" snapshot restore {file} \
-             --data-dir=\"$work/new\" {} --initial-cluster-token={} $(raising \"$work/etcdutl\")",
+             --data-dir=\"$work/new\" {} --initial-cluster-token={} $(raising \"$work/etcdutl\" {bump})",
             alone(site),
             quote(work)
         ),
     ]
 }
 
-/// `patch` makes etcd apply the end of the log, too. The member that applies it has no port.
+/// Runs the copy as a cluster of one until it is ready. It has no port.
+fn run_alone(site: &Site) -> String {
+    let quota =
+        site.launch.get("quota-backend-bytes").map(|it| format!("--quota-backend-bytes={it}"));
+    format!(
+        "until_ready \"$work/force.log\" 0 \"$work\" env -i {ONE_OFF}=1 \"$work/etcd\" --force-new-cluster \
+         --data-dir=\"$work/copy\" {} --listen-peer-urls=unix://localhost:1 \
+         --listen-client-urls=unix://localhost:2 --advertise-client-urls=unix://localhost:2 {}",
+        alone(site),
+        words(&quota)
+    )
+}
+
+/// `patch` makes etcd apply the end of the log, too.
 pub fn new_cluster(
     site: &Site,
     runs: &Runs,
     work: &str,
     is_from_snapshot: bool,
+    cluster: u64,
     patch: Option<&etcd_log::Patch>,
 ) -> Vec<String> {
     let mut build: Vec<String> = Vec::new();
@@ -198,15 +218,7 @@ pub fn new_cluster(
         let file = format!("\"$work/copy/member/wal\"/{}", quote(segment));
         format!("{} | dd of={file} bs=1 seek={offset} conv=notrunc 2>/dev/null", printf(bytes))
     }));
-    let quota =
-        site.launch.get("quota-backend-bytes").map(|it| format!("--quota-backend-bytes={it}"));
-    build.push(format!(
-        "until_ready \"$work/force.log\" 0 \"$work\" env -i {ONE_OFF}=1 \"$work/etcd\" --force-new-cluster \
-         --data-dir=\"$work/copy\" {} --listen-peer-urls=unix://localhost:1 \
-         --listen-client-urls=unix://localhost:2 --advertise-client-urls=unix://localhost:2 {}",
-        alone(site),
-        words(&quota)
-    ));
+    build.push(run_alone(site));
     let file = match is_ours(site) {
         true => {
             build.push(r#"rm -f "$work/copy/db""#.to_owned());
@@ -215,17 +227,20 @@ pub fn new_cluster(
         }
         false => r#""$work/copy/member/snap/db" --skip-hash-check"#,
     };
-    build.extend(restore(site, work, file));
-    let mut swap = vec![r#"own_as "$data" "$work/new""#.to_owned(), "sync".to_owned()];
-    swap.extend(aside(site));
-    swap.extend(own_wal_dir(site).map(|it| format!("mv \"$work/new/member/wal\" {}", quote(&it))));
-    swap.push(r#"mv "$work/new/member" "$data/member""#.to_owned());
+    build.extend(restore(site, work, file, BUMP));
+    let swap = [
+        r#"swap_data "$data" "$wal" "$work""#,
+        r#"has_log "$wal" || fail "the restored data is gone: begin again with --anew""#,
+    ];
     let build = if is_from_snapshot { Vec::new() } else { once("restored", build) };
     let tidy = vec![r#"rm -rf "$work/copy" "$work/new" "$work/etcd" "$work/etcdutl""#.to_owned()];
+    let has_swapped = r#"[ -e "$work/swapping" ] || [ -e "$work/member" ] || fail "$data has the data of another recovery: begin again with --anew""#;
+    let guard = site.data.filter(|ids| ids.cluster != cluster).map(|_| has_swapped.to_owned());
     [
         enter(site, work),
+        Vec::from_iter(guard),
         build,
-        block(r#"[ -d "$work/new/member" ]"#, swap),
+        swap.map(str::to_owned).into(),
         start_once(site, runs),
         tidy,
     ]

@@ -4,6 +4,7 @@
 //!
 //! Invariant: whatever comes from a cluster, a host or a user is quoted as one word.
 
+pub mod checks;
 mod data;
 #[cfg(test)]
 mod tests;
@@ -51,14 +52,26 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
     let Some(runs) = &site.runs else { return Vec::new() };
     match task {
         Task::Act(action) => act(site, runs, *action),
-        Task::Verify { .. } | Task::CheckProgram(_) | Task::ReadLog => Vec::new(),
-        Task::MoveAside { work, .. } => [stop(site, runs), data::move_aside(site, work)].concat(),
+        Task::Verify { .. }
+        | Task::CheckProgram(_)
+        | Task::ReadLog
+        | Task::Check(_)
+        | Task::Examine
+        | Task::Forget => Vec::new(),
+        // The supervisor has requests for these.
+        Task::MoveAside { .. } | Task::Join { .. } if site.is_local() => Vec::new(),
+        Task::MoveAside { work, .. } => {
+            let block = vec![r#"block_start "$data" "$work""#.to_owned()];
+            [stop(site, runs), data::move_aside(site, work), block].concat()
+        }
         Task::Join { work, initial_cluster, .. } => data::join(site, runs, work, initial_cluster),
         Task::Upgrade(program) => upgrade(site, runs, program),
-        Task::Prepare { work, snapshot } => data::prepare(site, work, snapshot.is_some()),
+        Task::Prepare { work, snapshot, revision } => {
+            data::prepare(site, work, snapshot.is_some(), *revision)
+        }
         Task::Copy { work } => data::copy(site, work),
-        Task::NewCluster { work, is_from_snapshot } => {
-            new_cluster(site, runs, work, *is_from_snapshot, None)
+        Task::NewCluster { work, is_from_snapshot, cluster } => {
+            new_cluster(site, runs, work, *is_from_snapshot, *cluster, None)
         }
     }
 }
@@ -137,7 +150,12 @@ fn stop(site: &Site, runs: &Runs) -> Vec<String> {
     let is_paused = site.process.as_ref().is_some_and(|process| process.is_paused);
     let resume = if is_paused { act(site, runs, NodeAction::Resume) } else { Vec::new() };
     match (runs, identity(site)) {
-        (Runs::Commands { .. }, None) => Vec::new(),
+        (Runs::Commands { stop: None, .. }, None) => Vec::new(),
+        // Its supervisor may be about to start it again. The command may fail for lack of a process.
+        (Runs::Commands { stop: Some(own), .. }, None) => {
+            let (name, command) = self::own(site, own);
+            vec![name, format!("run_own_stop {command} 2>/dev/null || true")]
+        }
         (Runs::Commands { stop: None, .. }, Some((_, it))) => vec![format!("terminate {it}")],
         (Runs::Commands { stop: Some(own), .. }, _) => {
             let (name, command) = self::own(site, own);
@@ -207,9 +225,22 @@ fn upgrade(site: &Site, runs: &Runs, program: &str) -> Vec<String> {
             [stop(site, runs), start(&Site { launch, ..site.clone() }, runs)].concat()
         }
         Runs::StaticPod { manifest, image, .. } => {
-            let set =
-                format!("set_image {}", words(&[parked(manifest), image.clone(), program.into()]));
-            [stop(site, runs), vec![set], start(site, runs)].concat()
+            let set = |from: &str, to: &str| {
+                vec![format!("set_image {}", words(&[parked(manifest), from.into(), to.into()]))]
+            };
+            let why = format!("{program} has not started in 3 minutes, so {image} is restored");
+            let undo = [
+                hold(runs),
+                set(program, image),
+                start(site, runs),
+                vec![format!("fail {}", quote(&why))],
+            ];
+            let undo = site
+                .launch
+                .wal_dir()
+                .map(|wal| data::block(&format!("! is_opened {} 180", quote(&wal)), undo.concat()));
+            [stop(site, runs), set(image, program), start(site, runs), undo.unwrap_or_default()]
+                .concat()
         }
         _ => {
             let install =

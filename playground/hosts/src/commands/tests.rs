@@ -88,7 +88,7 @@ async fn no_name_and_no_url_is_run_by_the_shell() {
     let tasks = [
         Task::Act(NodeAction::Start),
         Task::Join { work: work(), member: 2, initial_cluster: hostile.clone() },
-        Task::NewCluster { work: work(), is_from_snapshot: false },
+        Task::NewCluster { work: work(), is_from_snapshot: false, cluster: 9 },
     ];
     for task in tasks {
         // They fail, since the program is no etcd.

@@ -207,3 +207,13 @@ impl Host {
         ranked.min_by_key(|(rank, _)| *rank).map(|(_, it)| it)
     }
 }
+
+/// Whose log a directory of this machine holds.
+pub fn ids_in(wal_dir: &str) -> Option<Ids> {
+    use std::io::Read as _;
+    let files = std::fs::read_dir(wal_dir).ok()?.flatten().map(|entry| entry.path());
+    let last = files.filter(|path| path.extension().is_some_and(|it| it == "wal")).max()?;
+    let mut head = Vec::new();
+    std::fs::File::open(last).ok()?.take(256).read_to_end(&mut head).ok()?;
+    report::ids(&head)
+}

@@ -80,7 +80,7 @@ fn link(field: &str) -> String {
 }
 
 /// The ids at the beginning of a segment of etcd's log, or of ours.
-fn ids(head: &[u8]) -> Option<Ids> {
+pub fn ids(head: &[u8]) -> Option<Ids> {
     if head.starts_with(b"ETUI-WAL") {
         let number = |at: usize| Some(u64::from_le_bytes(head.get(at..at + 8)?.try_into().ok()?));
         return Some(Ids { cluster: number(32)?, member: number(40)?, is_ours: true });

@@ -149,6 +149,13 @@ fn hashes(survey: &Survey) -> Found {
 fn members(survey: &Survey) -> Found {
     let cluster = &survey.cluster;
     let mut found = Vec::new();
+    if !survey.rivals.is_empty() {
+        let names = survey.rivals.join(" and ");
+        found.push((Verdict::Critical, format!("two clusters serve: this one, and another with the former members {names}; stop the wrong one")));
+    }
+    found.extend(survey.doubt.iter().map(|doubt| {
+        (Verdict::Critical, format!("{doubt}: if that is intended, `context add` accepts it"))
+    }));
     for endpoint in cluster.endpoints.iter().filter(|it| cluster.given.contains(&it.url)) {
         if let Some(failure) =
             endpoint.failure.as_ref().filter(|it| it.kind == FailureKind::OtherCluster)

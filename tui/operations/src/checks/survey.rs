@@ -1,8 +1,10 @@
 //! Asks a cluster all that the checks need. Changes nothing.
 
 use crate::certificates::{self, Certificate};
+use crate::cluster::remembered::Remembered;
 use crate::cluster::{Cluster, EndpointState};
-use crate::maintenance::{Answer, Maintenance, perform};
+use crate::maintenance::probe::probe;
+use crate::maintenance::{Contact, hash};
 use crate::observer::Observer;
 use crate::plans::{MemberHash, Sameness, sameness};
 use crate::readings::Readings;
@@ -29,6 +31,10 @@ pub struct Survey {
     pub member_lists: Vec<(String, Vec<Member>)>,
     pub metrics: Vec<(String, Result<Readings, Failure>)>,
     pub certificates: Vec<Certificate>,
+    /// Remembered members that serve although the cluster does not list them.
+    pub rivals: Vec<String>,
+    /// Why this may not be the cluster that is remembered.
+    pub doubt: Option<String>,
 }
 
 /// The name, the id and the endpoint of a member that answers.
@@ -42,6 +48,7 @@ struct Reached {
 pub async fn survey(
     mut observer: Observer,
     is_local: bool,
+    remembered: &Remembered,
     wants: impl Fn(&str) -> bool,
 ) -> Survey {
     observer.survey().await;
@@ -71,7 +78,8 @@ pub async fn survey(
     .await;
     // A hash reads the whole database, and would show in the metrics.
     let hashes = hashes(&pool, of("hashes"), revision).await;
-    Survey { now, cluster, hashes, member_lists, metrics, certificates }
+    let (rivals, doubt) = (rivals(&pool, &cluster, remembered).await, remembered.doubt(&cluster));
+    Survey { now, cluster, rivals, doubt, hashes, member_lists, metrics, certificates }
 }
 
 async fn measure(pool: &Pool, member: &Reached) -> (String, Result<Readings, Failure>) {
@@ -152,19 +160,15 @@ async fn present_revision(pool: &Pool, endpoint: &str) -> Option<i64> {
     client::members::status(pool, endpoint).await.1.ok().map(|status| status.revision)
 }
 
-async fn hash(pool: &Pool, endpoint: &str, revision: i64) -> Result<(u32, i64), Failure> {
-    let ask =
-        |revision| perform(pool, Maintenance::HashKv { endpoint: endpoint.to_owned(), revision });
-    let mut answer = ask(revision).await;
-    // Before etcd 3.6, the revision of the last compaction has a hash only as the present one.
-    if answer.as_ref().is_err_and(|failure| failure.kind == FailureKind::Compacted) {
-        let present = ask(0).await;
-        if present_revision(pool, endpoint).await == Some(revision) {
-            answer = present;
-        }
-    }
-    match answer? {
-        Answer::Hash { hash, compacted } => Ok((hash, compacted)),
-        _ => Err(Failure::local("the answer cannot be read")),
-    }
+async fn rivals(pool: &Pool, cluster: &Cluster, remembered: &Remembered) -> Vec<String> {
+    let serves = async |old: &hosts::Member| {
+        let is_free =
+            |url: &&String| cluster.members.iter().all(|it| !it.client_urls.contains(url));
+        let url = old.client_urls.iter().find(is_free).filter(|_| !cluster.members.is_empty())?;
+        let (contact, status) =
+            probe(&pool.credentials().connector, url, pool.limit(MEASURE_FOR)).await;
+        (contact == Contact::Serves && status.is_none_or(|it| it.member_id == old.id))
+            .then(|| text::printable(&old.name))
+    };
+    join_all(remembered.absent(cluster).map(serves)).await.into_iter().flatten().collect()
 }

@@ -9,7 +9,9 @@ mod hosts_view;
 pub mod member_row;
 mod poll_result;
 pub mod quorum;
+pub mod remembered;
 mod revision_times;
+pub mod risk;
 pub mod rounds;
 pub mod samples;
 pub mod saved_plan;
@@ -329,7 +331,7 @@ impl Cluster {
     }
 
     /// The failure of a member that refuses this user, or cannot take a login.
-    fn refusal(&self) -> Option<&Failure> {
+    pub fn refusal(&self) -> Option<&Failure> {
         let mut failures = self.endpoints.iter().filter_map(|e| e.failure.as_ref());
         failures
             .find(|failure| failure.kind.is_about_rights() || failure.kind == FailureKind::NoLeader)

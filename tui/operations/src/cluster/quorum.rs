@@ -206,15 +206,11 @@ fn without(voters: Voters, target: Target, when: &str, narrow: &str) -> Conseque
     }
 }
 
-/// The effect of adding a learner. etcd refuses it while a voter is not connected.
+/// The effect of adding a learner. Whether etcd accepts one depends on its version: see the plans' rules.
 pub fn addition(voters: Voters) -> Consequence {
-    match voters {
-        _ if !voters.has_quorum() => Consequence::new(Severity::Refused, NO_QUORUM),
-        _ if voters.healthy < voters.total => Consequence::new(
-            Severity::Refused,
-            "a voter is down, and etcd refuses new members until it is back or removed",
-        ),
-        _ => Consequence::new(Severity::Harmless, "a learner does not vote: writes continue"),
+    match voters.has_quorum() {
+        true => Consequence::new(Severity::Harmless, "a learner does not vote: writes continue"),
+        false => Consequence::new(Severity::Refused, NO_QUORUM),
     }
 }
 
@@ -350,9 +346,9 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_added_only_while_all_voters_are_up() {
+    fn a_member_is_added_only_with_a_quorum() {
         assert_eq!(addition(v(3, 3)).severity, Severity::Harmless);
-        assert_eq!(addition(v(3, 2)).severity, Severity::Refused);
+        assert_eq!(addition(v(3, 1)).severity, Severity::Refused);
         assert_eq!(
             promotion(v(2, 2)).sentence,
             "2 voters, 2 healthy → 3 voters, 3 healthy: 1 may fail"

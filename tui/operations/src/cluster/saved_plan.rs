@@ -8,6 +8,7 @@ use hosts::Member;
 use serde::{Deserialize, Serialize};
 
 use super::Cluster;
+use super::risk::RiskKind;
 
 /// After this time, the cluster may have been mended in another way.
 pub const KEPT_FOR_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -19,6 +20,9 @@ pub struct SavedPlan {
     pub choices: Choices,
     /// How each step has ended, if it has.
     pub steps: Vec<Option<Ending>>,
+    /// The assumptions that the user has accepted.
+    #[serde(default)]
+    pub accepted: Vec<RiskKind>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +50,9 @@ pub struct Replacement {
     pub cluster: u64,
     /// The directory of the plan on the host.
     pub work: String,
+    /// Whether the new member is not promoted.
+    #[serde(default)]
+    pub stays_learner: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +66,7 @@ pub struct Rolling {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Recovery {
     /// The members of the old cluster, by name.
     pub members: Vec<(String, Member)>,
@@ -73,10 +81,23 @@ pub struct Recovery {
     /// What the comparison has found, a sentence for each member and one about the loss.
     pub findings: Vec<String>,
     /// Term and index of the newest log at the comparison. Plans of earlier releases have none.
-    #[serde(default)]
     pub newest: Option<(u64, u64)>,
     /// Whether the members were told to stop. From then on, the plan is needed whatever answers.
     pub has_begun: bool,
+    /// Whether `newest` was read after the last stop.
+    pub is_frozen: bool,
+    /// The log entries that the source lacked at the comparison.
+    pub lacks: u64,
+    /// The members whose data was not seen at the comparison. Plans of release 0.2.0 have no list.
+    pub absent: Option<Vec<String>>,
+    /// The revision that the new cluster must exceed; 0 if its tools cannot raise it.
+    pub revision: i64,
+    /// What cannot be kept.
+    pub losses: Vec<String>,
+    /// The members whose hosts have failed the preflight, each with the cause.
+    pub left_out: Vec<(String, String)>,
+    /// Whether an attempt was given up after it had stopped members, which are to be started again.
+    pub is_undoing: bool,
 }
 
 impl Choices {
@@ -91,7 +112,7 @@ impl Choices {
 
     /// Whether a later session may go on with it. A recovery that was outdated is given up.
     pub fn is_kept(&self) -> bool {
-        !matches!(self, Self::Recover(it) if !it.has_begun)
+        !matches!(self, Self::Recover(it) if !it.has_begun && !it.is_undoing)
     }
 
     /// Whether both are about the same, so that the later one takes the place of the earlier one.

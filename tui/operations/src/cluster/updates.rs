@@ -133,7 +133,9 @@ impl Cluster {
             .filter(|it| is_ours(&it.url))
             .filter_map(|it| it.failure.as_ref());
         let other = failures.find(|failure| failure.kind == FailureKind::OtherCluster)?;
-        let was_seen = self.endpoints.iter().any(|endpoint| endpoint.status.is_some());
+        // With authentication and without a quorum, the old cluster has shown its id but no status.
+        let was_seen =
+            self.is_recovering() || self.endpoints.iter().any(|endpoint| endpoint.status.is_some());
         let why = format!("the cluster was restored or replaced: {}", other.text);
         (was_seen && self.unreachable().is_some()).then_some(Polling::Anew { why, is_other: true })
     }
@@ -393,7 +395,10 @@ impl Cluster {
                 wanted.push(url);
             }
         }
-        for member in &self.members {
+        // The launcher has its own URLs for local nodes.
+        let is_local = self.sites.iter().any(|site| site.is_local())
+            && self.view.nodes.iter().any(|it| it.host.is_some());
+        for member in self.members.iter().filter(|_| !is_local) {
             // One endpoint of each member is enough.
             let polled = self.endpoints.iter().any(|endpoint| {
                 wanted.contains(&endpoint.url)

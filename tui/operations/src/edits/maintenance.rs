@@ -8,13 +8,38 @@ use client::{Failure, FailureKind};
 
 impl EditContext {
     /// Carries out a maintenance request, and writes an entry if it changes the cluster.
-    pub async fn maintain(self, request: Maintenance) -> Result<Answer, Failure> {
+    pub async fn maintain(self, mut request: Maintenance) -> Result<Answer, Failure> {
         match request {
             Maintenance::Host(name, task) => {
                 return self.on_host(name, task).await.map(Answer::Host);
             }
             Maintenance::Snapshot { endpoint } => {
                 return self.snapshot(&endpoint).await.map(Answer::Saved);
+            }
+            Maintenance::Act(names, action) => {
+                let acts =
+                    names.into_iter().map(|name| self.on_host(name, hosts::Task::Act(action)));
+                futures::future::join_all(acts)
+                    .await
+                    .into_iter()
+                    .try_for_each(|it| it.map(drop))?;
+                return Ok(Answer::Host(hosts::Outcome::Done));
+            }
+            Maintenance::Inspect(ref mut evidence) => {
+                evidence.remembered_revision = self.remembered().revision;
+                if let Some(control) = self.means.control.clone() {
+                    evidence.take_sites(&control.inspect().await);
+                }
+            }
+            Maintenance::Lock(request) => {
+                let sites = self.means.control.as_ref().map(|it| it.sites()).unwrap_or_default();
+                return Ok(Answer::Lock(
+                    self.means.lock.take(&self.pool, &sites, &self.cluster, &request).await,
+                ));
+            }
+            Maintenance::Unlock => {
+                self.means.lock.release(&self.pool).await;
+                return Ok(Answer::Done);
             }
             _ => {}
         }

@@ -10,8 +10,11 @@ use futures::future::BoxFuture;
 use hosts::{Control, Memory, Outcome, Ran, Task};
 
 use super::{EditContext, EditOutcome};
+use crate::cluster::Cluster;
+use crate::cluster::remembered::Remembered;
 use crate::cluster::saved_plan::{self, KEPT_FOR_MS, SavedPlan};
 use crate::journal::JournalEntry;
+use crate::maintenance::lock::Lock;
 use crate::time::unix_ms;
 
 /// Saves a snapshot of a member to a new file, and verifies it. Either text is a sentence for the user.
@@ -24,6 +27,7 @@ pub struct Means {
     pub save_snapshot: Option<SaveSnapshot>,
     /// Where snapshots and the progress of plans are kept.
     pub state_directory: Option<PathBuf>,
+    pub lock: Lock,
 }
 
 fn failure(error: hosts::Error) -> Failure {
@@ -31,6 +35,7 @@ fn failure(error: hosts::Error) -> Failure {
         hosts::Error::Route(why) => {
             Failure::new(FailureKind::Route, format!("the route is down: {why}"))
         }
+        hosts::Error::Locked(holder) => Failure::new(FailureKind::Busy, holder.to_string()),
         other => Failure::local(other.to_string()),
     }
 }
@@ -51,7 +56,8 @@ impl EditContext {
         };
         entry.command = hosts::commands(&site, &task).join("\n");
         record(&entry);
-        let Ran { commands, outcome } = control.perform(name, task.clone()).await;
+        let claim = self.means.lock.claim().await;
+        let Ran { commands, outcome } = control.perform(name, task.clone(), claim).await;
         let failed = outcome.as_ref().err().map(ToString::to_string);
         entry.command = commands.join("\n");
         entry.outcome = Some(EditOutcome { failure: failed, ..EditOutcome::default() });
@@ -72,14 +78,54 @@ impl EditContext {
         save(self.pool.channel(endpoint)?, directory.join(name)).await.map_err(Failure::local)
     }
 
-    fn plans(&self) -> Option<Memory> {
-        Some(Memory::new(self.means.state_directory.as_ref()?, "plans", &self.cluster))
+    /// A local cluster has its own directory, which is deleted with it.
+    fn memory(&self, what: &str) -> Option<Memory> {
+        let own = self.means.control.as_ref().and_then(|control| control.directory());
+        Some(Memory::new(
+            own.as_ref().or(self.means.state_directory.as_ref())?,
+            what,
+            &self.cluster,
+        ))
+    }
+
+    /// What earlier sessions have seen of this cluster. Release 0.2.0 remembered only the hosts.
+    pub fn remembered(&self) -> Remembered {
+        let own: Option<Remembered> = self.memory("identities").and_then(|it| it.load().ok()?);
+        own.unwrap_or_else(|| {
+            let sites: Vec<hosts::Site> =
+                self.memory("hosts").and_then(|it| it.load().ok()).unwrap_or_default();
+            let members = sites
+                .into_iter()
+                .filter(|it| it.is_listed && it.member.id != 0)
+                .map(|it| it.member)
+                .collect();
+            Remembered { members, ..Remembered::default() }
+        })
+    }
+
+    /// Lets the next cluster that is seen take the place of the remembered one.
+    pub fn forget(&self) {
+        if self.remembered() != Remembered::default() {
+            drop(self.memory("identities").map(|it| it.save(&Remembered::default())));
+        }
+    }
+
+    /// Adds what is seen now. With `is_accepted` it replaces what was remembered, also of another cluster.
+    pub fn remember(&self, cluster: &Cluster, is_accepted: bool) {
+        let after = self.remembered().with(cluster, is_accepted);
+        if let Some(memory) = self
+            .memory("identities")
+            .filter(|it| it.load::<Remembered>().is_ok_and(|stored| stored != after))
+        {
+            // Without it, less is known next time. That must not stop a rescue now.
+            let _ = memory.save(&after);
+        }
     }
 
     /// The plans of this cluster that have begun lately, and not ended.
     pub fn saved_plans(&self) -> Vec<SavedPlan> {
         let mut plans: Vec<SavedPlan> =
-            self.plans().and_then(|it| it.load().ok()).unwrap_or_default();
+            self.memory("plans").and_then(|it| it.load().ok()).unwrap_or_default();
         plans.retain(|plan| unix_ms().saturating_sub(plan.unix_ms) < KEPT_FOR_MS);
         plans
     }
@@ -88,7 +134,7 @@ impl EditContext {
     pub fn save_plan(&self, plan: SavedPlan) -> Result<(), Failure> {
         let mut plans = self.saved_plans();
         saved_plan::keep(&mut plans, plan);
-        let saved = self.plans().map_or(Ok(()), |memory| memory.save(&plans));
+        let saved = self.memory("plans").map_or(Ok(()), |memory| memory.save(&plans));
         saved.map_err(|why| Failure::local(format!("the progress of the plan is not saved: {why}")))
     }
 }

@@ -1,8 +1,12 @@
 //! Carries out maintenance requests.
 
+mod evidence;
+pub mod lock;
 mod membership;
+pub mod probe;
 mod request;
 
+pub use evidence::{Contact, Evidence, Witness};
 pub use request::{Answer, Maintenance, MemberChange};
 
 use client::keys::PROBE_KEY;
@@ -43,7 +47,17 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
                 page.ok().and_then(|it| it.started).map(|it| (it * 1e3) as u64),
             ));
         }
-        Maintenance::Host(..) | Maintenance::Snapshot { .. } => {
+        Maintenance::Inspect(evidence) => {
+            return Ok(Answer::Evidence(probe::gather(pool, evidence).await));
+        }
+        Maintenance::Authentication => {
+            return probe::has_authentication(pool).await.map(Answer::Authentication);
+        }
+        Maintenance::Act(..)
+        | Maintenance::Lock(_)
+        | Maintenance::Unlock
+        | Maintenance::Host(..)
+        | Maintenance::Snapshot { .. } => {
             return Err(Failure::local("this session cannot do that"));
         }
         Maintenance::History => {
@@ -51,9 +65,8 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
             return Ok(Answer::History { compacted, keys });
         }
         Maintenance::HashKv { endpoint, revision } => {
-            let mut client = MaintenanceClient::new(pool.channel(&endpoint)?);
-            let answer = within(WORK_WITHIN, client.hash_kv(HashKvRequest { revision })).await?;
-            return Ok(Answer::Hash { hash: answer.hash, compacted: answer.compact_revision });
+            let (hash, compacted) = hash(pool, &endpoint, revision).await?;
+            return Ok(Answer::Hash { hash, compacted });
         }
         Maintenance::Compact { revision } => compact(pool, revision).await?,
         Maintenance::Defragment { endpoint } => {
@@ -169,4 +182,18 @@ pub async fn move_leader(pool: &Pool, endpoint: &str, target: u64) -> Result<(),
     let mut client = MaintenanceClient::new(pool.channel(endpoint)?);
     let request = MoveLeaderRequest { target_id: target };
     within(MOVE_WITHIN, client.move_leader(request)).await.map(drop)
+}
+
+/// The hash of all keys at a revision, and the revision that the member has compacted to.
+pub async fn hash(pool: &Pool, endpoint: &str, revision: i64) -> Result<(u32, i64), Failure> {
+    let mut client = MaintenanceClient::new(pool.channel(endpoint)?);
+    let mut answer = within(WORK_WITHIN, client.hash_kv(HashKvRequest { revision })).await;
+    // Before etcd 3.6, the revision of the last compaction has a hash only as the present one.
+    if answer.as_ref().is_err_and(|failure| failure.kind == FailureKind::Compacted) {
+        let present = within(WORK_WITHIN, client.hash_kv(HashKvRequest { revision: 0 })).await;
+        if members::status(pool, endpoint).await.1.is_ok_and(|it| it.revision == revision) {
+            answer = present;
+        }
+    }
+    answer.map(|it| (it.hash, it.compact_revision))
 }

@@ -3,7 +3,11 @@
 //! Each can be repeated: a step whose request was lost finds out what has happened by asking again.
 
 use client::members::{Alarm, MemberStatus};
-use hosts::{Outcome, Task};
+use hosts::{Holder, Outcome, Task};
+use protocol::NodeAction;
+
+use super::Evidence;
+use super::lock::{Coverage, LockRequest};
 
 /// The answer to a [`Maintenance`] request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,6 +17,10 @@ pub enum Answer {
     Status(MemberStatus),
     Alarms(Vec<Alarm>),
     Host(Outcome),
+    Evidence(Evidence),
+    Lock(Result<Coverage, Holder>),
+    /// Whether authentication is enabled.
+    Authentication(bool),
     /// Whether something accepts connections at the URL.
     Listens(bool),
     /// When the member's process has started, if it tells.
@@ -62,6 +70,14 @@ pub enum Maintenance {
     Disarm(Alarm),
     /// Do something to the member with this name, on its host.
     Host(String, Task),
+    /// Act on the processes of these members, at the same time.
+    Act(Vec<String>, NodeAction),
+    /// Inspect the hosts of these witnesses, and ask the members.
+    Inspect(Evidence),
+    /// Take the operator lock, or confirm that it is still held.
+    Lock(LockRequest),
+    Unlock,
+    Authentication,
     Listens {
         url: String,
     },
@@ -142,6 +158,9 @@ impl Maintenance {
             | Self::Listens { .. }
             | Self::StartTime { .. }
             | Self::Snapshot { .. }
+            | Self::Inspect(_)
+            | Self::Unlock
+            | Self::Authentication
             | Self::TestRead { .. } => false,
             Self::Host(_, task) => task.writes(),
             Self::Compact { .. }
@@ -149,8 +168,15 @@ impl Maintenance {
             | Self::MoveLeader { .. }
             | Self::Disarm(_)
             | Self::Members(_)
+            | Self::Act(..)
+            | Self::Lock(_)
             | Self::TestWrite { .. } => true,
         }
+    }
+
+    /// Whether it can harm the cluster. The runner sends such a request only through its gate.
+    pub fn disrupts(&self) -> bool {
+        self.writes() && !matches!(self, Self::TestWrite { .. } | Self::Disarm(_) | Self::Lock(_))
     }
 
     /// The command that does the same.
@@ -169,6 +195,10 @@ impl Maintenance {
             }
             Self::Members(change) => change.etcdctl(),
             Self::Host(name, task) => format!("# {}", task.title(name)),
+            Self::Act(names, action) => format!("# {} {}", action.as_str(), names.join(", ")),
+            Self::Inspect(_) => "etcdctl endpoint health --cluster".to_owned(),
+            Self::Lock(_) | Self::Unlock => "etcdctl get /etcd-tui/lock".to_owned(),
+            Self::Authentication => "etcdctl auth status".to_owned(),
             Self::Listens { url } => format!("curl {}", text::shell::quote(url)),
             Self::StartTime { endpoint } => {
                 format!("curl {}/metrics", text::shell::quote(endpoint))

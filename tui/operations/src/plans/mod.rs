@@ -2,17 +2,28 @@
 //!
 //! Pure. A [`Runner`] gets what was polled and the answers to its requests, and says what to ask next.
 
+mod action;
+mod arguments;
+mod gate;
 pub mod members;
 mod on_host;
 mod recover;
 mod roll;
+mod rules;
 mod runner;
 mod sequence;
+#[cfg(test)]
+mod simulation;
 mod space;
 mod step;
+mod verification;
 
 use crate::cluster::saved_plan::{Choices, SavedPlan};
-pub use runner::{Order, Row, Runner, State};
+pub use arguments::{Argument, PlanError};
+pub use gate::{Finding, Status};
+pub use rules::Rule;
+pub use runner::{Order, Row, Runner, State, WayOn};
+pub use space::Keep;
 pub use space::hashes::{MemberHash, Sameness, sameness};
 pub use step::{Check, Plan, Situation, Step};
 
@@ -31,6 +42,10 @@ pub enum PlanKind {
     CompareHashes,
     /// Change the members of a remote cluster.
     Members(MemberPlan),
+    /// Change the nodes of a local cluster, with the same steps.
+    Nodes(NodePlan),
+    /// Act on the processes of the members with these names.
+    Act(protocol::NodeAction, Vec<String>),
     /// Restart one member after the other.
     RollingRestart,
     /// The same, each with another program.
@@ -50,6 +65,14 @@ pub enum MemberPlan {
     Move(u64),
 }
 
+/// A change of the nodes with these names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NodePlan {
+    Replace(String),
+    Add(Vec<String>),
+    Remove(Vec<String>),
+}
+
 impl PlanKind {
     /// The kind whose [`Self::build`] goes on with a saved plan.
     pub fn of(saved: &SavedPlan) -> Self {
@@ -61,11 +84,30 @@ impl PlanKind {
         }
     }
 
+    /// Why no member responds, if the plan needs one. An interrupted restart may have stopped the only one.
+    pub fn obstacle<'a>(
+        &self,
+        cluster: &'a crate::cluster::Cluster,
+    ) -> Option<&'a client::Failure> {
+        let works_on_hosts = match self {
+            Self::Recover | Self::Act(..) => true,
+            Self::RollingRestart | Self::Upgrade => {
+                cluster.saved_plans.iter().any(|it| Self::of(it) == *self)
+            }
+            _ => false,
+        };
+        cluster.unreachable().filter(|_| !works_on_hosts)
+    }
+
     /// The plan for the cluster as it is now.
     pub fn build(&self, seen: &Situation<'_>) -> Box<dyn Plan> {
         match self {
             Self::CompareHashes => Box::new(space::CompareHashes),
             Self::Members(kind) => Box::new(members::ChangeMembers::new(seen, kind)),
+            Self::Nodes(kind) => Box::new(members::ChangeNodes(kind.clone())),
+            Self::Act(action, names) => {
+                Box::new(action::Act { action: *action, names: names.clone() })
+            }
             Self::RollingRestart | Self::Upgrade => {
                 Box::new(roll::Roll::new(seen, *self == Self::Upgrade))
             }

@@ -51,8 +51,8 @@ pub fn ask(
     match event {
         Event::Answered(Ok(Answer::Host(outcome))) => Ok(outcome),
         Event::Answered(Err(failure)) => {
-            let is_passing =
-                failure.kind == FailureKind::Route && context.running_ms < ROUTE_PATIENCE_MS;
+            let is_passing = matches!(failure.kind, FailureKind::Route | FailureKind::Busy)
+                && context.running_ms < ROUTE_PATIENCE_MS;
             Err(if is_passing { Next::Wait(failure.text) } else { Next::Failed(failure.text) })
         }
         Event::Polled if context.awaiting => Err(Next::Wait(doing.to_owned())),
@@ -77,6 +77,7 @@ pub fn has_ended(seen: &Situation<'_>, name: &str, since: Now) -> Option<Next> {
     let site = seen.cluster.site(name).filter(|site| site.process.is_none())?;
     let limit = match site.known().ok()?.kind() {
         hosts::ControlKind::Pod | hosts::ControlKind::StaticPod => APPEARS_WITHIN_MS,
+        _ if site.is_local() => STAYS_FOR_MS / 4,
         _ => STAYS_FOR_MS,
     };
     (seen.now.since(since) > limit)

@@ -2,6 +2,7 @@
 //!
 //! Invariant: it begins with the first one each time, and each finds out whether it is done already.
 
+use super::rules::Intent;
 use super::step::{Check, Context, Event, Next, Situation, Step};
 
 /// How long a step may be blocked: the polls have not yet shown what the step before it did.
@@ -27,6 +28,10 @@ impl Sequence {
         let is_by_hand = self.steps.iter().any(|step| step.needs_user(seen));
         let shown = self.steps.iter().filter(|step| !is_by_hand || step.needs_user(seen));
         shown.flat_map(|step| step.etcdctl(seen)).collect()
+    }
+
+    pub fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
+        self.steps.iter().flat_map(|step| step.intents(seen)).collect()
     }
 
     pub fn is_users_turn(&self, seen: &Situation<'_>) -> bool {

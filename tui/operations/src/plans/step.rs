@@ -4,10 +4,13 @@
 //! assume how a lost request ended, but asks the cluster. Every step can be started again, after a
 //! failure or in a new session: [`Step::check`] finds out what is done already.
 
+use super::rules::Intent;
+use super::{Argument, PlanError};
 use crate::cluster::Cluster;
 use crate::cluster::quorum::Consequence;
 use crate::cluster::saved_plan::Choices;
 use crate::level::Level;
+use crate::maintenance::lock::Scope;
 use crate::maintenance::{Answer, Maintenance};
 use crate::time::Now;
 use client::Failure;
@@ -62,9 +65,23 @@ pub trait Plan: Debug + Send + Sync {
         None
     }
 
-    /// Takes a new value of the setting. Afterwards all steps are to be done again.
-    fn set(&mut self, _seen: &Situation<'_>, _text: &str) -> Result<(), String> {
-        Ok(())
+    /// Reads a new value of the setting.
+    fn parse(&self, _text: &str) -> Result<Argument, PlanError> {
+        Err(PlanError::Unexpected)
+    }
+
+    /// Takes an argument. Afterwards all steps are to be done again.
+    fn set(&mut self, _seen: &Situation<'_>, _argument: Argument) -> Result<(), PlanError> {
+        Err(PlanError::Unexpected)
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::Disruption
+    }
+
+    /// Whether it is to leave a working cluster, which the runner then verifies.
+    fn is_verified(&self) -> bool {
+        true
     }
 }
 
@@ -124,9 +141,20 @@ pub trait Step: Debug + Send + Sync {
     /// Whether it can run now, and its effect on clients. Checked again right before it starts.
     fn check(&self, seen: &Situation<'_>) -> Check;
 
-    /// What cannot be undone, if the step does such a thing. It is confirmed by itself then.
-    fn warning(&self, _seen: &Situation<'_>) -> Option<String> {
-        None
+    /// All disruptions that it makes, in their order, whether they have happened or not. The runner
+    /// refuses a disruptive request that none of them covers.
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        Vec::new()
+    }
+
+    /// Whether it only checks, so that a dry run includes it.
+    fn is_check(&self) -> bool {
+        false
+    }
+
+    /// After its failure: whether resuming cannot help, so that the next run begins anew.
+    fn ends_plan(&self) -> bool {
+        false
     }
 
     /// The commands that do the same, for a shell.

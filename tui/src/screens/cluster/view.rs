@@ -202,6 +202,8 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
     if let Some(operation) = &cluster.view.operation {
         found.push((Tone::Accent, operation.to_string()));
     }
+    let autopilot = cluster.view.autopilot.iter().filter(|_| !cluster.supervisor_gone);
+    found.extend(autopilot.map(|status| (Tone::Accent, format!("autopilot: {status}"))));
     found.extend(load(shared));
     found
 }

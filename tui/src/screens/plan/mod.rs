@@ -19,6 +19,7 @@ use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
 use client::Failure;
 use operations::cluster::quorum::Severity;
+use operations::cluster::risk::{Risk, RiskKind};
 use operations::maintenance::Answer;
 use operations::plans::{MemberPlan, Order, Plan, PlanKind, Row, Runner, Situation, State};
 use operations::time::Now;
@@ -52,11 +53,29 @@ struct OpenPlan {
 }
 
 impl PlanScreen {
-    /// Starts a step whose warning the user has accepted.
-    pub fn confirm(&mut self, shared: &Shared, out: &mut Outbox, index: usize, all: bool) {
+    pub fn is_running(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.runner.running().is_some())
+    }
+
+    /// All requests end when the session turns to a new cluster.
+    pub fn lose_request(&mut self, shared: &Shared, out: &mut Outbox) {
+        let lost = Err(Failure::new(client::FailureKind::Busy, "turning to the new cluster"));
+        if let Some(open) = &mut self.open {
+            open.drive(shared, out, |runner, seen, orders| runner.answered(seen, orders, lost));
+        }
+    }
+
+    /// Starts a step whose risks the user has accepted.
+    pub fn confirm(
+        &mut self,
+        shared: &Shared,
+        out: &mut Outbox,
+        index: usize,
+        all: bool,
+        risks: &[Risk],
+    ) {
         let Some(open) = &mut self.open else { return };
-        let Some(row) = open.runner.rows.get_mut(index) else { return };
-        row.is_confirmed = true;
+        open.runner.accept(risks);
         if let Err(why) =
             open.drive(shared, out, |runner, seen, orders| runner.start(seen, orders, index, all))
         {
@@ -138,14 +157,21 @@ impl OpenPlan {
                     let id = *self.asked.insert(out.next_id());
                     out.send(Effect::Maintain(id, request));
                 }
-                Order::Confirm { index, all, warning } => {
+                Order::Confirm { index, all, risks } => {
                     let title = self.runner.rows[index].step.title(&shared.situation());
+                    let mut lines: Vec<String> = risks
+                        .iter()
+                        .map(|it| text::capitalized(&format!("{}.", it.text)))
+                        .collect();
+                    let is_final =
+                        risks.iter().any(|it| !matches!(it.kind, RiskKind::Outage { .. }));
+                    lines.extend(is_final.then(|| "This cannot be undone.".to_owned()));
                     let question = Question {
                         title: format!("{}?", text::capitalized(&title)),
-                        lines: vec![warning, "This cannot be undone.".to_owned()],
+                        lines,
                         severity: Severity::Narrow,
                     };
-                    let start = Command::ConfirmStep { index, all };
+                    let start = Command::ConfirmStep { index, all, risks };
                     out.run(Command::Ask(Confirm::cancel_or(
                         Subject::Fixed(question),
                         String::new(),
@@ -155,6 +181,10 @@ impl OpenPlan {
                 Order::PollNow => out.send(Effect::PollNow),
                 Order::Halted(why) => out.notify(Tone::Warn, why),
             }
+        }
+        if let Some(request) = self.runner.unlock() {
+            let id = out.next_id();
+            out.send(Effect::Maintain(id, request));
         }
         outcome
     }
@@ -169,6 +199,9 @@ impl OpenPlan {
     }
 
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
+        if matches!(action, Action::RunStep | Action::RunAll) {
+            self.runner.rewind();
+        }
         let started = match action {
             Action::RunStep | Action::RunAll if !self.accepts(shared.now) => Ok(()),
 
@@ -187,7 +220,7 @@ impl OpenPlan {
                 Ok(())
             }
             Action::Back if self.runner.running().is_some() => {
-                self.runner.stop();
+                self.drive(shared, out, |runner, _, _| runner.stop());
                 Ok(())
             }
             Action::Back => {
@@ -250,9 +283,9 @@ impl OpenPlan {
             self.plan = self.kind.build(&shared.situation());
             self.runner = Runner::of(&*self.plan, &shared.situation());
         }
-        let steps = self.plan.steps(&shared.situation());
-        if self.is_untouched() && steps.len() != self.runner.rows.len() {
-            self.runner = Runner::new(steps);
+        let fresh = self.is_untouched().then(|| Runner::of(&*self.plan, &shared.situation()));
+        if let Some(fresh) = fresh.filter(|it| it.rows.len() != self.runner.rows.len()) {
+            self.runner = fresh;
         }
     }
 
@@ -261,7 +294,7 @@ impl OpenPlan {
         self.surveying = None;
         if let (Ok(answer), true) = (answer, self.is_untouched()) {
             self.plan.surveyed(&shared.situation(), answer);
-            self.runner = Runner::new(self.plan.steps(&shared.situation()));
+            self.runner = Runner::of(&*self.plan, &shared.situation());
         }
     }
 
@@ -386,13 +419,16 @@ impl Screen for PlanScreen {
         text: &str,
     ) -> Result<(), String> {
         let Some(open) = &mut self.open else { return Ok(()) };
-        open.plan.set(&shared.situation(), text)?;
+        open.plan
+            .parse(text)
+            .and_then(|it| open.plan.set(&shared.situation(), it))
+            .map_err(|why| why.to_string())?;
         (open.runner, open.is_set) = (Runner::of(&*open.plan, &shared.situation()), true);
         open.list.cursor = open.runner.next().unwrap_or(0);
         Ok(())
     }
 
     fn ages(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| open.runner.running().is_some())
+        self.is_running()
     }
 }

@@ -106,8 +106,15 @@ fn the_leader_hands_over_and_is_defragmented_last() {
         assert_eq!(requests(&scene), [Maintenance::TestWrite { endpoint: url(node) }]);
         answer(&mut scene, Ok(Answer::Done));
     }
-    assert_eq!(requests(&scene), []);
     assert!(scene.text().contains("n1, n2, n3 accept writes"));
+    answer(&mut scene, Ok(Answer::Done));
+    (1..=3).for_each(|_| answer(&mut scene, Ok(Answer::Hash { hash: 7, compacted: 1 })));
+    assert_eq!(requests(&scene), []);
+    assert!(
+        scene.text().contains("writes work; n1, n2, n3 have the same data"),
+        "{}",
+        scene.text()
+    );
 }
 
 #[test]
@@ -161,15 +168,15 @@ fn a_lost_answer_to_a_compaction_is_found_out() {
 }
 
 #[test]
-fn a_step_that_would_stop_writes_needs_its_own_key() {
+fn a_step_that_would_stop_writes_is_confirmed_again_if_the_facts_change() {
     let mut scene = compacted();
-    scene.report(3, Err(refused()));
-    scene.press(&["a"]);
+    scene.report(3, Err(refused())).press(&["a"]);
     assert_eq!(requests(&scene), []);
-    assert!(scene.text().contains("only 2 of 3 voters serve"));
-    scene.now = scene.now.plus_ms(500);
-    scene.press(&["enter"]);
-    assert_eq!(requests(&scene), [defragment(2)]);
+    assert!(scene.text().contains("only 1 of 3 voters serve (n3 does not"), "{}", scene.text());
+    scene.up(3, 1, 3).report(1, Err(refused())).confirm();
+    assert_eq!(requests(&scene), []);
+    assert!(scene.text().contains("(n1 does not"), "{}", scene.text());
+    assert_eq!(requests(scene.confirm()), [defragment(2)]);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use operations::cluster::quorum::Severity;
-use operations::plans::{Check, Row, State};
+use operations::plans::{Check, Row, State, Status};
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
@@ -30,7 +30,9 @@ pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
     let width = usize::from(inner.width);
     let facts = open.plan.facts(&shared.situation()).into_iter();
-    let facts: Vec<Piece> = facts.map(|(level, text)| (level.into(), text)).collect();
+    let mut facts: Vec<Piece> = facts.map(|(level, text)| (level.into(), text)).collect();
+    let warnings = open.runner.findings().iter().filter(|it| it.status == Status::Warning);
+    facts.extend(warnings.map(|it| (Tone::Warn, format!("! {}", it.text))));
     let facts = paragraphs(&facts, width);
     let mut details = paragraphs(&details(open, shared), width);
     let height = usize::from(inner.height);

@@ -2,6 +2,7 @@
 
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::Maintenance;
+use crate::plans::rules::Intent;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
 
 const MOVED_WITHIN_MS: u64 = 30_000;
@@ -28,6 +29,10 @@ impl HandOver {
 }
 
 impl Step for HandOver {
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::MoveLeader]
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("move leadership away from {}", self.name)
     }

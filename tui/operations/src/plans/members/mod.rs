@@ -5,6 +5,7 @@
 //! one is removed before: etcd refuses new members while a voter is not connected.
 
 mod hand_over;
+mod nodes;
 mod rebuild;
 pub mod start_command;
 mod steps;
@@ -15,9 +16,10 @@ use super::step::{Plan, Step};
 use crate::cluster::as_listed;
 use crate::cluster::saved_plan::{Choices, Replacement};
 use crate::level::Level;
-use crate::plans::{MemberPlan, Situation};
+use crate::plans::{Argument, MemberPlan, PlanError, Situation};
 use client::members::Member;
 pub(super) use hand_over::HandOver;
+pub(super) use nodes::ChangeNodes;
 use rebuild::{Join, MoveAside, Verify};
 use text::order::Order as _;
 
@@ -67,7 +69,7 @@ pub fn name(member: &Member) -> String {
 }
 
 /// URLs as members advertise them.
-fn peer_urls(text: &str) -> Result<Vec<String>, String> {
+fn peer_urls(text: &str) -> Result<Vec<String>, PlanError> {
     let urls = text.split(',').map(|url| url.trim().trim_end_matches('/').to_owned());
     let mut urls: Vec<String> = urls.filter(|url| !url.is_empty()).collect();
     let is_valid = |url: &String| {
@@ -78,8 +80,12 @@ fn peer_urls(text: &str) -> Result<Vec<String>, String> {
         })
     };
     match urls.iter().find(|url| !is_valid(url)) {
-        Some(url) => Err(format!("{url} is no peer URL: write http://HOST:2380")),
-        None if urls.is_empty() => Err("write a peer URL, such as http://HOST:2380".to_owned()),
+        Some(url) => {
+            Err(PlanError::Invalid(format!("{url} is no peer URL: write http://HOST:2380")))
+        }
+        None if urls.is_empty() => {
+            Err(PlanError::Invalid("write a peer URL, such as http://HOST:2380".to_owned()))
+        }
         None => {
             // etcd keeps them in this order.
             urls.order();
@@ -108,7 +114,16 @@ fn replacement(seen: &Situation<'_>, id: u64) -> Option<Replacement> {
         // The first step refuses a managed member, with the reason.
         let site = site.filter(|site| site.rebuild_refusal().is_none() || site.is_managed())?;
         let (name, old, work) = (site.name.clone(), site.member.clone(), work_directory(seen.now));
-        Some(Replacement { name, old, cluster: cluster.answers().next()?.cluster_id, work })
+        // A learner that has never started is what a failed replacement leaves.
+        let stays_learner =
+            cluster.members.iter().any(|it| it.id == id && it.learner && !it.name.is_empty());
+        Some(Replacement {
+            name,
+            old,
+            stays_learner,
+            cluster: cluster.answers().next()?.cluster_id,
+            work,
+        })
     })
 }
 
@@ -127,8 +142,23 @@ pub(super) fn rebuild(replacement: &Replacement, is_controlled: bool) -> Vec<Box
         ],
         false => vec![Box::new(AddLearner(new(), Asked::Open)), Box::new(StartProcess(new()))],
     };
-    steps.push(Box::new(Promote::new(new())));
-    steps.push(Box::new(TestRead(new())));
+    if !replacement.stays_learner {
+        steps.push(Box::new(Promote::new(new())));
+        steps.push(Box::new(TestRead(new())));
+    }
+    steps
+}
+
+/// The steps that take a member out of the cluster.
+fn remove(name: &str, old: Member) -> [Box<dyn Step>; 2] {
+    [Box::new(HandOver { name: name.to_owned(), id: old.id }), Box::new(Remove(old, Asked::Open))]
+}
+
+/// The steps that replace a member on its host.
+fn replace(replacement: &Replacement) -> Vec<Box<dyn Step>> {
+    let mut steps: Vec<Box<dyn Step>> = vec![Box::new(Verify(replacement.clone()))];
+    steps.extend(remove(&replacement.name, as_listed(&replacement.old)));
+    steps.extend(rebuild(replacement, true));
     steps
 }
 
@@ -207,13 +237,7 @@ impl Plan for ChangeMembers {
         let old = self.old.clone().unwrap_or_default();
         let new = || self.new.clone();
         if let Some(replacement) = &self.on_host {
-            let hand_over = HandOver { name: replacement.name.clone(), id: old.id };
-            let first: [Box<dyn Step>; 3] = [
-                Box::new(Verify(replacement.clone())),
-                Box::new(hand_over),
-                Box::new(Remove(old, Asked::Open)),
-            ];
-            return first.into_iter().chain(rebuild(replacement, true)).collect();
+            return replace(replacement);
         }
         match self.kind {
             MemberPlan::Add => vec![
@@ -221,6 +245,11 @@ impl Plan for ChangeMembers {
                 Box::new(StartProcess(new())),
                 Box::new(Promote::new(new())),
                 Box::new(TestRead(new())),
+            ],
+            MemberPlan::Replace(_) if old.learner && !old.name.is_empty() => vec![
+                Box::new(Remove(old, Asked::Open)),
+                Box::new(AddLearner(new(), Asked::Open)),
+                Box::new(StartProcess(new())),
             ],
             MemberPlan::Replace(_) => vec![
                 Box::new(Remove(old, Asked::Open)),
@@ -259,30 +288,40 @@ impl Plan for ChangeMembers {
         }
     }
 
-    fn set(&mut self, seen: &Situation<'_>, text: &str) -> Result<(), String> {
+    fn parse(&self, text: &str) -> Result<Argument, PlanError> {
         if matches!(self.kind, MemberPlan::Move(_)) {
-            self.new.peer_urls = peer_urls(text)?;
-            return Ok(());
+            return peer_urls(text).map(Argument::PeerUrls);
         }
-        let usage = || "write name and peer URL, such as d=http://HOST:2380".to_owned();
+        let usage =
+            || PlanError::Invalid("write name and peer URL, such as d=http://HOST:2380".to_owned());
         let (name, urls) = text.split_once('=').ok_or_else(usage)?;
         let name = name.trim();
         if name.is_empty() || name.contains(|c: char| c.is_whitespace() || c == ',') {
             return Err(usage());
         }
-        let urls = peer_urls(urls)?;
+        Ok(Argument::Newcomer { name: name.to_owned(), peer_urls: peer_urls(urls)? })
+    }
+
+    fn set(&mut self, seen: &Situation<'_>, argument: Argument) -> Result<(), PlanError> {
+        let (name, urls) = match argument {
+            Argument::Newcomer { name, peer_urls } => (name, peer_urls),
+            Argument::PeerUrls(urls) => {
+                self.new.peer_urls = urls;
+                return Ok(());
+            }
+            _ => return Err(PlanError::Unexpected),
+        };
         let old = self.new.replaces.as_ref().map(|old| old.id);
         let mut others = seen.cluster.members.iter().filter(|member| Some(member.id) != old);
         if let Some(other) = others.find(|other| {
             other.peer_urls != urls
                 && (other.name == name || other.peer_urls.iter().any(|url| urls.contains(url)))
         }) {
-            let other = self::name(other);
-            return Err(format!("{other} has this name or URL already: choose another"));
+            return Err(PlanError::Taken(self::name(other)));
         }
         // Another name or address is another machine, or needs other flags.
-        self.on_host.take_if(|it| (name, &urls) != (&it.old.name, &it.old.peer_urls));
-        (self.new.name, self.new.peer_urls) = (name.to_owned(), urls);
+        self.on_host.take_if(|it| (&name, &urls) != (&it.old.name, &it.old.peer_urls));
+        (self.new.name, self.new.peer_urls) = (name, urls);
         Ok(())
     }
 }

@@ -3,20 +3,23 @@
 use hosts::Task;
 
 use super::{Newcomer, start_command};
-use crate::cluster::quorum::{self, Consequence, Severity};
+use crate::cluster::quorum::{Consequence, Severity};
 use crate::cluster::saved_plan::Replacement;
 use crate::plans::on_host::{self, answered_since, has_ended};
+use crate::plans::rules::Intent;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
 use crate::time::Now;
 
 /// After this time, a process that runs is enough. Its client URL may not be reached from here.
 const ANSWERS_WITHIN_MS: u64 = 60_000;
 
+const JOINS_WITHIN_MS: u64 = 20 * 60_000;
+
 fn harmless(sentence: impl Into<String>) -> Check {
     Check::Ready(Consequence::new(Severity::Harmless, sentence))
 }
 
-/// Finds out all that can go wrong on the host, before the member is removed.
+/// Finds out how the member runs, and that its process and its data are its own.
 #[derive(Debug)]
 pub struct Verify(pub Replacement);
 
@@ -25,14 +28,12 @@ impl Step for Verify {
         format!("read how {} runs", self.0.name)
     }
 
-    fn check(&self, seen: &Situation<'_>) -> Check {
-        let is_listed = seen.cluster.members.iter().any(|member| member.id == self.0.old.id);
-        match quorum::removal(seen.cluster.voters(), seen.cluster.target(self.0.old.id)) {
-            effect if is_listed && effect.severity == Severity::Refused => {
-                Check::Blocked(effect.sentence)
-            }
-            _ => harmless("checks that the process and the directory on its host are its own"),
-        }
+    fn check(&self, _seen: &Situation<'_>) -> Check {
+        harmless("checks that the process and the directory on its host are its own")
+    }
+
+    fn is_check(&self) -> bool {
+        true
     }
 
     fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
@@ -63,12 +64,20 @@ impl MoveAside {
     }
 
     fn place(&self, seen: &Situation<'_>) -> String {
-        let data = seen.cluster.site(&self.0.name).and_then(|site| site.launch.data_dir());
-        format!("{}/{}", data.unwrap_or_default(), self.0.work)
+        let site = seen.cluster.site(&self.0.name);
+        let data = site.and_then(|site| site.launch.data_dir()).unwrap_or_default();
+        match site.is_some_and(hosts::Site::is_local) {
+            true => format!("{data}.trash-TIME"),
+            false => format!("{data}/{}", self.0.work),
+        }
     }
 }
 
 impl Step for MoveAside {
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::MoveAside(self.0.clone())]
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("stop {} and move its data aside", self.0.name)
     }
@@ -118,8 +127,15 @@ impl Join {
 }
 
 impl Step for Join {
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::Join(self.replacement.name.clone())]
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
-        format!("start {} with the flags of the old one", self.replacement.name)
+        match self.new.replaces {
+            Some(_) => format!("start {} with the flags of the old one", self.replacement.name),
+            None => format!("start {}", self.replacement.name),
+        }
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
@@ -153,6 +169,9 @@ impl Step for Join {
             || runs && seen.now.since(started) > ANSWERS_WITHIN_MS;
         match is_back && !member.name.is_empty() {
             true => Next::Done("it has joined".to_owned()),
+            false if seen.now.since(started) > JOINS_WITHIN_MS => {
+                Next::Failed(format!("{name} has not joined in 20 minutes: see its log"))
+            }
             false => has_ended(seen, name, started)
                 .unwrap_or(Next::Wait("waiting for its answer".to_owned())),
         }

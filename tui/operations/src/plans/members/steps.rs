@@ -5,15 +5,18 @@ use super::{Newcomer, name, start_command};
 use crate::cluster::quorum::{self, Consequence, Severity};
 use crate::maintenance::{Maintenance, MemberChange};
 use crate::plans::Situation;
+use crate::plans::rules::Intent;
 use crate::plans::step::{Check, Context, Event, Next, Step};
 use client::members::Member;
 use client::{Failure, FailureKind};
 
 /// Time after which a request without an answer is sent again, if it had no effect.
-const REPEAT_MS: u64 = 10_000;
+const REPEAT_MS: u64 = 3_000;
 /// How long etcd may refuse a change because a voter has connected only a moment ago.
 const SETTLES_WITHIN_MS: u64 = 30_000;
 
+const SHOWS_WITHIN_MS: u64 = 120_000;
+const CATCHES_UP_WITHIN_MS: u64 = 30 * 60_000;
 const TOO_EARLY: &str = "etcd wants all voters to be connected for 5 s";
 
 /// An error of etcd, with what to do about it.
@@ -64,11 +67,21 @@ impl Asked {
         let ask = |text: &str| (Self::Open, Next::Ask(request, text.to_owned()));
         // The next member list shows it, also if the answer was lost.
         let wait = |state| (state, Next::Wait("waiting for the member list".to_owned()));
-        let may_settle = context.running_ms < SETTLES_WITHIN_MS && is_whole(context.seen);
+        let may_settle = context.running_ms < SETTLES_WITHIN_MS;
         let next;
         (*self, next) = match (event, *self) {
             (Event::Started, _) => ask("asking the leader"),
             (Event::Answered(Ok(_)), _) => wait(Self::Accepted),
+            // An earlier attempt has taken effect, and its response was lost.
+            (Event::Answered(Err(failure)), _)
+                if may_settle
+                    && matches!(failure.kind, FailureKind::NoSuchMember | FailureKind::Unclear) =>
+            {
+                wait(Self::Open)
+            }
+            (Event::Polled, _) if !context.awaiting && context.running_ms > SHOWS_WITHIN_MS => {
+                (Self::Open, Next::Failed("the member list does not show the change".to_owned()))
+            }
             (Event::Answered(Err(failure)), _)
                 if failure.kind == FailureKind::Unhealthy && may_settle =>
             {
@@ -87,20 +100,8 @@ impl Asked {
     }
 }
 
-fn is_whole(seen: &Situation<'_>) -> bool {
-    let voters = seen.cluster.voters();
-    voters.healthy == voters.total
-}
-
 fn listed<'a>(seen: &Situation<'a>, id: u64) -> Option<&'a Member> {
     seen.cluster.members.iter().find(|member| member.id == id)
-}
-
-fn check(effect: Consequence) -> Check {
-    match effect.severity {
-        Severity::Refused => Check::Blocked(effect.sentence),
-        _ => Check::Ready(effect),
-    }
 }
 
 /// Removes a member.
@@ -114,25 +115,24 @@ impl Remove {
 }
 
 impl Step for Remove {
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::Remove(self.0.id)]
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("remove {}", name(&self.0))
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
         match listed(seen, self.0.id) {
+            None if seen.cluster.members.is_empty() => {
+                Check::Blocked("no member lists the members".to_owned())
+            }
             None => Check::Done(format!("{} is no longer a member", name(&self.0))),
             Some(_) => {
-                check(quorum::removal(seen.cluster.voters(), seen.cluster.target(self.0.id)))
+                Check::Ready(quorum::removal(seen.cluster.voters(), seen.cluster.target(self.0.id)))
             }
         }
-    }
-
-    fn warning(&self, seen: &Situation<'_>) -> Option<String> {
-        let name = name(&self.0);
-        seen.cluster
-            .target(self.0.id)
-            .healthy
-            .then(|| format!("{name} is healthy, and cannot come back with its data."))
     }
 
     fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
@@ -159,6 +159,10 @@ impl AddLearner {
 }
 
 impl Step for AddLearner {
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::Add(self.0.peer_urls.clone())]
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         match self.0.name.as_str() {
             "" => "add the new member as a learner".to_owned(),
@@ -172,7 +176,7 @@ impl Step for AddLearner {
         }
         match self.0.find(seen) {
             Some(_) => Check::Done(format!("{} is a member", self.0.name)),
-            None => check(quorum::addition(seen.cluster.voters())),
+            None => Check::Ready(quorum::addition(seen.cluster.voters())),
         }
     }
 
@@ -261,6 +265,10 @@ impl Promote {
 }
 
 impl Step for Promote {
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::Promote(self.new.peer_urls.clone())]
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("make {} a voter when it has caught up", self.new.label())
     }
@@ -275,7 +283,7 @@ impl Step for Promote {
             Some(_) => {
                 let effect = quorum::promotion(seen.cluster.voters());
                 let sentence = format!("{}; {}", self.lag(seen), effect.sentence);
-                check(Consequence { sentence, ..effect })
+                Check::Ready(Consequence { sentence, ..effect })
             }
         }
     }
@@ -296,11 +304,17 @@ impl Step for Promote {
                 self.is_accepted = true;
                 Next::Wait("waiting for the member list".to_owned())
             }
+            _ if context.running_ms > CATCHES_UP_WITHIN_MS => {
+                Next::Failed("it has not caught up in 30 minutes: see its log".to_owned())
+            }
             Event::Polled if self.is_accepted => {
                 Next::Wait("waiting for the member list".to_owned())
             }
             Event::Answered(Err(failure))
-                if !failure.kind.is_temporary() && failure.kind != FailureKind::LearnerBehind =>
+                if !failure.kind.is_temporary()
+                    && failure.kind != FailureKind::LearnerBehind
+                    && (failure.kind.is_about_rights()
+                        || context.running_ms > SETTLES_WITHIN_MS) =>
             {
                 Next::Failed(advise(&failure))
             }
@@ -335,6 +349,10 @@ impl UpdatePeerUrls {
 }
 
 impl Step for UpdatePeerUrls {
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::Relocate(self.member.id, self.urls.clone())]
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("reach {} at {}", name(&self.member), self.urls.join(", "))
     }

@@ -59,6 +59,10 @@ impl Step for TestRead {
                     "it refuses this session: start it with the TLS and authentication flags of the others, such as --client-cert-auth ({failure})"
                 ))
             }
+            // The verification clears the alarm of a member that was removed.
+            Event::Answered(Err(failure)) if failure.kind == FailureKind::Corrupt => {
+                Next::Done("it accepts this session".to_owned())
+            }
             Event::Answered(Err(failure)) if is_late => {
                 Next::LeftOut(format!("not checked: it cannot be reached from here ({failure})"))
             }

@@ -8,9 +8,12 @@
 //! - An interrupted recovery is given up if the old cluster has got writes since.
 //! - Every member's old data stays on its host.
 
+mod compare;
+mod logs;
 mod new_cluster;
 mod rejoin;
-mod survey;
+mod revive;
+mod stop_all;
 
 use std::sync::Arc;
 
@@ -18,14 +21,20 @@ use hosts::Site;
 use parking_lot::Mutex;
 
 use super::on_host::{by_hand, work_directory};
+use super::rules::Intent;
 use super::step::{Check, Plan, Situation, Step};
+use super::{Argument, PlanError};
 use crate::cluster::on_host;
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::cluster::saved_plan::{Choices, Recovery};
 use crate::level::Level;
-use new_cluster::{OnSource, Phase, StopAll};
+use crate::maintenance::lock::Scope;
+use compare::Compare;
+use new_cluster::{OnSource, Phase};
 use rejoin::Rejoin;
-use survey::{Compare, StartStopped};
+use revive::StartStopped;
+use stop_all::StopAll;
+use text::order::Order as _;
 
 /// What the steps of one plan share.
 #[derive(Clone, Debug)]
@@ -38,12 +47,52 @@ impl Shared {
 
     /// A step with this effect is ready, unless the cluster has its quorum back.
     fn check(&self, seen: &Situation<'_>, severity: Severity, effect: impl Into<String>) -> Check {
-        match !self.0.lock().has_begun && seen.cluster.has_quorum() {
-            true => Check::Done("not needed: the cluster has a quorum".to_owned()),
-            false => Check::Ready(Consequence::new(severity, effect)),
+        match self.is_needed(seen) {
+            true => Check::Ready(Consequence::new(severity, effect)),
+            false if self.0.lock().snapshot.is_some() => {
+                Check::LeftOut("the cluster has a quorum, so the snapshot is not used".to_owned())
+            }
+            false => Check::Done("not needed: the cluster has a quorum".to_owned()),
         }
     }
+
+    fn is_needed(&self, seen: &Situation<'_>) -> bool {
+        self.0.lock().has_begun || !seen.cluster.has_quorum()
+    }
+
+    /// The intents of a step that needs a source.
+    fn intents(
+        &self,
+        seen: &Situation<'_>,
+        of: impl FnOnce(Recovery, String) -> Vec<Intent>,
+    ) -> Vec<Intent> {
+        let recovery = self.get();
+        recovery
+            .source
+            .clone()
+            .filter(|_| self.is_needed(seen))
+            .map(|source| of(recovery, source))
+            .unwrap_or_default()
+    }
 }
+
+/// The cluster whose data a member has, as far as its host or the member itself shows.
+fn cluster_of(seen: &Situation<'_>, name: &str) -> Option<u64> {
+    let stored = seen.cluster.site(name).and_then(|site| site.data).map(|ids| ids.cluster);
+    stored.or_else(|| Some(seen.cluster.row(name)?.status?.cluster_id))
+}
+
+fn has_new_data(seen: &Situation<'_>, recovery: &Recovery, name: &str) -> bool {
+    cluster_of(seen, name).is_some_and(|cluster| cluster != recovery.cluster)
+}
+
+/// Whether the source is known to have the data of the new cluster.
+fn is_founded(seen: &Situation<'_>, recovery: &Recovery) -> bool {
+    recovery.has_begun
+        && recovery.source.as_ref().is_some_and(|name| has_new_data(seen, recovery, name))
+}
+
+const NOT_COMPARED: &str = "the survivors are to be compared first";
 
 /// Whether this program does the work on a member's host.
 fn is_controlled(seen: &Situation<'_>, name: &str) -> bool {
@@ -53,8 +102,6 @@ fn is_controlled(seen: &Situation<'_>, name: &str) -> bool {
 #[derive(Debug)]
 pub struct Recover {
     shared: Shared,
-    /// Whether an earlier session has begun it.
-    is_resumed: bool,
 }
 
 impl Recover {
@@ -71,9 +118,19 @@ impl Recover {
             members
                 .extend(cluster.members.iter().map(|it| (cluster.member_name(it.id), on_host(it))));
         }
-        let new = || Recovery { members, work: work_directory(seen.now), ..Recovery::default() };
-        let is_resumed = saved.is_some();
-        Self { shared: Shared(Arc::new(Mutex::new(saved.unwrap_or_else(new)))), is_resumed }
+        // etcd accepts no further member beside a learner.
+        members.order_by_key(|(_, member)| member.is_learner);
+        let is_undoing = cluster
+            .saved_plans
+            .iter()
+            .any(|plan| matches!(&plan.choices, Choices::Recover(it) if it.is_undoing));
+        let new = || Recovery {
+            members,
+            work: work_directory(seen.now),
+            is_undoing,
+            ..Recovery::default()
+        };
+        Self { shared: Shared(Arc::new(Mutex::new(saved.unwrap_or_else(new)))) }
     }
 }
 
@@ -107,7 +164,11 @@ impl Plan for Recover {
     }
 
     fn choices(&self) -> Option<Choices> {
-        Some(self.shared.get()).filter(|it| it.has_begun || self.is_resumed).map(Choices::Recover)
+        Some(Choices::Recover(self.shared.get()))
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::Recovery
     }
 
     fn setting(&self, _seen: &Situation<'_>) -> Option<(&'static str, String)> {
@@ -121,29 +182,33 @@ impl Plan for Recover {
             .then_some(("data from (newest, MEMBER, /SNAPSHOT, /SNAPSHOT on MEMBER)", value))
     }
 
-    fn set(&mut self, seen: &Situation<'_>, text: &str) -> Result<(), String> {
-        let mut recovery = self.shared.0.lock();
-        let is_member = |name: &str| recovery.members.iter().any(|(known, _)| known == name);
+    fn parse(&self, text: &str) -> Result<Argument, PlanError> {
+        let is_member =
+            |name: &str| self.shared.get().members.iter().any(|(known, _)| known == name);
         let (file, name) = match (text.trim(), text.trim().rsplit_once(" on ")) {
             (name, _) if is_member(name) => (None, Some(name)),
             ("newest", _) => (None, None),
             (_, Some((file, name))) if is_member(name) => (Some(file), Some(name)),
-            (file, None) if file.contains('/') => (Some(file), None),
-            (_, unknown) => {
-                let names: Vec<&str> =
-                    recovery.members.iter().map(|(name, _)| name.as_str()).collect();
-                let name = unknown.map_or(text, |(_, name)| name);
-                return Err(format!("there is no member {name}, but {}", names.join(", ")));
-            }
+            (file, _) if file.contains('/') => (Some(file), None),
+            (name, _) => (None, Some(name)),
         };
-        let chosen = (file.map(Into::into), name.map(str::to_owned));
+        Ok(Argument::Source { snapshot: file.map(Into::into), member: name.map(str::to_owned) })
+    }
+
+    fn set(&mut self, _seen: &Situation<'_>, argument: Argument) -> Result<(), PlanError> {
+        let Argument::Source { snapshot, member } = argument else {
+            return Err(PlanError::Unexpected);
+        };
+        let mut recovery = self.shared.0.lock();
+        let members: Vec<String> = recovery.members.iter().map(|(name, _)| name.clone()).collect();
+        if let Some(name) = member.clone().filter(|name| !members.contains(name)) {
+            return Err(PlanError::UnknownMember { name, members });
+        }
         if !recovery.has_begun {
-            (recovery.snapshot, recovery.wanted) = chosen;
+            (recovery.snapshot, recovery.wanted) = (snapshot, member);
             (recovery.source, recovery.findings) = (None, Vec::new());
-            // What was prepared for another choice is not used.
-            recovery.work = work_directory(seen.now);
-        } else if chosen != (recovery.snapshot.clone(), recovery.wanted.clone()) {
-            return Err("a recovery with other data has begun".to_owned());
+        } else if snapshot != recovery.snapshot || member.is_some() && member != recovery.source {
+            return Err(PlanError::Begun);
         }
         Ok(())
     }

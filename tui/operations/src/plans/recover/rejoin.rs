@@ -6,6 +6,7 @@ use super::{Shared, is_controlled};
 use crate::cluster::quorum::Severity;
 use crate::cluster::saved_plan::{Recovery, Replacement};
 use crate::plans::members::rebuild;
+use crate::plans::rules::Intent;
 use crate::plans::sequence::Sequence;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
 
@@ -23,14 +24,32 @@ impl Rejoin {
 
     fn steps(&self, seen: &Situation<'_>) -> Sequence {
         let Recovery { members, cluster, work, .. } = self.shared.get();
+        // In a plan of release 0.2.0 a voter may follow a learner, which would block it.
+        let stays_learner =
+            members.iter().skip_while(|it| it.0 != self.name).all(|it| it.1.is_learner);
         let old: Option<Member> = members.into_iter().find(|it| it.0 == self.name).map(|it| it.1);
-        let replacement =
-            Replacement { name: self.name.clone(), old: old.unwrap_or_default(), cluster, work };
+        let replacement = Replacement {
+            name: self.name.clone(),
+            old: old.unwrap_or_default(),
+            cluster,
+            work,
+            stays_learner,
+        };
         Sequence::new(rebuild(&replacement, is_controlled(seen, &self.name)))
     }
 }
 
 impl Step for Rejoin {
+    fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
+        self.shared.intents(seen, |_, source| {
+            if source == self.name { Vec::new() } else { self.steps(seen).intents(seen) }
+        })
+    }
+
+    fn is_repeated(&self) -> bool {
+        !self.shared.get().has_begun
+    }
+
     fn needs_user(&self, seen: &Situation<'_>) -> bool {
         !is_controlled(seen, &self.name)
     }
@@ -40,9 +59,13 @@ impl Step for Rejoin {
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
-        let Recovery { source, has_begun, .. } = self.shared.get();
+        let Recovery { source, has_begun, left_out, .. } = self.shared.get();
         let has_hosts = source.as_ref().is_some_and(|source| is_controlled(seen, source));
-        match seen.cluster.site(&self.name).and_then(hosts::Site::rebuild_refusal) {
+        let unfit = left_out.into_iter().find(|(name, _)| *name == self.name).map(|(_, why)| why);
+        let obstacle =
+            seen.cluster.site(&self.name).and_then(hosts::Site::rebuild_refusal).or(unfit);
+        match obstacle {
+            _ if !self.shared.is_needed(seen) => self.shared.check(seen, Severity::Harmless, ""),
             _ if source.as_ref() == Some(&self.name) => {
                 Check::Done("it is the first member".to_owned())
             }
@@ -51,7 +74,7 @@ impl Step for Rejoin {
                 Check::Blocked(why)
             }
             Some(why) if has_hosts => Check::LeftOut(format!(
-                "{why}; keep it off, and when its host is back: {}",
+                "{why}; keep it off, and when its host is ready: {}",
                 advice::replace_remote(&self.name, seen.title)
             )),
             _ => {

@@ -6,40 +6,36 @@ use super::Shared;
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::on_host;
+use crate::plans::rules::versions::Version;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
 
-fn minor(version: &str) -> Option<(u32, u32)> {
-    let mut numbers = version.trim_start_matches('v').split('.').map(str::parse);
-    numbers.next()?.ok().zip(numbers.next()?.ok())
-}
-
-/// Why the members cannot go to this version.
-fn misfit(seen: &Situation<'_>, version: &str) -> Option<String> {
-    let Some(new) = minor(version) else {
+/// Why the members cannot go to this version. `is_resumed` if this plan may have stopped one.
+fn misfit(
+    seen: &Situation<'_>,
+    version: &str,
+    has_authentication: bool,
+    is_resumed: bool,
+) -> Option<String> {
+    let Some(new) = Version::parse(version) else {
         return Some(format!(
             "{version} is no version: without control of the hosts, write one like 3.7.4"
         ));
     };
-    let members = seen.cluster.rows().into_iter();
-    members.filter(|row| seen.cluster.members.iter().any(|it| Some(it.id) == row.id)).find_map(
-        |row| {
-            let (name, status) = (&row.name, row.status.as_ref());
-            let Some(old) = status.and_then(|status| minor(&status.version)) else {
-                return Some(format!("the version of {name} is not known: it does not answer"));
-            };
-            let next = (old.0, old.1 + 1);
-            match new {
-                _ if new < old => {
-                    Some(format!("{name} runs {}.{}, and {version} is older", old.0, old.1))
-                }
-                _ if new > next => Some(format!(
-                    "{name} runs {}.{}: upgrade to {}.{} first",
-                    old.0, old.1, next.0, next.1
-                )),
-                _ => None,
-            }
-        },
-    )
+    // A member that a failed upgrade has left down may return to the version of all others.
+    let is_rollback =
+        seen.cluster.answers().all(|status| Version::parse(&status.version) == Some(new));
+    let mut members = seen
+        .cluster
+        .rows()
+        .into_iter()
+        .filter(|row| seen.cluster.members.iter().any(|it| Some(it.id) == row.id));
+    members.find_map(|row| match row.status.and_then(|status| Version::parse(&status.version)) {
+        Some(old) => {
+            Some(format!("{} runs {old}: {}", row.name, old.obstacle(new, has_authentication)?))
+        }
+        None if is_resumed || is_rollback => None,
+        None => Some(format!("the version of {} is not known: it does not answer", row.name)),
+    })
 }
 
 #[derive(Debug)]
@@ -48,46 +44,19 @@ pub struct CheckProgram {
     /// The members that are still to be asked, and the version that the others have found.
     left: Vec<String>,
     version: Option<String>,
+    has_authentication: Option<bool>,
 }
 
 impl CheckProgram {
     pub fn new(shared: Shared) -> Self {
-        Self { shared, left: Vec::new(), version: None }
+        Self { shared, left: Vec::new(), version: None, has_authentication: None }
     }
 
     fn program(&self) -> String {
         self.shared.lock().program.clone().unwrap_or_default()
     }
 
-    fn finish(&self, seen: &Situation<'_>, version: &str, result: &str) -> Next {
-        if let Some(why) = misfit(seen, version) {
-            return Next::Failed(why);
-        }
-        self.shared.lock().version = Some(version.trim_start_matches('v').to_owned());
-        Next::Done(format!("etcd {version}{result}"))
-    }
-}
-
-impl Step for CheckProgram {
-    fn title(&self, _seen: &Situation<'_>) -> String {
-        "check the new version".to_owned()
-    }
-
-    fn check(&self, _seen: &Situation<'_>) -> Check {
-        match self.program().as_str() {
-            "" => Check::Blocked("name it first (e)".to_owned()),
-            _ => Check::Ready(Consequence::new(
-                Severity::Harmless,
-                "the plan ends here if it skips a minor version, or lacks a flag that is in use",
-            )),
-        }
-    }
-
-    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
-        Vec::new()
-    }
-
-    fn next(&mut self, context: &Context<'_>, mut event: Event) -> Next {
+    fn ask_hosts(&mut self, context: &Context<'_>, mut event: Event) -> Next {
         let (seen, program) = (context.seen, self.program());
         if event == Event::Started {
             (self.left, self.version) =
@@ -96,7 +65,7 @@ impl Step for CheckProgram {
                 Some((name.clone(), on_host::by_hand(seen, name, Site::upgrade_refusal)?))
             };
             match self.left.iter().find_map(refusal) {
-                _ if minor(&program).is_some() => {
+                _ if Version::parse(&program).is_some() => {
                     return self.finish(
                         seen,
                         &program,
@@ -143,13 +112,74 @@ impl Step for CheckProgram {
         )
     }
 
+    fn finish(&self, seen: &Situation<'_>, version: &str, result: &str) -> Next {
+        let is_resumed = self.shared.lock().version.is_some();
+        if let Some(why) = misfit(seen, version, self.has_authentication == Some(true), is_resumed)
+        {
+            return Next::Failed(why);
+        }
+        self.shared.lock().version = Some(version.trim_start_matches('v').to_owned());
+        Next::Done(format!("etcd {version}{result}"))
+    }
+}
+
+impl Step for CheckProgram {
+    fn is_check(&self) -> bool {
+        true
+    }
+
+    fn is_repeated(&self) -> bool {
+        true
+    }
+
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        "check the new version".to_owned()
+    }
+
+    fn check(&self, _seen: &Situation<'_>) -> Check {
+        match self.program().as_str() {
+            "" => Check::Blocked("name it first (e)".to_owned()),
+            _ => Check::Ready(Consequence::new(
+                Severity::Harmless,
+                "the plan ends here if etcd's upgrade guide excludes it, or it lacks a flag that is in use",
+            )),
+        }
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        // Only the guide from 3.4 has a condition on authentication.
+        let matters = context.seen.cluster.answers().any(|it| it.version.starts_with("3.4."));
+        let asking = "is authentication enabled?".to_owned();
+        match (event, self.has_authentication) {
+            (Event::Started, _) => {
+                self.has_authentication = (!matters).then_some(false);
+                if matters {
+                    Next::Ask(Maintenance::Authentication, asking)
+                } else {
+                    self.ask_hosts(context, Event::Started)
+                }
+            }
+            (event, Some(_)) => self.ask_hosts(context, event),
+            (Event::Answered(Ok(answer)), None) => {
+                self.has_authentication = Some(answer != Answer::Authentication(false));
+                self.ask_hosts(context, Event::Started)
+            }
+            (Event::Answered(Err(failure)), None) => Next::Failed(failure.text),
+            (Event::Polled, None) => Next::Wait(asking),
+        }
+    }
+
     fn writes(&self) -> bool {
         false
     }
 }
 
 pub fn is_version(program: &str) -> bool {
-    minor(program).is_some()
+    Version::parse(program).is_some()
 }
 
 #[derive(Debug)]

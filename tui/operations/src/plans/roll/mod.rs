@@ -10,6 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::step::{Plan, Situation, Step};
+use super::{Argument, PlanError};
 use crate::cluster::saved_plan::{Choices, Rolling};
 use crate::level::Level;
 use checks::{CheckProgram, Snapshot};
@@ -28,7 +29,8 @@ fn anew(seen: &Situation<'_>, program: Option<String>) -> Rolling {
     let members = rows.filter(|row| seen.cluster.members.iter().any(|it| Some(it.id) == row.id));
     let mut order: Vec<(String, u64)> =
         members.filter_map(|row| Some((row.name, row.id?))).collect();
-    order.order_by_key(|(_, id)| Some(*id) == leader);
+    // Those that are down come first: each one that is back makes the next restart safer.
+    order.order_by_key(|(_, id)| (seen.cluster.target(*id).healthy, Some(*id) == leader));
     Rolling { order, program, version: None }
 }
 
@@ -96,9 +98,15 @@ impl Plan for Roll {
         Some((name, self.0.lock().program.clone()?))
     }
 
-    fn set(&mut self, seen: &Situation<'_>, text: &str) -> Result<(), String> {
-        let program = Some(text.trim().to_owned()).filter(|it| !it.is_empty());
-        let program = program.ok_or("name the new program, image or version")?;
+    fn parse(&self, text: &str) -> Result<Argument, PlanError> {
+        Ok(Argument::Program(text.trim().to_owned()))
+    }
+
+    fn set(&mut self, seen: &Situation<'_>, argument: Argument) -> Result<(), PlanError> {
+        let Argument::Program(program) = argument else { return Err(PlanError::Unexpected) };
+        if program.is_empty() {
+            return Err(PlanError::Invalid("name the new program, image or version".to_owned()));
+        }
         let mut rolling = self.0.lock();
         if rolling.program.as_ref() != Some(&program) {
             *rolling = anew(seen, Some(program));

@@ -11,6 +11,7 @@ use crate::cluster::quorum::{self, Consequence, MemberAction, Severity};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::members::HandOver;
 use crate::plans::on_host::{self, answered_since, has_ended};
+use crate::plans::rules::Intent;
 use crate::plans::sequence::Sequence;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
 use crate::time::Now;
@@ -86,6 +87,10 @@ impl Turn {
 }
 
 impl Step for Turn {
+    fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
+        self.sequence.intents(seen)
+    }
+
     fn needs_user(&self, seen: &Situation<'_>) -> bool {
         self.subject.task(seen).is_err()
     }
@@ -102,6 +107,9 @@ impl Step for Turn {
     fn check(&self, seen: &Situation<'_>) -> Check {
         let rolling = self.subject.shared.lock().clone();
         let Some(row) = self.subject.row(seen) else {
+            if seen.cluster.members.is_empty() {
+                return Check::Blocked("no member lists the members".to_owned());
+            }
             return Check::Done("it is no longer a member".to_owned());
         };
         let has_caught_up =
@@ -112,11 +120,6 @@ impl Step for Turn {
             }
             _ => Check::Ready(self.effect(seen)),
         }
-    }
-
-    fn warning(&self, seen: &Situation<'_>) -> Option<String> {
-        let effect = self.effect(seen);
-        (effect.severity >= Severity::Outage).then_some(effect.sentence)
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
@@ -170,6 +173,18 @@ impl Restart {
 }
 
 impl Step for Restart {
+    fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
+        let (name, version) =
+            (self.subject.name.clone(), self.subject.shared.lock().version.clone());
+        vec![match self.subject.task(seen) {
+            Ok(Task::Upgrade(program)) => {
+                Intent::Upgrade { name, program, version: version.unwrap_or_default() }
+            }
+            Ok(_) => Intent::Act(vec![name], NodeAction::Restart),
+            Err(_) => Intent::RestartByHand(self.subject.id),
+        }]
+    }
+
     fn is_users_turn(&self, _seen: &Situation<'_>) -> bool {
         self.has_looked
     }

@@ -3,6 +3,7 @@
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::Maintenance;
 use crate::plans::Situation;
+use crate::plans::rules::Intent;
 use crate::plans::step::{Check, Context, Event, Next, Step};
 use client::FailureKind;
 use std::fmt;
@@ -143,6 +144,10 @@ fn in_use(seen: &Situation<'_>) -> i64 {
 }
 
 impl Step for Compact {
+    fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::Compact(self.keep.revision(seen).unwrap_or(self.revision))]
+    }
+
     fn title(&self, seen: &Situation<'_>) -> String {
         let revision = match self.revision {
             0 => self.keep.revision(seen).unwrap_or(0),
@@ -166,13 +171,6 @@ impl Step for Compact {
                 Check::Ready(Consequence::new(Severity::Harmless, text))
             }
         }
-    }
-
-    fn warning(&self, seen: &Situation<'_>) -> Option<String> {
-        let revision = text::number(self.keep.revision(seen).ok()?.max(0) as u64);
-        Some(format!(
-            "All versions of keys before revision {revision} are removed, and watches that are behind it end."
-        ))
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {

@@ -5,6 +5,7 @@ use crate::cluster::member_row::MemberRow;
 use crate::cluster::quorum::{Consequence, Severity, Voters};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::Situation;
+use crate::plans::rules::Intent;
 use crate::plans::step::{Check, Context, Event, Next, Step};
 use client::members::MemberStatus;
 use client::{Failure, FailureKind};
@@ -180,6 +181,10 @@ fn successor(seen: &Situation<'_>, leader: &MemberRow) -> Option<MemberRow> {
 }
 
 impl Step for Defragment {
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::Defragment(self.member), Intent::MoveLeader]
+    }
+
     fn title(&self, seen: &Situation<'_>) -> String {
         format!("defragment {}", seen.cluster.member_name(self.member))
     }

@@ -11,6 +11,10 @@ use std::collections::VecDeque;
 pub struct CompareHashes;
 
 impl Plan for CompareHashes {
+    fn is_verified(&self) -> bool {
+        false
+    }
+
     fn title(&self, seen: &Situation<'_>) -> String {
         format!("Compare the members of {}", seen.title)
     }

@@ -12,8 +12,9 @@ use super::step::{Plan, Step};
 use crate::cluster::member_row::MemberRow;
 use crate::level::Level;
 use crate::maintenance::{Answer, Maintenance};
-use crate::plans::{PlanKind, Situation};
-use compact::{Compact, Keep};
+use crate::plans::{Argument, PlanError, PlanKind, Situation};
+use compact::Compact;
+pub use compact::Keep;
 use defragment::Defragment;
 pub use hashes::CompareHashes;
 use health::rules::QUOTA_HIGH;
@@ -208,10 +209,19 @@ impl Plan for Space {
         self.compacts().then(|| ("history to keep", self.keep.to_string()))
     }
 
-    fn set(&mut self, seen: &Situation<'_>, text: &str) -> Result<(), String> {
-        let keep: Keep = text.parse()?;
-        keep.revision(seen)?;
+    fn parse(&self, text: &str) -> Result<Argument, PlanError> {
+        text.parse().map(Argument::Keep).map_err(PlanError::Invalid)
+    }
+
+    fn set(&mut self, seen: &Situation<'_>, argument: Argument) -> Result<(), PlanError> {
+        let Argument::Keep(keep) = argument else { return Err(PlanError::Unexpected) };
+        keep.revision(seen).map_err(PlanError::Invalid)?;
         self.keep = keep;
         Ok(())
+    }
+
+    /// After a single step, the cluster may still be full.
+    fn is_verified(&self) -> bool {
+        self.kind == PlanKind::FreeSpace
     }
 }

@@ -1,0 +1,96 @@
+# shellcheck shell=sh
+# The preflight checks on a member's host. They leave the member and its data unchanged. A check fails
+# with its cause and its fix, and prints what the user should know after the word `note`.
+
+note() {
+    printf 'note %s\n' "$*"
+}
+
+# Prints the directory $1, or its nearest ancestor that exists.
+nearest() {
+    if [ -d "$1" ]; then printf '%s\n' "$1"; else nearest "$(dirname "$1")"; fi
+}
+
+size_of() {
+    du -skcL "$@" | tail -n 1 | cut -f1
+}
+
+# Fails unless $2 KiB can be written below $1.
+has_room() {
+    at=$(nearest "$1")
+    [ -w "$at" ] || fail "$at is not writable: check its permissions and its mount"
+    free=$(df -Pk "$at" | tail -n 1 | tr -s ' ' | cut -d' ' -f4)
+    [ "$free" -gt "$2" ] ||
+        fail "$at has $((free / 1024)) MiB of free space, and $(($2 / 1024)) MiB are needed: free some, or enlarge the volume"
+}
+
+has_programs() {
+    for program; do
+        [ -x "$(command -v "$program")" ] || fail "$program is missing or not executable: install it"
+    done
+}
+
+# Fails if a volume is mounted at or below $1, because a rename cannot move it.
+can_move() {
+    [ -d "$1" ] && [ ! -L "$1" ] && [ -r /proc/self/mountinfo ] || return 0
+    real=$(readlink -f "$1" | sed 's/ /\\040/g')
+    while read -r _ _ _ _ mounted _; do
+        case $mounted/ in "$real"/*)
+            fail "$mounted is a mount point, so its data cannot be moved aside: use a subdirectory of the volume"
+            ;;
+        esac
+    done </proc/self/mountinfo
+}
+
+# Checks that the data directory $1 with the log $2 can be moved aside, and can take $3 KiB of new data.
+can_rebuild() {
+    case $1/ in "$2"/*) fail "the log directory $2 contains the data directory: give the log its own" ;; esac
+    can_move "$1/member"
+    can_move "$2"
+    for link in "$1/member" "$1/member/snap" "$2"; do
+        [ ! -L "$link" ] || note "the link $link is not kept: the new data is stored in its place, and its target is unchanged"
+    done
+    # etcd allocates two log segments of 64 MB.
+    log_kib=128000 log_parent=$(nearest "$(dirname "$2")")
+    case $2 in "$1"/member/*) log_parent=$(nearest "$1") ;; esac
+    has_room "$log_parent" "$log_kib"
+    [ "$(stat -Lc %d "$log_parent")" = "$(stat -Lc %d "$(nearest "$1")")" ] || log_kib=0
+    has_room "$1" $(($3 + log_kib))
+}
+
+# Prints the status of the database in the data directory $2 as the tool $1 sees it, or `damaged` and
+# the cause. A running member locks its database, so a temporary copy is read.
+examine() {
+    database=$2/member/snap/db
+    if is_used "$2/member"; then
+        rm -f "$2"/etcd-tui-examined.*
+        has_room "$2" $((2 * $(size_of "$database")))
+        copy=$2/etcd-tui-examined.$$
+        trap 'rm -f "$copy"' EXIT
+        cp "$database" "$copy"
+        database=$copy
+    fi
+    status=0
+    said=$(timeout 600 env -i ETCDCTL_API=3 "$1" snapshot status "$database" -w json 2>&1) || status=$?
+    [ "$status" -lt 124 ] || fail "$1 was ended before it had read $database"
+    [ "$status" = 0 ] || printf 'damaged '
+    printf '%s\n' "$said" | grep -E '^(Error|panic|fatal|\{"hash")' | head -n 1 | cut -c1-200
+}
+
+# Checks with the tool of the etcd $1 that the data directory $2 with the log $3 has no v2 keys.
+has_no_v2_keys() {
+    if ! tool=$(tool_of "$1" 2>/dev/null) || ! "$tool" check v2store --help 2>&1 | grep -q -- --wal-dir; then
+        note "the v2 store is not checked, because no etcdutl here can do that"
+    elif ! said=$("$tool" check v2store --data-dir="$2" --wal-dir="$3" 2>&1); then
+        fail "etcd 3.6 needs an empty v2 store, see its upgrade guide: $(printf '%s\n' "$said" | tail -n 1)"
+    fi
+}
+
+# Pulls the image $1 unless the host has it.
+has_image() {
+    if ! crictl version >/dev/null 2>&1; then
+        note "$1 is not checked, because crictl does not run: if it does not start, the old image is restored"
+    elif ! crictl inspecti "$1" >/dev/null 2>&1 && ! said=$(crictl pull "$1" 2>&1); then
+        fail "the image $1 cannot be pulled: $(printf '%s\n' "$said" | tail -n 1 | cut -c1-300)"
+    fi
+}

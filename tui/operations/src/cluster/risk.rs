@@ -1,0 +1,50 @@
+//! Risks: what a user must accept before a step runs.
+//!
+//! Invariant: a [`RiskKind`] holds the facts that were confirmed, so consent does not cover a risk whose
+//! facts have changed.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Risk {
+    pub kind: RiskKind,
+    /// For the prompt.
+    pub text: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RiskKind {
+    /// Writes stop without `targets`, because the voters `absent` are not proven to serve.
+    Outage {
+        targets: Vec<String>,
+        absent: Vec<String>,
+    },
+    RemovesServing(u64),
+    Compaction,
+    NewCluster {
+        source: String,
+        losses: Vec<String>,
+    },
+    /// The assumption that this member of the old cluster is off and stays off.
+    StaysOff(String),
+    /// The assumption that this member has its data.
+    HasData(String),
+}
+
+impl RiskKind {
+    /// Whether a command line accepts it by naming the command. The UI prompts for these too.
+    pub fn is_implied(&self) -> bool {
+        matches!(self, Self::RemovesServing(_) | Self::Compaction)
+    }
+
+    /// Whether it is an outage that was foreseen by someone who knew these voters to be absent.
+    pub fn is_outage_without(&self, known: &[String]) -> bool {
+        matches!(self, Self::Outage { absent, .. } if absent.iter().all(|name| known.contains(name)))
+    }
+}
+
+/// All risks as one text, without the last full stop.
+pub fn describe(risks: &[Risk]) -> String {
+    risks.iter().map(|risk| text::capitalized(&risk.text)).collect::<Vec<_>>().join(". ")
+}

@@ -1,0 +1,178 @@
+//! Evidence: what the members and their hosts show at one moment.
+//!
+//! A *witness* is one member, or a former one whose host is known. Unlike the polled cluster, evidence is
+//! gathered for one decision, and each member is asked through its own host.
+//!
+//! Invariant: a member serves only if a linearizable read proves it, and is down only if its host shows
+//! it. Everything else is unknown.
+
+use client::members::{Alarm, Member, MemberStatus};
+use hosts::Site;
+
+/// How a linearizable read without a login has ended. The most telling outcome is the greatest.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Contact {
+    /// No connection was opened.
+    #[default]
+    Closed,
+    /// No response in time. An etcd that starts without a quorum behaves like this.
+    Silent,
+    /// It refuses this client, for example its certificate.
+    Rejected(String),
+    Leaderless,
+    Learner,
+    /// It is part of a quorum.
+    Serves,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Witness {
+    /// The name of its site, if it has one.
+    pub name: String,
+    pub member: Member,
+    pub is_listed: bool,
+    /// Its client URL in this session.
+    pub endpoint: Option<String>,
+    pub site: Option<Site>,
+    pub contact: Contact,
+    pub status: Option<MemberStatus>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Evidence {
+    pub witnesses: Vec<Witness>,
+    /// The members and the alarms, if a serving member has listed them.
+    pub members: Option<Vec<Member>>,
+    pub alarms: Option<Vec<Alarm>>,
+    /// The highest revision that earlier sessions have seen.
+    pub remembered_revision: i64,
+}
+
+impl Witness {
+    /// Its site, if the host has responded.
+    pub fn host(&self) -> Option<&Site> {
+        self.site.as_ref().filter(|site| site.known().is_ok())
+    }
+
+    pub fn is_voter(&self) -> bool {
+        self.is_listed && !self.member.learner
+    }
+
+    /// Whether another member runs in its place.
+    pub fn is_displaced(&self) -> bool {
+        let running = self.host().and_then(|site| site.process.as_ref()?.ids).map(|ids| ids.member);
+        let shown = self.status.as_ref().map(|status| status.member_id).or(running);
+        self.member.id != 0 && shown.is_some_and(|id| id != self.member.id)
+    }
+
+    pub fn serves(&self) -> bool {
+        self.contact == Contact::Serves && !self.is_displaced()
+    }
+
+    pub fn responds(&self) -> bool {
+        self.contact > Contact::Silent
+    }
+
+    /// Whether a process is proven to exist.
+    pub fn runs(&self) -> bool {
+        self.responds() || self.host().is_some_and(|site| site.process.is_some())
+    }
+
+    /// Whether it is proven to be stopped or paused.
+    pub fn is_down(&self) -> bool {
+        let is_idle = |site: &Site| site.process.as_ref().is_none_or(|it| it.is_paused);
+        !self.responds() && self.host().is_some_and(is_idle)
+    }
+
+    /// The cluster whose data it has, as far as that is known.
+    pub fn cluster(&self) -> Option<u64> {
+        let stored = self.host().and_then(|site| site.data).map(|ids| ids.cluster);
+        stored.or(self.status.as_ref().map(|status| status.cluster_id))
+    }
+
+    /// Why it does not count as serving, such as `n2 is down`.
+    pub fn absence(&self) -> String {
+        let name = &self.name;
+        match &self.contact {
+            _ if self.is_down() => format!("{name} is down"),
+            _ if self.is_displaced() => format!("another member runs in the place of {name}"),
+            Contact::Leaderless => format!("{name} has no leader"),
+            Contact::Rejected(why) => format!("the state of {name} is unknown ({why})"),
+            _ => format!("{name} does not respond"),
+        }
+    }
+}
+
+impl Evidence {
+    pub fn named(&self, name: &str) -> Option<&Witness> {
+        self.witnesses.iter().find(|it| it.name == name)
+    }
+
+    pub fn listed(&self) -> impl Iterator<Item = &Witness> {
+        self.witnesses.iter().filter(|it| it.is_listed)
+    }
+
+    pub fn member(&self, id: u64) -> Option<&Witness> {
+        self.listed().find(|it| it.member.id == id)
+    }
+
+    pub fn at(&self, peer_urls: &[String]) -> Option<&Witness> {
+        self.listed().find(|it| it.member.peer_urls == peer_urls)
+    }
+
+    pub fn voters(&self) -> impl Iterator<Item = &Witness> {
+        self.witnesses.iter().filter(|it| it.is_voter())
+    }
+
+    pub fn quorum(&self) -> usize {
+        health::quorum(self.voters().count())
+    }
+
+    pub fn has_quorum(&self) -> bool {
+        self.voters().any(Witness::serves)
+    }
+
+    /// Whether enough voters may be running for a quorum.
+    pub fn may_have_quorum(&self) -> bool {
+        self.voters().filter(|it| !it.is_down()).count() >= self.quorum()
+    }
+
+    /// Whether an election or a start may change the picture within seconds.
+    pub fn is_unsettled(&self) -> bool {
+        self.may_have_quorum() && self.voters().any(|it| it.runs() && !it.is_down() && !it.serves())
+    }
+
+    /// Whether the members have changed since the witnesses were chosen.
+    pub fn is_outdated(&self) -> bool {
+        let is_known = |it: &Member| {
+            self.member(it.id).is_some_and(|own| {
+                (&own.member.peer_urls, own.member.learner) == (&it.peer_urls, it.learner)
+            })
+        };
+        self.members
+            .as_ref()
+            .is_some_and(|all| all.len() != self.listed().count() || !all.iter().all(is_known))
+    }
+
+    pub fn statuses(&self) -> impl Iterator<Item = &MemberStatus> {
+        self.listed().filter(|it| !it.is_displaced()).filter_map(|it| it.status.as_ref())
+    }
+
+    /// The size of the leader's database, which a new member receives, or else the largest one.
+    pub fn database_bytes(&self) -> u64 {
+        let leader = self.statuses().find(|it| it.leader == it.member_id).map(|it| it.db_size);
+        leader.or(self.statuses().map(|it| it.db_size).max()).unwrap_or(0).max(0) as u64
+    }
+
+    pub fn is_corrupt(&self, member: u64) -> bool {
+        self.alarms.iter().flatten().any(|it| it.member == member && it.kind == "CORRUPT")
+            || self.statuses().any(|status| status.reports_corrupt(member))
+    }
+
+    /// Takes the sites of a fresh inspection.
+    pub fn take_sites(&mut self, sites: &[Site]) {
+        for witness in self.witnesses.iter_mut().filter(|it| it.site.is_some()) {
+            witness.site = sites.iter().find(|site| site.name == witness.name).cloned();
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Asks the members for [`Evidence`], all at the same time.
+//!
+//! Invariant: the read that proves a quorum needs no login. etcd confirms the quorum before it checks
+//! permissions, so a wrong password hides nothing.
+
+use std::time::Duration;
+
+use client::keys::{PROBE_KEY, kv};
+use client::members::{self, MemberStatus, member_status};
+use client::{Connector, Failure, FailureKind, Pool, Session, Wire, within};
+use futures::future::{OptionFuture, join, join_all};
+use proto::etcdserverpb::auth_client::AuthClient;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use proto::etcdserverpb::{AuthenticateRequest, RangeRequest, StatusRequest};
+use tonic::metadata::MetadataValue;
+
+use super::{Contact, Evidence, Witness};
+
+const RESPONDS_WITHIN: Duration = Duration::from_secs(3);
+
+type Probed = (Contact, Option<MemberStatus>);
+
+/// Completes evidence whose sites are fresh.
+pub async fn gather(pool: &Pool, mut evidence: Evidence) -> Evidence {
+    let found = join_all(evidence.witnesses.iter().map(|it| ask(pool, it, &evidence))).await;
+    for (witness, found) in evidence.witnesses.iter_mut().zip(found) {
+        (witness.contact, witness.status) = found;
+    }
+    // After its linearizable read, a member's own list is current.
+    let serving = evidence.voters().filter(|it| it.serves()).filter_map(|it| it.endpoint.clone());
+    if let Some(url) = serving.min_by_key(|url| pool.rank(url)) {
+        let (list, alarms) = join(members::member_list(pool, &url), members::alarms(pool)).await;
+        (evidence.members, evidence.alarms) = (list.ok(), alarms.ok());
+    }
+    evidence
+}
+
+/// Asks through the member's own host, and on the route of the session: its sshd may forbid tunnels.
+async fn ask(pool: &Pool, witness: &Witness, all: &Evidence) -> Probed {
+    let process = witness.host().and_then(|site| site.process.as_ref());
+    if process.map_or(!witness.is_listed, |it| it.is_paused) {
+        return Probed::default();
+    }
+    let (connector, limit) = (&pool.credentials().connector, pool.limit(RESPONDS_WITHIN));
+    // A URL that others advertise too leads to any of them.
+    let is_shared =
+        |url: &&String| all.listed().filter(|it| it.member.client_urls.contains(url)).count() > 1;
+    let urls =
+        &witness.site.as_ref().map_or(&witness.member.client_urls, |it| &it.member.client_urls);
+    let own_url = urls.iter().min_by_key(is_shared);
+    let own_route = witness.host().and_then(hosts::own_route).map(|route| connector.by(route));
+    let own = own_route.as_ref().zip(own_url).map(|(by, url)| probe(by, url, limit));
+    let usual = witness.endpoint.as_ref().or(own_url.filter(|url| !is_shared(url)));
+    let usual = usual.map(|url| probe(connector, url, limit));
+    let (contact, status) = match join(OptionFuture::from(own), OptionFuture::from(usual)).await {
+        (Some(own), usual)
+            if own.0 >= Contact::Leaderless || usual.as_ref().is_none_or(|it| it.0 <= own.0) =>
+        {
+            own
+        }
+        (_, usual) => usual.unwrap_or_default(),
+    };
+    match (&witness.endpoint, status) {
+        // Status needs a login from etcd 3.6 on, and a login needs a quorum.
+        (Some(url), None) if contact >= Contact::Learner => {
+            (contact, members::status(pool, url).await.1.ok())
+        }
+        (_, status) => (contact, status),
+    }
+}
+
+/// Asks whichever member is at this URL.
+pub async fn probe(connector: &Connector, url: &str, limit: Duration) -> Probed {
+    let Ok(channel) = connector.channel(url) else { return Probed::default() };
+    let wire = Wire::new(channel, Session::new(None));
+    let read = RangeRequest { key: PROBE_KEY.into(), count_only: true, ..Default::default() };
+    let mut read = tonic::Request::new(read);
+    read.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    let (mut keys, mut maintenance) = (kv(wire.clone()), MaintenanceClient::new(wire));
+    let status = within(limit, maintenance.status(StatusRequest {}));
+    let (read, status) = join(within(limit, keys.range(read)), status).await;
+    let contact = read.err().map_or(Contact::Serves, |failure| match failure.kind {
+        kind if kind.proves_quorum() => Contact::Serves,
+        FailureKind::Corrupt => Contact::Serves,
+        FailureKind::Learner => Contact::Learner,
+        FailureKind::NoLeader | FailureKind::LeaderChanged => Contact::Leaderless,
+        FailureKind::Timeout => Contact::Silent,
+        FailureKind::Address | FailureKind::Route | FailureKind::Refused | FailureKind::Broken => {
+            Contact::Closed
+        }
+        _ => Contact::Rejected(failure.text),
+    });
+    (contact, status.and_then(member_status).ok())
+}
+
+/// etcd 3.4 has no AuthStatus, but its refusal of a login shows the same.
+pub async fn has_authentication(pool: &Pool) -> Result<bool, Failure> {
+    let mut client = AuthClient::new(pool.any()?.within(Session::new(None)));
+    match pool.within(RESPONDS_WITHIN, client.authenticate(AuthenticateRequest::default())).await {
+        Err(failure) if failure.kind == FailureKind::AuthenticationOff => Ok(false),
+        Err(failure) if !failure.kind.is_about_rights() => Err(failure),
+        _ => Ok(true),
+    }
+}

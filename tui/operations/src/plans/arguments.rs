@@ -1,0 +1,45 @@
+//! What a user can choose in a plan, and why a plan cannot be opened with it.
+//!
+//! Invariant: only the prompt of the UI parses text; commands pass an [`Argument`].
+
+use std::path::PathBuf;
+
+use client::Failure;
+
+use super::Keep;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Argument {
+    Keep(Keep),
+    /// The path, image or version of an upgrade.
+    Program(String),
+    /// Where a recovery takes its data from, and its first member.
+    Source {
+        snapshot: Option<PathBuf>,
+        member: Option<String>,
+    },
+    Newcomer {
+        name: String,
+        peer_urls: Vec<String>,
+    },
+    PeerUrls(Vec<String>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PlanError {
+    #[error("cannot reach {cluster}: {failure}")]
+    Unreachable { cluster: String, failure: Failure },
+    #[error("unknown member {name} (members: {})", members.join(", "))]
+    UnknownMember { name: String, members: Vec<String> },
+    #[error("{0} has this name or URL already: choose another")]
+    Taken(String),
+    #[error(
+        "a recovery with other data has begun: finish it without arguments, or begin again with --anew"
+    )]
+    Begun,
+    /// A value that cannot be used, with what to write.
+    #[error("{0}")]
+    Invalid(String),
+    #[error("this plan has no such argument")]
+    Unexpected,
+}

@@ -1,0 +1,416 @@
+//! The step of a recovery that chooses its *source*, the first member of the new cluster, and finds out
+//! what cannot be kept. It proves the loss of the quorum, reads the logs, examines the databases, and
+//! checks the hosts. In a resumed recovery it only confirms the choice.
+//!
+//! Invariant: it changes nothing.
+
+use hosts::{Need, Outcome, Site, Task};
+
+use super::logs::Logs;
+use super::{Shared, is_controlled};
+use crate::cluster::quorum::Severity;
+use crate::cluster::saved_plan::Recovery;
+use crate::maintenance::{Answer, Evidence, Maintenance, Witness};
+use crate::plans::on_host;
+use crate::plans::rules::recovery::proves_loss;
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+
+/// How long a majority may run, for example in a crash loop, before the recovery is refused.
+const PROVEN_WITHIN_MS: u64 = 8_000;
+
+#[derive(Debug)]
+pub struct Compare {
+    shared: Shared,
+    found: Found,
+}
+
+#[derive(Debug, Default)]
+struct Found {
+    evidence: Option<Evidence>,
+    logs: Logs,
+    /// The tasks that have no outcome yet; `None` until the logs are read.
+    tasks: Option<Vec<(String, Task)>>,
+    /// The members whose data must not be used, each with the cause.
+    unsound: Vec<(String, String)>,
+    /// Those whose hosts cannot take new data.
+    unfit: Vec<(String, String)>,
+    /// Those whose tools cannot raise the revision.
+    cannot_raise: Vec<String>,
+    revision: i64,
+}
+
+fn entries(count: u64) -> String {
+    format!("{} log {}", text::number(count), if count == 1 { "entry" } else { "entries" })
+}
+
+fn cause<'a>(causes: &'a [(String, String)], name: &str) -> Option<&'a String> {
+    causes.iter().find(|(own, _)| own == name).map(|(_, why)| why)
+}
+
+impl Found {
+    fn prove(
+        &mut self,
+        context: &Context<'_>,
+        event: Event,
+        recovery: &mut Recovery,
+    ) -> Result<(), Next> {
+        let doing = "asking each member through its host".to_owned();
+        let evidence = match event {
+            Event::Answered(Ok(Answer::Evidence(evidence))) => evidence,
+            Event::Polled if context.awaiting => return Err(Next::Wait(doing)),
+            _ => {
+                return Err(Next::Ask(
+                    Maintenance::Inspect(context.seen.cluster.witnesses()),
+                    doing,
+                ));
+            }
+        };
+        for (name, member) in &mut recovery.members {
+            // Its host may have shown its id and its URLs by now.
+            context.seen.cluster.site(name).inspect(|site| member.clone_from(&site.member));
+        }
+        let is_planned = |it: &Witness| recovery.members.iter().any(|(name, _)| *name == it.name);
+        if evidence.voters().any(|it| !is_planned(it) && !it.member.name.is_empty()) {
+            return Err(Next::Failed(
+                "the member list has changed since this plan was opened".to_owned(),
+            ));
+        }
+        let own = evidence
+            .listed()
+            .filter_map(|it| it.host()?.data.filter(|ids| ids.member == it.member.id));
+        recovery.cluster = evidence
+            .statuses()
+            .map(|it| it.cluster_id)
+            .chain(own.map(|it| it.cluster))
+            .next()
+            .unwrap_or(0);
+        proves_loss(&evidence, recovery).map_err(|it| {
+            match it.is_transient && context.running_ms < PROVEN_WITHIN_MS {
+                true => Next::Wait(it.text),
+                false => Next::Failed(it.text),
+            }
+        })?;
+        let polled = context.seen.cluster.endpoints.iter().filter_map(|it| it.status.as_ref());
+        self.revision = evidence
+            .statuses()
+            .chain(polled)
+            .map(|it| it.revision)
+            .fold(evidence.remembered_revision, i64::max);
+        let corrupt = evidence.listed().filter(|it| evidence.is_corrupt(it.member.id));
+        self.unsound =
+            corrupt.map(|it| (it.name.clone(), "it has the alarm CORRUPT".to_owned())).collect();
+        self.evidence = Some(evidence);
+        Ok(())
+    }
+
+    fn examine(
+        &mut self,
+        context: &Context<'_>,
+        mut event: Event,
+        recovery: &Recovery,
+    ) -> Result<(), Next> {
+        let bytes = self.evidence.as_ref().map_or(0, Evidence::database_bytes);
+        let of_site = |site: &Site| {
+            let mut tasks = vec![Task::Check(Need::Rebuild { bytes })];
+            tasks.extend(site.data.map(|_| Task::Examine));
+            let may_found = site.data.is_some() || recovery.snapshot.is_some();
+            tasks
+                .extend(may_found.then(|| {
+                    Task::Check(Need::NewCluster { snapshot: recovery.snapshot.clone() })
+                }));
+            tasks.into_iter().map(|task| (site.name.clone(), task)).collect::<Vec<_>>()
+        };
+        let sites = recovery.members.iter().filter_map(|(name, _)| context.seen.cluster.site(name));
+        let tasks = self.tasks.get_or_insert_with(|| {
+            sites.filter(|it| it.rebuild_refusal().is_none()).flat_map(of_site).collect()
+        });
+        while let Some((name, task)) = tasks.first().cloned() {
+            let event = std::mem::replace(&mut event, Event::Started);
+            match (on_host::ask(context, event, &name, task.clone(), &task.title(&name)), task) {
+                (Ok(Outcome::Sound { revision }), _) => self.revision = self.revision.max(revision),
+                (Ok(Outcome::Damaged(why)), _) => {
+                    self.unsound.push((name, format!("its database is damaged ({why})")))
+                }
+                (
+                    Ok(Outcome::Checked { raises_revision: false, .. }),
+                    Task::Check(Need::NewCluster { .. }),
+                ) => self.cannot_raise.push(name),
+                (Err(Next::Failed(why)), Task::Check(Need::Rebuild { .. })) => {
+                    self.unfit.push((name, why))
+                }
+                // Missing tools are no reason to choose older data. The preflight reports them.
+                (Ok(_) | Err(Next::Failed(_)), _) => {}
+                (Err(next), _) => return Err(next),
+            }
+            tasks.remove(0);
+        }
+        Ok(())
+    }
+
+    fn findings(&self) -> Vec<String> {
+        let ranked = self.logs.ranked();
+        let finding = |it: &super::logs::Reading| {
+            let (name, lacks) =
+                (&it.name, ranked.iter().find(|(name, _)| *name == it.name).map_or(0, |it| it.1));
+            let flaw =
+                cause(&self.unsound, name).map(|why| format!(", but {why}")).unwrap_or_default();
+            match &it.log {
+                Err(why) => format!("{name}: {why}"),
+                Ok(log) if lacks > 0 => format!(
+                    "{name}: its log ends at {}, and lacks {} of the newest{flaw}",
+                    log.tip.index,
+                    entries(lacks)
+                ),
+                Ok(log) => {
+                    format!("{name}: its log ends at {}, and is the newest{flaw}", log.tip.index)
+                }
+            }
+        };
+        self.logs.0.iter().map(finding).collect()
+    }
+
+    /// The source, and the entries that it lacks. Among equals, a running member is proven to start.
+    fn choose(&self, recovery: &Recovery) -> Result<(String, u64), String> {
+        let witness = |name: &str| self.evidence.as_ref().and_then(|all| all.named(name));
+        let drawbacks = |name: &str| {
+            let is_unreached = witness(name)
+                .and_then(Witness::host)
+                .is_none_or(|it| it.rebuild_refusal().is_some());
+            (
+                is_unreached,
+                cause(&self.unfit, name).is_some(),
+                !witness(name).is_some_and(Witness::runs),
+            )
+        };
+        let mut candidates = match recovery.snapshot {
+            Some(_) => recovery.members.iter().map(|(name, _)| (name.as_str(), 0)).collect(),
+            None => self.logs.ranked(),
+        };
+        // A learner cannot elect itself.
+        candidates.retain(|(name, _)| {
+            recovery.votes(name) && recovery.wanted.as_ref().is_none_or(|it| it == name)
+        });
+        candidates.retain(|(name, _)| {
+            recovery.snapshot.is_some() || cause(&self.unsound, name).is_none()
+        });
+        let best = candidates.into_iter().min_by_key(|(name, lacks)| (*lacks, drawbacks(name)));
+        best.map(|(name, lacks)| (name.to_owned(), lacks)).ok_or_else(|| match &recovery.wanted {
+            Some(name) => format!(
+                "{name} is no voter with sound data: choose another member ({})",
+                self.findings().join("; ")
+            ),
+            None => format!(
+                "no voter has sound data: choose a snapshot ({})",
+                self.findings().join("; ")
+            ),
+        })
+    }
+
+    /// The member list `is_confirmed` if a member has sent it, and not if it is remembered.
+    fn lost_writes(
+        &self,
+        recovery: &Recovery,
+        (source, lacks): &(String, u64),
+        is_confirmed: bool,
+    ) -> String {
+        let those = |is_read| {
+            self.logs
+                .0
+                .iter()
+                .filter(|it| it.log.is_ok() == is_read)
+                .map(|it| it.name.as_str())
+                .collect::<Vec<_>>()
+        };
+        match (&recovery.snapshot, lacks, &those(false)[..]) {
+            (Some(file), ..) => {
+                format!("{source} gets {}: every write after that snapshot is lost", file.display())
+            }
+            (None, 1.., _) => format!(
+                "{source} is used: {} that another survivor has, at least, will be lost",
+                entries(*lacks)
+            ),
+            (None, 0, _) if !is_confirmed => format!(
+                "{source} has the newest data of {}: a member that was not read may have newer, and none answers to say who the members are",
+                those(true).join(", ")
+            ),
+            (None, 0, []) => format!("{source} has the newest data: no acknowledged write is lost"),
+            (None, 0, unread) => format!(
+                "{source} has the newest data: lost are only writes that reached {} alone",
+                unread.join(" and ")
+            ),
+        }
+    }
+
+    fn decide(&self, seen: &Situation<'_>, recovery: &mut Recovery) -> Result<String, Next> {
+        recovery.findings = self.findings();
+        let chosen = self.choose(recovery).map_err(Next::Failed)?;
+        let mut losses =
+            vec![self.lost_writes(recovery, &chosen, !seen.cluster.members.is_empty())];
+        let (source, lacks) = chosen;
+        let has_v2 = |site: &Site| {
+            site.launch.is_set("enable-v2")
+                || site.data.is_some_and(|ids| ids.is_ours)
+                    && site.launch.get("enable-v2").is_none()
+        };
+        let may_have_v2 = !is_controlled(seen, &source)
+            && seen.cluster.answers().any(|it| it.version.as_str() < "3.6");
+        if may_have_v2 || seen.cluster.sites.iter().any(has_v2) {
+            losses.push("any keys of the v2 API are lost".to_owned());
+        }
+        let raises = !self.cannot_raise.contains(&source);
+        losses.extend((!raises).then(|| {
+            "these tools cannot raise the revision, so restart all clients afterwards".to_owned()
+        }));
+        recovery.left_out =
+            self.unfit.iter().filter(|(name, _)| *name != source).cloned().collect();
+        losses.extend(
+            recovery
+                .left_out
+                .iter()
+                .map(|(name, why)| format!("{name} is not added again ({why})")),
+        );
+        recovery.absent = Some(
+            self.logs.0.iter().filter(|it| !it.is_present).map(|it| it.name.clone()).collect(),
+        );
+        recovery.revision = if raises { self.revision } else { 0 };
+        (recovery.source, recovery.lacks, recovery.losses) = (Some(source), lacks, losses);
+        // What was prepared for an earlier choice is not used.
+        (recovery.newest, recovery.work) = (self.logs.newest(), on_host::work_directory(seen.now));
+        Ok(recovery.losses.join("; "))
+    }
+
+    fn advance(
+        &mut self,
+        context: &Context<'_>,
+        mut event: Event,
+        recovery: &mut Recovery,
+    ) -> Result<String, Next> {
+        let mut event = || std::mem::replace(&mut event, Event::Started);
+        if recovery.has_begun {
+            self.logs.read(context, event(), recovery)?;
+            self.logs.confirm(context.seen, recovery)?;
+            return Ok("no member has got writes since the plan began".to_owned());
+        }
+        if self.evidence.is_none() {
+            self.prove(context, event(), recovery)?;
+        }
+        if self.tasks.is_none() {
+            self.logs.read(context, event(), recovery)?;
+        }
+        self.examine(context, event(), recovery)?;
+        self.decide(context.seen, recovery)
+    }
+}
+
+impl Compare {
+    pub fn new(shared: Shared) -> Self {
+        Self { shared, found: Found::default() }
+    }
+}
+
+impl Step for Compare {
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        "compare the survivors".to_owned()
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        self.shared.check(
+            seen,
+            Severity::Harmless,
+            "says which has the newest data, and what would be lost",
+        )
+    }
+
+    fn is_repeated(&self) -> bool {
+        true
+    }
+
+    fn is_check(&self) -> bool {
+        true
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        let by_hand = ["# On each host, for members that do not answer:", "etcd-tui doctor DATA"];
+        by_hand.into_iter().filter(|_| seen.cluster.sites.is_empty()).map(str::to_owned).collect()
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        if event == Event::Started {
+            self.found = Found::default();
+        }
+        self.found
+            .advance(context, event, &mut self.shared.0.lock())
+            .map_or_else(|next| next, Next::Done)
+    }
+
+    fn writes(&self) -> bool {
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::logs::Reading;
+    use super::*;
+
+    const NAMES: [&str; 4] = ["a", "b", "c", "d"];
+
+    /// `d` is a learner.
+    fn said(
+        tips: [Option<(u64, u64)>; 4],
+        wanted: Option<&str>,
+        damaged: &str,
+        is_confirmed: bool,
+    ) -> Result<String, String> {
+        let member = |name: &str| {
+            (name.to_owned(), hosts::Member { is_learner: name == "d", ..Default::default() })
+        };
+        let recovery = Recovery {
+            members: NAMES.map(member).into(),
+            wanted: wanted.map(Into::into),
+            ..Default::default()
+        };
+        let log = |(term, index)| hosts::LogEnd { tip: etcd_log::Tip::new(term, index), commit: 0 };
+        let reading = |(name, tip): (&str, Option<_>)| Reading {
+            name: name.into(),
+            log: tip.map(log).ok_or("gone".into()),
+            is_present: true,
+        };
+        let logs = Logs(NAMES.into_iter().zip(tips).map(reading).collect());
+        let found = Found {
+            logs,
+            unsound: vec![(damaged.into(), "it is damaged".into())],
+            ..Found::default()
+        };
+        Ok(found.lost_writes(&recovery, &found.choose(&recovery)?, is_confirmed))
+    }
+
+    #[test]
+    fn the_sound_voter_with_the_newest_log_is_chosen_and_the_loss_is_named() {
+        let tips = [Some((2, 90)), Some((3, 80)), None, Some((3, 70))];
+        assert_eq!(
+            said(tips, None, "", true).unwrap(),
+            "b has the newest data: lost are only writes that reached c alone"
+        );
+        assert!(said(tips, Some("a"), "", true).unwrap().contains("will be lost"));
+        assert!(said(tips, None, "b", true).unwrap().starts_with("a is used"));
+        assert!(["b", "c", "d"].iter().all(|name| said(tips, Some(name), "b", true).is_err()));
+        let ahead = [Some((3, 80)), None, None, Some((3, 83))];
+        assert!(
+            said(ahead, None, "", true).unwrap().starts_with("a is used: 3 log entries"),
+            "a learner is not chosen"
+        );
+        assert!(said([None; 4], None, "", true).unwrap_err().contains("snapshot"));
+    }
+
+    #[test]
+    fn a_remembered_member_list_promises_nothing() {
+        let tips = [90, 90, 90, 80].map(|index| Some((2, index)));
+        assert!(said(tips, None, "", true).unwrap().ends_with("no acknowledged write is lost"));
+        assert!(
+            said(tips, None, "", false)
+                .unwrap()
+                .contains("of a, b, c, d: a member that was not read may")
+        );
+    }
+}

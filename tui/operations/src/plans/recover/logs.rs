@@ -1,0 +1,157 @@
+//! Reads where the logs of the old members end, and finds out whether a recovery still holds.
+//!
+//! Invariant: a recovery is given up if the old cluster has got writes since the comparison.
+
+use etcd_log::Tip;
+use hosts::{LogEnd, Outcome, Task};
+
+use super::{has_new_data, is_controlled, is_founded};
+use crate::cluster::saved_plan::Recovery;
+use crate::plans::on_host;
+use crate::plans::step::{Context, Event, Next, Situation};
+
+#[derive(Clone, Debug)]
+pub struct Reading {
+    pub name: String,
+    /// Its log, or why that is of no use.
+    pub log: Result<LogEnd, String>,
+    /// Whether its host has shown data.
+    pub is_present: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Logs(pub Vec<Reading>);
+
+/// What is known of a member's log without reading it. `None` if its host is to be asked.
+fn unasked(
+    seen: &Situation<'_>,
+    recovery: &Recovery,
+    name: &str,
+) -> Option<Result<LogEnd, String>> {
+    if has_new_data(seen, recovery, name) {
+        return Some(Err("it has the data of another cluster".to_owned()));
+    }
+    // Status shows only how far a member knows its log to be committed.
+    let status = seen.cluster.row(name).filter(|row| row.healthy()).and_then(|row| row.status);
+    let committed = |term, commit| LogEnd { tip: Tip::new(term, commit), commit };
+    if !recovery.members.iter().any(|(name, _)| is_controlled(seen, name)) {
+        return Some(
+            status
+                .map(|it| committed(0, it.commit_index))
+                .ok_or_else(|| "it does not answer".to_owned()),
+        );
+    }
+    let site = seen.cluster.site(name).filter(|site| site.seen.is_some())?;
+    // The log of our own node cannot be read while that runs.
+    let status =
+        status.filter(|_| site.process.is_some() && site.data.is_some_and(|ids| ids.is_ours));
+    let is_gone = site.data.is_none().then(|| "its data is gone".to_owned());
+    site.rebuild_refusal()
+        .or(is_gone)
+        .map(Err)
+        .or(status.map(|it| Ok(committed(it.term, it.commit_index))))
+}
+
+impl Logs {
+    /// Succeeds when all are read. `Started` begins again.
+    pub fn read(
+        &mut self,
+        context: &Context<'_>,
+        mut event: Event,
+        recovery: &Recovery,
+    ) -> Result<(), Next> {
+        if event == Event::Started {
+            self.0.clear();
+        }
+        while let Some((name, _)) = recovery.members.get(self.0.len()) {
+            let (event, doing) = (
+                std::mem::replace(&mut event, Event::Started),
+                format!("reading the log of {name}"),
+            );
+            let is_asked = matches!(event, Event::Answered(Ok(_)))
+                || event == Event::Polled && context.awaiting;
+            let log = match unasked(context.seen, recovery, name).filter(|_| !is_asked) {
+                Some(log) => log,
+                None => match on_host::ask(context, event, name, Task::ReadLog, &doing) {
+                    Ok(Outcome::Log(log)) => Ok(log),
+                    Ok(_) => Err("its log cannot be read".to_owned()),
+                    Err(Next::Failed(why)) => Err(why),
+                    Err(next) => return Err(next),
+                },
+            };
+            let is_present =
+                context.seen.cluster.site(name).is_some_and(|site| site.data.is_some());
+            self.0.push(Reading { name: name.clone(), log, is_present });
+        }
+        Ok(())
+    }
+
+    fn ends(&self) -> impl Iterator<Item = (&str, &LogEnd)> {
+        self.0.iter().filter_map(|it| Some((it.name.as_str(), it.log.as_ref().ok()?)))
+    }
+
+    /// Term and index of the newest log.
+    pub fn newest(&self) -> Option<(u64, u64)> {
+        self.ends().map(|(_, log)| (log.tip.term, log.tip.index)).max()
+    }
+
+    /// The members whose logs were read, the newest first, each with the entries that it lacks.
+    pub fn ranked(&self) -> Vec<(&str, u64)> {
+        let (names, tips): (Vec<&str>, Vec<Tip>) =
+            self.ends().map(|(name, log)| (name, log.tip.clone())).unzip();
+        etcd_log::rank(&tips).iter().map(|it| (names[it.copy], it.lacks)).collect()
+    }
+
+    /// Why the comparison is outdated.
+    fn news(&self, seen: &Situation<'_>, recovery: &Recovery) -> Option<String> {
+        // Until the last stop, a leader without a quorum may append entries that it cannot commit.
+        let is_frozen = recovery.is_frozen || recovery.absent.is_none();
+        let has_grown = |log: &LogEnd, then: (u64, u64)| match is_frozen {
+            true => (log.tip.term, log.tip.index) > then,
+            false => log.tip.term > then.0 || log.commit > then.1,
+        };
+        let grown =
+            self.ends().filter(|(_, log)| recovery.newest.is_some_and(|then| has_grown(log, then)));
+        if let names @ [_, ..] = &grown.map(|(name, _)| name).collect::<Vec<_>>()[..] {
+            return Some(format!(
+                "the log of {} has grown since this plan began",
+                names.join(" and ")
+            ));
+        }
+        let absent = recovery.absent.as_ref().filter(|_| !is_founded(seen, recovery))?;
+        // Without its host, the source may have the new data.
+        seen.cluster.site(recovery.source.as_ref()?)?.data?;
+        if let Some(it) = self.0.iter().find(|it| it.is_present && absent.contains(&it.name)) {
+            return Some(format!("{} is back with data that was not compared", it.name));
+        }
+        let ranked = self.ranked();
+        let (_, lacks) =
+            ranked.iter().find(|(name, _)| recovery.source.as_deref() == Some(name))?;
+        (*lacks > recovery.lacks && recovery.snapshot.is_none()).then(|| {
+            format!(
+                "the log of {0} is newer than this plan has assumed (--from {0} chooses it)",
+                ranked[0].0
+            )
+        })
+    }
+
+    /// Gives the recovery up if the logs show that it is outdated.
+    pub fn confirm(&self, seen: &Situation<'_>, recovery: &mut Recovery) -> Result<(), Next> {
+        let Some(news) = self.news(seen, recovery) else { return Ok(()) };
+        let source = recovery.source.as_ref().and_then(|name| seen.cluster.site(name));
+        if let Some(Err(why)) = source.map(hosts::Site::known) {
+            return Err(Next::Failed(format!("{news}, and the new cluster may exist: {why}")));
+        }
+        let is_undoing = !is_founded(seen, recovery);
+        let mut why = format!("{news}, so it is given up");
+        if !is_undoing {
+            why += &format!(
+                ": save what the new cluster lacks, then add each with {}",
+                advice::replace_remote("MEMBER", seen.title)
+            );
+        }
+        let Recovery { members, wanted, snapshot, .. } = std::mem::take(recovery);
+        *recovery = Recovery { members, wanted, snapshot, is_undoing, ..Recovery::default() };
+        Err(Next::Failed(why))
+    }
+}

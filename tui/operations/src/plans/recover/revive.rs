@@ -1,0 +1,168 @@
+//! The first step of a recovery, which loses nothing: it starts the members that are only stopped.
+//!
+//! Invariant: once the old cluster has been stopped, only members of the new one are started.
+
+use client::FailureKind;
+use hosts::{Runs, Site, Task};
+use protocol::NodeAction;
+
+use super::{Shared, has_new_data};
+use crate::cluster::quorum::{Consequence, Severity};
+use crate::maintenance::Maintenance;
+use crate::plans::on_host;
+use crate::plans::rules::Intent;
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+
+/// How long an election may take after members were started, and if none was.
+const ELECTED_WITHIN_MS: [u64; 2] = [25_000, 4_000];
+
+#[derive(Debug)]
+pub struct StartStopped {
+    shared: Shared,
+    tried: Vec<String>,
+    notes: Vec<String>,
+    /// When the last start has ended, on the clock of the step.
+    since_ms: u64,
+}
+
+/// What brings a member back that has its data.
+fn revival(site: &Site) -> Option<(String, NodeAction)> {
+    let action = match &site.process {
+        Some(process) if process.is_paused => NodeAction::Resume,
+        None if site.data.is_some_and(|ids| ids.member == site.member.id) => match site.runs {
+            // The kubelet may be waiting minutes for its next attempt.
+            Some(Runs::StaticPod { .. }) => NodeAction::Restart,
+            _ => NodeAction::Start,
+        },
+        _ => return None,
+    };
+    (site.is_listed && site.refusal(action).is_none()).then(|| (site.name.clone(), action))
+}
+
+impl StartStopped {
+    pub fn new(shared: Shared) -> Self {
+        Self { shared, tried: Vec::new(), notes: Vec::new(), since_ms: 0 }
+    }
+
+    fn revivals(&self, seen: &Situation<'_>) -> Vec<(String, NodeAction)> {
+        let recovery = self.shared.get();
+        // The steps that rebuild a member start it, unless it votes already.
+        let is_wanted = |site: &&Site| {
+            !recovery.has_begun
+                || has_new_data(seen, &recovery, &site.name) && !site.member.is_learner
+        };
+        seen.cluster.sites.iter().filter(is_wanted).filter_map(revival).collect()
+    }
+}
+
+impl Step for StartStopped {
+    fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
+        let starts =
+            self.revivals(seen).into_iter().map(|(name, action)| Intent::Act(vec![name], action));
+        // The lock is taken even if nothing is started.
+        starts.chain([Intent::Act(Vec::new(), NodeAction::Start)]).collect()
+    }
+
+    fn is_repeated(&self) -> bool {
+        true
+    }
+
+    fn needs_user(&self, seen: &Situation<'_>) -> bool {
+        seen.cluster.sites.is_empty()
+    }
+
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        "start what is only stopped".to_owned()
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        if let Some(row) = seen.cluster.rows().iter().find(|row| row.has_no_route()) {
+            return Check::Blocked(
+                row.failure.as_ref().map(ToString::to_string).unwrap_or_default(),
+            );
+        }
+        if let Some(refusal) = seen.cluster.refusal().filter(|it| it.kind == FailureKind::Login) {
+            return Check::Blocked(format!(
+                "{refusal}; only a cluster with a quorum checks a password"
+            ));
+        }
+        if self.shared.get().members.is_empty() && !seen.cluster.has_quorum() {
+            return Check::Blocked(
+                "no member answers, and no host is known: connect with --ssh".to_owned(),
+            );
+        }
+        if self.shared.get().is_undoing {
+            return Check::Ready(Consequence::new(
+                Severity::Harmless,
+                "undoes the attempt that was given up",
+            ));
+        }
+        if self.shared.get().snapshot.is_some() && !self.shared.is_needed(seen) {
+            let why = "the cluster has a quorum, so the snapshot is not used; the command \
+                       `put-back` takes keys from it";
+            return Check::LeftOut(why.to_owned());
+        }
+        self.shared.check(seen, Severity::Harmless, "if the quorum comes back, nothing is lost")
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        let revivals = self.revivals(seen).into_iter();
+        match seen.cluster.sites.is_empty() {
+            true => vec![
+                "# On each host whose member has its data, something like:".into(),
+                "systemctl start etcd".into(),
+            ],
+            false => revivals
+                .flat_map(|(name, action)| on_host::commands(seen, &name, &Task::Act(action)))
+                .collect(),
+        }
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let seen = context.seen;
+        match event {
+            Event::Started => (self.tried, self.notes, self.since_ms) = (Vec::new(), Vec::new(), 0),
+            // Whether it can start is still unknown.
+            Event::Answered(Err(failure)) if failure.kind.is_temporary() => {
+                return Next::Failed(failure.text);
+            }
+            Event::Answered(answer) => {
+                let name = self.tried.last().cloned().unwrap_or_default();
+                self.notes.push(answer.map_or_else(
+                    |why| format!("{name}: {why}"),
+                    |_| format!("{name} was started"),
+                ));
+                self.since_ms = context.running_ms;
+            }
+            _ if context.awaiting => return Next::Wait("starting".to_owned()),
+            _ => {}
+        }
+        if let Some((name, action)) =
+            self.revivals(seen).into_iter().find(|it| !self.tried.contains(&it.0))
+        {
+            self.tried.push(name.clone());
+            return Next::Ask(
+                Maintenance::Host(name.clone(), Task::Act(action)),
+                format!("starting {name}"),
+            );
+        }
+        self.shared.0.lock().is_undoing = false;
+        if self.shared.get().has_begun && self.notes.is_empty() {
+            return Next::Done("the old cluster stays stopped".to_owned());
+        }
+        let is_by_hand = seen.cluster.sites.is_empty();
+        let limit = ELECTED_WITHIN_MS[usize::from(self.notes.is_empty() && !is_by_hand)];
+        let said =
+            |result: &str| Next::Done([&self.notes[..], &[result.to_owned()]].concat().join("; "));
+        match seen.cluster.has_quorum() {
+            true => said("the quorum is back"),
+            false if context.running_ms - self.since_ms < limit => {
+                Next::Wait("waiting for a quorum".to_owned())
+            }
+            false if self.notes.is_empty() && !is_by_hand => {
+                said("no member with its data is stopped")
+            }
+            false => said("there is still no quorum"),
+        }
+    }
+}

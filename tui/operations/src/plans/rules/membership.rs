@@ -1,0 +1,167 @@
+//! The rules for changing members: ours, and etcd's own from `mayAddMember` and `mayRemoveMember`.
+//!
+//! Invariant: after each change, a quorum of the new configuration is proven to serve.
+
+use health::quorum;
+use hosts::Task;
+
+use super::versions::Version;
+use super::{Judgement, Objection, Rule, absences, names, reached};
+use crate::cluster::risk::{Risk, RiskKind};
+use crate::cluster::saved_plan::Replacement;
+use crate::maintenance::{Contact, Evidence, Witness};
+
+fn too_few(evidence: &Evidence, rule: Rule, what: String, fix: &str) -> Objection {
+    let text = format!("{what}{}: {fix}", absences(evidence.voters()));
+    Objection { rule, text, is_transient: evidence.is_unsettled() }
+}
+
+fn has_quorum(evidence: &Evidence) -> Result<(), Objection> {
+    let what = || "members cannot be changed without a quorum".to_owned();
+    evidence
+        .has_quorum()
+        .then_some(())
+        .ok_or_else(|| too_few(evidence, Rule::Evidence, what(), "bring more voters back first"))
+}
+
+pub fn remove(evidence: &Evidence, id: u64) -> Judgement {
+    let Some(target) = evidence.member(id) else {
+        return has_quorum(evidence).map(|()| Vec::new());
+    };
+    let (name, others) = (&target.name, || evidence.voters().filter(|it| it.member.id != id));
+    let (total, serving) = (others().count(), others().filter(|it| it.serves()).count());
+    if total == 0 {
+        return Err(Rule::Evidence.refuses(format!(
+            "{name} is the only voter, with the only copy of the data: add a member first"
+        )));
+    }
+    has_quorum(evidence)?;
+    if target.is_voter() && serving < quorum(total) {
+        let what = format!(
+            "removing {name} needs {} other serving voters, and there are {serving}",
+            quorum(total)
+        );
+        return Err(too_few(evidence, Rule::Evidence, what, "bring them back first"));
+    }
+    let corrupt = others().find(|it| evidence.is_corrupt(it.member.id));
+    if let Some(corrupt) = corrupt.filter(|_| target.serves() && !evidence.is_corrupt(id)) {
+        let other = &corrupt.name;
+        return Err(Rule::Preflight.refuses(format!("{other} has the alarm CORRUPT, and {name} has a sound copy of the data: replace {other} first")));
+    }
+    let text = format!("{name} is healthy, and cannot come back with its data");
+    Ok(Vec::from_iter(
+        (target.contact >= Contact::Learner)
+            .then_some(Risk { kind: RiskKind::RemovesServing(id), text }),
+    ))
+}
+
+/// A member loses its data only when it has left a cluster that serves without it.
+pub fn vacate(evidence: &Evidence, name: &str) -> Judgement {
+    let (witness, _) = reached(evidence, name)?;
+    has_quorum(evidence)?;
+    match (witness.is_listed, witness.serves()) {
+        (true, _) => {
+            Err(Rule::Evidence.awaits(format!("{name} is still a member: remove it first")))
+        }
+        (_, true) => Err(Rule::Evidence.awaits(format!(
+            "{name} serves a second cluster, which may have newer writes: save them, and stop it"
+        ))),
+        _ => Ok(Vec::new()),
+    }
+}
+
+pub fn move_aside(evidence: &Evidence, replacement: &Replacement) -> Judgement {
+    if replacement.has_successor(evidence) {
+        return Ok(Vec::new());
+    }
+    let Replacement { name, old, cluster, work, .. } = replacement.clone();
+    let (_, site) = reached(evidence, &name)?;
+    let listed: Vec<u64> = evidence.listed().map(|it| it.member.id).collect();
+    match hosts::refusal(site, &Task::MoveAside { work, cluster, member: old.id }, &listed) {
+        Some(why) => Err(Rule::Evidence.refuses(why)),
+        None => vacate(evidence, &name),
+    }
+}
+
+/// The value of a flag on the first voter whose flags are known, or `default`; `None` without hosts.
+fn flag(evidence: &Evidence, names: &[&str], default: &str) -> Option<String> {
+    let site = evidence.voters().filter_map(Witness::host).find(|it| it.has_known_data_dir())?;
+    Some(names.iter().find_map(|name| site.launch.get(name)).unwrap_or_else(|| default.to_owned()))
+}
+
+pub fn add(evidence: &Evidence, urls: &[String]) -> Judgement {
+    if evidence.at(urls).is_some() {
+        return Ok(Vec::new());
+    }
+    has_quorum(evidence)?;
+    let learners = names(evidence.listed().filter(|it| it.member.learner));
+    let limit = flag(evidence, &["max-learners", "experimental-max-learners"], "1")
+        .and_then(|it| it.parse().ok());
+    // An unknown limit is left to etcd, unless a removal comes first.
+    let follows_removal = evidence.is_outdated();
+    if limit.or(follows_removal.then_some(1)).is_some_and(|limit: usize| learners.len() >= limit) {
+        let learners = learners.join(" and ");
+        return Err(Rule::Preflight.refuses(format!("etcd accepts no further learner beside {learners}: promote, replace or remove that first")));
+    }
+    let total = evidence.voters().count();
+    let is_lenient =
+        evidence.voters().filter_map(Version::of).min().is_some_and(|it| it.minor >= (3, 7));
+    let needed = if is_lenient { quorum(total + 1).min(total) } else { total };
+    let is_strict =
+        flag(evidence, &["strict-reconfig-check"], "true").is_none_or(|it| it != "false");
+    if is_strict && evidence.voters().filter(|it| it.serves()).count() < needed {
+        let what =
+            format!("this etcd accepts a new member only while {needed} of {total} voters serve");
+        return Err(too_few(
+            evidence,
+            Rule::Preflight,
+            what,
+            "bring them back or remove them first",
+        ));
+    }
+    Ok(Vec::new())
+}
+
+/// The cluster version rises when the last older member leaves, and never falls.
+pub fn join(evidence: &Evidence, name: &str) -> Judgement {
+    let (witness, _) = reached(evidence, name)?;
+    has_quorum(evidence)?;
+    let others: Option<Vec<Version>> =
+        evidence.listed().filter(|it| it.name != name).map(Version::of).collect();
+    match Version::of(witness).zip(others.and_then(|all| all.into_iter().min())) {
+        Some((own, oldest)) if own.minor < oldest.minor && witness.member.id == 0 => {
+            Err(Rule::Preflight.refuses(format!(
+                "{name} runs etcd {own}, and could not join members of {oldest}: upgrade it first"
+            )))
+        }
+        _ => Ok(Vec::new()),
+    }
+}
+
+/// etcd also promotes a learner that has caught up and then died, which can cost the quorum.
+pub fn promote(evidence: &Evidence, urls: &[String]) -> Judgement {
+    let Some(learner) = evidence.at(urls).filter(|it| it.member.learner) else {
+        return Ok(Vec::new());
+    };
+    has_quorum(evidence)?;
+    let is_led = learner.status.as_ref().is_none_or(|it| it.leader != 0 || learner.member.id == 0);
+    let is_needed =
+        evidence.voters().filter(|it| it.serves()).count() < quorum(evidence.voters().count() + 1);
+    let (name, absence) = (&learner.name, learner.absence());
+    match learner.contact {
+        Contact::Learner if is_led => Ok(Vec::new()),
+        _ if !is_needed && !learner.is_down() => Ok(Vec::new()),
+        Contact::Closed | Contact::Silent | Contact::Rejected(_) if learner.site.is_none() => {
+            let text = format!(
+                "{absence} from here, and the quorum will need it: writes stop unless it runs"
+            );
+            Ok(vec![Risk {
+                kind: RiskKind::Outage { targets: vec![name.clone()], absent: Vec::new() },
+                text,
+            }])
+        }
+        _ => Err(Rule::Evidence.awaits(format!(
+            "{name} is not proven to follow the leader, so it is not promoted: see its log"
+        ))),
+    }
+}

@@ -1,0 +1,85 @@
+//! The rules for stopping and starting members.
+//!
+//! Invariant: without consent, a voter is stopped only if a quorum of the others is proven to serve, or
+//! if the quorum is proven to be gone already.
+
+use hosts::{Runs, Task};
+use protocol::NodeAction;
+
+use super::{Judgement, Objection, Rule, absences, names, reached};
+use crate::cluster::risk::{Risk, RiskKind};
+use crate::maintenance::{Evidence, Witness};
+
+pub fn act(evidence: &Evidence, targets: &[String], action: NodeAction) -> Judgement {
+    use NodeAction::{Kill, Pause, Restart, Resume, Start, Stop, Wipe};
+    let mut risks = Vec::new();
+    for name in targets {
+        let ((witness, site), task) = (reached(evidence, name)?, Task::Act(action));
+        if let Some(why) = hosts::refusal(site, &task, &[]).filter(|_| !hosts::is_done(site, &task))
+        {
+            return Err(Rule::Evidence.refuses(why));
+        }
+        if matches!(action, Start | Restart | Resume) && witness.is_down() {
+            revives_no_rival(evidence, witness)?;
+            let keeps_data = matches!(site.runs, Some(Runs::Pod { .. } | Runs::Container { .. }));
+            if site.process.is_none() && !site.has_known_data_dir() && !keeps_data {
+                let text = format!(
+                    "the data directory of {name} is not known, so this assumes that it has its data: without it, {name} may found a second cluster"
+                );
+                risks.push(Risk { kind: RiskKind::HasData(name.clone()), text });
+            }
+        }
+    }
+    let is_target = |it: &Witness| targets.contains(&it.name);
+    match action {
+        Kill | Stop | Pause | Restart => risks.extend(outage(evidence, is_target)),
+        Wipe if !evidence.has_quorum() && evidence.voters().any(is_target) => {
+            let absent = names(evidence.voters().filter(|it| !is_target(it) && !it.responds()));
+            let text =
+                "no quorum is proven, so the others cannot restore the data that is moved aside"
+                    .to_owned();
+            risks.push(Risk { kind: RiskKind::Outage { targets: targets.to_vec(), absent }, text });
+        }
+        Wipe | Start | Resume => {}
+    }
+    Ok(risks)
+}
+
+/// A start must not give a quorum to one cluster while the hosts have a second one.
+fn revives_no_rival(evidence: &Evidence, target: &Witness) -> Result<(), Objection> {
+    let Some(own) = target.cluster() else { return Ok(()) };
+    let is_serving =
+        evidence.voters().any(|it| it.serves() && it.cluster().is_none_or(|id| id == own));
+    let counts = |it: &&Witness| it.is_listed || it.serves();
+    match evidence.witnesses.iter().filter(counts).find(|it| it.cluster().is_some_and(|id| id != own)) {
+        Some(rival) if !is_serving => Err(Rule::Evidence.refuses(format!(
+            "{} and {} have the data of two different clusters, and both could serve: stop the wrong one, and move its data away",
+            target.name, rival.name
+        ))),
+        _ => Ok(()),
+    }
+}
+
+pub fn outage_without(evidence: &Evidence, id: u64) -> Vec<Risk> {
+    Vec::from_iter(outage(evidence, |it| it.member.id == id))
+}
+
+fn outage(evidence: &Evidence, is_target: impl Fn(&Witness) -> bool) -> Option<Risk> {
+    let others = || evidence.voters().filter(|it| !is_target(it));
+    let left = others().filter(|it| it.serves()).count();
+    let costs_a_voter = evidence.voters().any(|it| is_target(it) && !it.is_down());
+    if left >= evidence.quorum() || !costs_a_voter || !evidence.may_have_quorum() {
+        return None;
+    }
+    let targets = names(evidence.voters().filter(|it| is_target(it)));
+    let is_certain = others().filter(|it| !it.is_down()).count() < evidence.quorum();
+    let text = format!(
+        "without {}, only {left} of {} voters serve{}: writes {}",
+        targets.join(" and "),
+        evidence.voters().count(),
+        absences(others()),
+        if is_certain { "stop" } else { "may stop" }
+    );
+    let absent = names(others().filter(|it| !it.serves()));
+    Some(Risk { kind: RiskKind::Outage { targets, absent }, text })
+}

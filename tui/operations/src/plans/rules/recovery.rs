@@ -1,0 +1,149 @@
+//! The rules for putting a new cluster in the place of one that has lost its quorum.
+//!
+//! Invariant: the loss is proven by the members' own hosts. For each member that could bring the old
+//! cluster back unseen, the user accepts the assumption that it stays off.
+
+use super::{Judgement, Objection, Rule, names};
+use crate::cluster::risk::{Risk, RiskKind};
+use crate::cluster::saved_plan::Recovery;
+use crate::maintenance::{Contact, Evidence, Witness};
+
+impl Recovery {
+    /// Whether the source has the data of the new cluster.
+    pub fn is_founded(&self, evidence: &Evidence) -> bool {
+        let source = self.source.as_ref().and_then(|name| evidence.named(name));
+        self.has_begun && source.and_then(Witness::cluster).is_some_and(|id| id != self.cluster)
+    }
+
+    fn witnesses<'a>(&self, evidence: &'a Evidence) -> impl Iterator<Item = &'a Witness> {
+        evidence.witnesses.iter().filter(|it| self.members.iter().any(|(name, _)| *name == it.name))
+    }
+
+    /// The members that are not known to have left the old cluster.
+    fn old<'a>(&self, evidence: &'a Evidence) -> Vec<&'a Witness> {
+        self.witnesses(evidence)
+            .filter(|it| it.cluster().is_none_or(|id| id == self.cluster))
+            .collect()
+    }
+
+    pub fn votes(&self, name: &str) -> bool {
+        self.members.iter().any(|(own, member)| own == name && !member.is_learner)
+    }
+
+    fn is_quorum(&self, witnesses: &[&Witness], counts: impl Fn(&Witness) -> bool) -> bool {
+        let voters = self.members.iter().filter(|(_, member)| !member.is_learner).count();
+        witnesses.iter().filter(|it| self.votes(&it.name) && counts(it)).count()
+            >= health::quorum(voters)
+    }
+}
+
+/// Proves that the old cluster has no quorum, as far as its members can be seen.
+pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objection> {
+    let old = recovery.old(evidence);
+    let those =
+        |is: fn(&Witness) -> bool| names(old.iter().copied().filter(|it| is(it))).join(" and ");
+    if old.iter().any(|it| it.contact == Contact::Serves) {
+        let serving = those(|it| it.contact == Contact::Serves);
+        return Err(Rule::Evidence.refuses(format!("the cluster has a quorum, as a read through {serving} proves: connect through a host of those")));
+    }
+    let foreign = recovery.witnesses(evidence).find(|it| !old.contains(it));
+    if let Some(Witness { name, .. }) = foreign.filter(|_| !recovery.is_founded(evidence)) {
+        return Err(Rule::Evidence.refuses(format!(
+            "{name} has the data of another cluster, perhaps of an earlier recovery: go on with that, or stop {name} and move its data away"
+        )));
+    }
+    if recovery.is_quorum(&old, Witness::runs) {
+        return Err(Rule::Evidence.awaits(format!(
+            "a majority is running ({}), so the quorum is not proven to be lost: check this client's access, the network between the members, and their logs",
+            those(Witness::runs)
+        )));
+    }
+    let is_unproven = |it: &&&Witness| {
+        matches!(it.contact, Contact::Rejected(_))
+            || it.status.as_ref().is_some_and(|own| own.leader != 0 && it.runs() && !own.learner)
+    };
+    match old.iter().find(is_unproven).filter(|_| recovery.is_quorum(&old, |it| !it.is_down())) {
+        Some(it) => Err(Rule::Evidence.awaits(format!(
+            "{}, so it may be part of a quorum: fix that, or stop it",
+            it.absence()
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The members must be as they were at the comparison, on which the user's consent rests.
+fn is_as_compared(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objection> {
+    let Some(absent) = recovery.absent.as_ref().filter(|_| !recovery.is_founded(evidence)) else {
+        return Ok(());
+    };
+    for it in recovery.old(evidence) {
+        let (name, was_absent) = (&it.name, absent.contains(&it.name));
+        let has_committed = it
+            .status
+            .as_ref()
+            .zip(recovery.newest)
+            .is_some_and(|(now, then)| now.commit_index > then.1 && then.1 > 0);
+        match it.host() {
+            _ if has_committed => {
+                return Err(Rule::Consent
+                    .refuses(format!("{name} has committed writes since the comparison")));
+            }
+            Some(site) if was_absent && site.data.is_some() => {
+                return Err(Rule::Consent
+                    .refuses(format!("{name} is back with its data, which was not compared")));
+            }
+            None if !was_absent => {
+                return Err(Rule::Evidence.awaits(format!("the host of {name} has stopped responding: if it is gone for good, begin again with --anew")));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn assumptions(evidence: &Evidence, recovery: &Recovery) -> Vec<Risk> {
+    let old = recovery.old(evidence);
+    let others: Vec<&Witness> =
+        old.into_iter().filter(|it| recovery.source.as_ref() != Some(&it.name)).collect();
+    let may_serve = recovery.is_quorum(&others, |it| it.host().is_none());
+    let could_return = recovery.is_quorum(&others, |it| it.cluster().is_some());
+    let assumption = |it: &&Witness| {
+        let name = &it.name;
+        let text = match it.host() {
+            _ if Rule::Evidence.is_sabotaged() => return None,
+            None if may_serve => format!(
+                "the state of {name} is unknown, and it may be serving with other such members: this assumes that it is off and stays off"
+            ),
+            None => format!(
+                "the host of {name} is not reached: this assumes that {name} is off and stays off"
+            ),
+            Some(site) if could_return && site.data.is_some() => {
+                format!("this assumes that {name}, which has old data, stays off until it is added")
+            }
+            Some(_) => return None,
+        };
+        Some(Risk { kind: RiskKind::StaysOff(name.clone()), text })
+    };
+    others.iter().filter_map(assumption).collect()
+}
+
+pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
+    proves_loss(evidence, recovery)?;
+    is_as_compared(evidence, recovery)?;
+    let (source, losses) = (recovery.source.clone().unwrap_or_default(), recovery.losses.clone());
+    let text =
+        format!("a new cluster of {source} takes the place of this one; {}", losses.join("; "));
+    let replaces = (!recovery.has_begun)
+        .then_some(Risk { kind: RiskKind::NewCluster { source, losses }, text });
+    Ok(replaces.into_iter().chain(assumptions(evidence, recovery)).collect())
+}
+
+pub fn found(evidence: &Evidence, recovery: &Recovery) -> Judgement {
+    let risks = dissolve(evidence, recovery)?;
+    match recovery.old(evidence).into_iter().find(|it| it.runs() && !recovery.is_founded(evidence))
+    {
+        Some(it) => Err(Rule::Evidence
+            .refuses(format!("{} is running again with the data of the old cluster", it.name))),
+        None => Ok(risks),
+    }
+}

@@ -1,0 +1,400 @@
+//! Runs the production code of the plans against a model of etcd and its hosts, under faults.
+//!
+//! A seed chooses a cluster, what is wrong with it, a command, and the faults between any two requests.
+//! Then the faults stop, and the operator repeats the command and follows its advice until the cluster is
+//! whole. `PLAN_SIM_FIRST` and `PLAN_SIM_SEEDS` choose the seeds; a failure prints its trace.
+//!
+//! Invariant: a run depends on its seed alone.
+
+mod etcd;
+mod operator;
+mod session;
+mod world;
+
+use std::collections::BTreeSet;
+
+use client::members::Alarm;
+use protocol::NodeAction;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use super::rules::PLANTED;
+use super::{Rule, WayOn};
+use crate::cluster::on_host;
+use etcd::{Etcd, host_of, name};
+use operator::{Command, Exit, Operator, Script};
+use session::Laptop;
+use world::World;
+
+/// No command takes longer, whatever fails.
+const ENDS_WITHIN: u64 = 2_000;
+
+/// Each member's host, and whether it is a learner.
+type Seats = BTreeSet<(usize, bool)>;
+
+struct Run {
+    world: World,
+    random: StdRng,
+    scripts: Vec<Script>,
+    first: Option<Operator>,
+    second: Option<Operator>,
+    laptops: [Laptop; 2],
+    faults_left: u32,
+    seats: Seats,
+    /// The hosts that never return.
+    gone: BTreeSet<usize>,
+}
+
+impl Run {
+    fn new(seed: u64) -> Self {
+        let mut random = StdRng::seed_from_u64(seed);
+        let voters = [1, 2, 3, 3, 3, 3, 4, 5, 5][random.random_range(0..9)];
+        let (learners, version) = (
+            usize::from(voters < 5 && random.random_ratio(1, 5)),
+            ["3.6.11", "3.7.4"][random.random_range(0..2)],
+        );
+        let mut world = World { etcd: Etcd::new(voters, learners, version), ..World::default() };
+        world.note(format_args!("{voters} voters and {learners} learners of {version}"));
+        world.snapshot = world.etcd.log(0).clone();
+        // As after an earlier recovery.
+        world.etcd.commit(0, None, |log| log.revision += 2_000_000_000);
+        world.etcd.tick();
+        let mut laptop = Laptop { revision: world.etcd.log(0).revision, ..Laptop::default() };
+        hosts::assign_sites(
+            &mut laptop.sites,
+            world.etcd.log(0).members.iter().map(on_host).collect(),
+        );
+        let (laptops, faults_left) = ([laptop.clone(), laptop], random.random_range(0..6));
+        let seats = (0..voters + learners).map(|at| (at, at >= voters)).collect();
+        Self {
+            world,
+            random,
+            scripts: Vec::new(),
+            first: None,
+            second: None,
+            laptops,
+            faults_left,
+            seats,
+            gone: BTreeSet::new(),
+        }
+    }
+
+    fn any_host(&mut self) -> usize {
+        self.random.random_range(0..self.world.etcd.hosts.len())
+    }
+
+    /// Harms a member before the command begins.
+    fn harm(&mut self, at: usize) {
+        let (kind, etcd) = (self.random.random_range(0..7), &mut self.world.etcd);
+        let host = &mut etcd.hosts[at];
+        match kind {
+            0 | 1 => (host.data, host.is_enabled) = (None, false),
+            2 => host.data.iter_mut().for_each(|data| data.is_damaged = true),
+            3 | 4 => host.is_dead = true,
+            5 => host.side = true,
+            _ => {}
+        }
+        if kind != 5 {
+            etcd.stop(at);
+        }
+        self.gone.extend((kind == 3).then_some(at));
+        let what = [
+            "has no data",
+            "has no data",
+            "is damaged",
+            "is gone",
+            "is off",
+            "is cut off",
+            "has crashed",
+        ][kind];
+        self.world.note(format_args!("{} {what}", name(at)));
+    }
+
+    fn choose_command(&mut self) -> Command {
+        let (at, hosts) = (self.any_host(), self.world.etcd.hosts.len());
+        let command = match self.random.random_range(0..10) {
+            0..3 => Command::Replace(at),
+            3 => Command::RollingRestart,
+            4 => Command::Upgrade("3.7.5".to_owned()),
+            5 => Command::Act([NodeAction::Start, NodeAction::Restart][at % 2], at),
+            kind => Command::Recover { has_snapshot: kind == 9 },
+        };
+        match (&command, self.random.random_range(0..8)) {
+            (Command::Recover { .. }, more) => (0..hosts.min(hosts.div_ceil(2) + more / 7))
+                .for_each(|next| self.harm((at + next) % hosts)),
+            (_, 0 | 1) => self.harm(at),
+            (_, 2) => self.harm((at + 1) % hosts),
+            (_, 3) => self.world.etcd.hosts[at].is_full = true,
+            (Command::Replace(_), 4 | 5) => {
+                let alarm = Alarm { member: at as u64 + 1, kind: "CORRUPT".to_owned() };
+                self.world.etcd.commit(0, None, |log| log.alarms.push(alarm));
+                self.world.etcd.hosts[at].data.as_mut().unwrap().has_diverged = true;
+            }
+            _ => {}
+        }
+        command
+    }
+
+    fn boot(&mut self, at: usize) {
+        let host = &mut self.world.etcd.hosts[at];
+        if !self.gone.contains(&at) && std::mem::take(&mut host.is_dead) && host.is_enabled {
+            self.world.etcd.start(at);
+        }
+    }
+
+    fn fault(&mut self) {
+        let (at, kind) = (self.any_host(), self.random.random_range(0..13));
+        let host = &mut self.world.etcd.hosts[at];
+        let flip = |flag: &mut bool, what| {
+            *flag ^= true;
+            format!("{what} {flag}")
+        };
+        let what = match kind {
+            0 | 1 => {
+                host.is_dead = true;
+                self.world.etcd.stop(at);
+                self.world.marks.retain(|mark| mark.host != Some(at));
+                "dies".to_owned()
+            }
+            2 | 3 => {
+                (0..self.seats.len())
+                    .filter(|other| kind == 2 || *other <= at)
+                    .for_each(|at| self.boot(at));
+                "and others return".to_owned()
+            }
+            4 => flip(&mut host.is_unrouted, "unrouted"),
+            5 => flip(&mut host.side, "cut off"),
+            6 => flip(&mut host.is_full, "full"),
+            7 => flip(&mut self.world.refuses_login, "and all others refuse the login"),
+            8 => return self.first.iter_mut().for_each(|it| it.loses_response = true),
+            9 | 10 => {
+                return self
+                    .first
+                    .iter_mut()
+                    .for_each(|it| it.exit = it.exit.or(Some(Exit::Crashed)));
+            }
+            _ => return self.start_second(at),
+        };
+        self.world.faults += 1;
+        self.world.note(format_args!("fault: {} {what}", name(at)));
+        self.world.check();
+    }
+
+    fn start_second(&mut self, at: usize) {
+        let command = match self.random.random_range(0..5) {
+            0 => Command::Recover { has_snapshot: false },
+            1 => Command::Act(NodeAction::Start, at),
+            2 => Command::RollingRestart,
+            _ => Command::Act(NodeAction::Restart, at),
+        };
+        if self.second.is_none() {
+            self.second = Some(Operator::new(&mut self.world, command, self.laptops[1].clone()));
+        }
+    }
+
+    /// Perhaps a fault, then one thing of each script and each operator. Returns whether any had one.
+    fn turn(&mut self) -> bool {
+        if self.faults_left > 0 && self.random.random_ratio(1, 25) {
+            self.faults_left -= 1;
+            self.fault();
+        }
+        let Self { world, random, scripts, first, second, .. } = self;
+        let mut operators: Vec<&mut Operator> =
+            first.iter_mut().chain(second).filter(|it| it.exit.is_none()).collect();
+        scripts.retain_mut(|script| {
+            let Some(response) =
+                (script.due <= world.etcd.now).then(|| script.advance(world)).flatten()
+            else {
+                return true;
+            };
+            operators
+                .iter_mut()
+                .filter(|it| it.session.token == script.token)
+                .for_each(|it| it.response = Some(response.clone()));
+            false
+        });
+        operators
+            .into_iter()
+            .fold(false, |has_acted, it| it.act(world, random, scripts) | has_acted)
+    }
+
+    fn pass_second(&mut self) {
+        // Now and then a response takes longer than a poll.
+        while self.turn() && !self.world.is_over() && !self.random.random_ratio(1, 20) {}
+        let now = self.world.etcd.now;
+        self.world.etcd.tick();
+        self.world.marks.retain(|mark| mark.until > now);
+        self.world.check();
+        for operator in self.first.iter_mut().chain(&mut self.second).filter(|it| it.exit.is_none())
+        {
+            operator.poll(&mut self.world, &mut self.random);
+        }
+        if let Some(second) = self.second.take_if(|it| it.exit.is_some()) {
+            self.laptops[1] = second.session.laptop();
+        }
+    }
+
+    fn present_seats(&self) -> Option<Seats> {
+        let members = &self.world.etcd.log(self.world.etcd.quorums().pop()?).members;
+        Some(members.iter().map(|it| (host_of(&it.peer_urls[0]), it.learner)).collect())
+    }
+
+    /// Runs a command to its end. With `seats`, exit code 0 promises these members.
+    fn execute(&mut self, command: &Command, seats: Option<Seats>) -> Exit {
+        let (limit, faults) = (self.world.etcd.now + ENDS_WITHIN, self.faults_left);
+        let running = |etcd: &Etcd| {
+            (0..etcd.hosts.len())
+                .filter_map(|at| Some((etcd.running(at)?.member, etcd.hosts[at].running_since)))
+                .collect::<BTreeSet<_>>()
+        };
+        let (before, is_calm) =
+            (running(&self.world.etcd), self.world.etcd.now < 10 && faults == 0);
+        self.first = Some(Operator::new(&mut self.world, command.clone(), self.laptops[0].clone()));
+        while self.first.as_ref().unwrap().exit.is_none() && !self.world.is_over() {
+            self.pass_second();
+            self.world.require(self.world.etcd.now < limit, "a command hangs");
+        }
+        let operator = self.first.take().unwrap();
+        let exit = operator.exit.unwrap_or(Exit::Crashed);
+        self.laptops[0] = operator.session.laptop();
+        self.world.note(format_args!("exit: {exit:?}"));
+        let is_spoilt = before
+            .difference(&running(&self.world.etcd))
+            .any(|(id, _)| running(&self.world.etcd).iter().all(|it| it.0 != *id));
+        self.world.require(
+            !(is_calm && matches!(exit, Exit::Failed(_)) && is_spoilt),
+            "a failure that was foreseeable has cost a member",
+        );
+        if exit == Exit::Done
+            && operator.inspected == self.world.faults
+            && self.second.is_none()
+            && !matches!(command, Command::Act(..))
+        {
+            self.verify(command, seats);
+        }
+        exit
+    }
+
+    fn verify(&mut self, command: &Command, seats: Option<Seats>) {
+        let etcd = &self.world.etcd;
+        let holds = etcd.quorums().pop().is_some_and(|leader| {
+            let (log, voters) = (etcd.log(leader), etcd.electors(leader));
+            let has_diverged = |at: &usize| etcd.running(*at).unwrap().has_diverged;
+            log.alarms.is_empty()
+                && voters.iter().all(|at| has_diverged(at) == has_diverged(&leader))
+                && log.revision >= self.laptops[0].revision
+                && (seats.is_none() || seats == self.present_seats())
+                && voters.iter().all(|at| !matches!(command, Command::Upgrade(version) if etcd.hosts[*at].version != *version))
+        });
+        self.world.require(holds, "exit code 0, but the cluster is not as promised");
+    }
+
+    /// Ends all faults. A host that was promised to stay off returns without starting its member.
+    fn heal(&mut self) {
+        (self.faults_left, self.world.refuses_login) = (0, false);
+        self.world.faults += 1;
+        self.world.note("the faults stop");
+        for at in 0..self.seats.len() {
+            let host = &mut self.world.etcd.hosts[at];
+            (host.is_unrouted, host.side, host.is_full) = (false, false, false);
+            host.is_enabled &= !self.world.kept_off.contains(&at);
+            self.boot(at);
+        }
+        self.world.check();
+        let limit = self.world.etcd.now + ENDS_WITHIN;
+        while self.second.is_some() && !self.world.is_over() {
+            self.pass_second();
+            self.world.require(self.world.etcd.now < limit, "a command hangs");
+        }
+    }
+
+    /// Returns how the command has ended at last.
+    fn play(&mut self) -> Exit {
+        let command = self.choose_command();
+        let (mut exit, mut is_told) = (Exit::Crashed, false);
+        for attempt in 0..5 {
+            if attempt == 2 {
+                self.heal();
+            }
+            // The recovery of another laptop, or a plan that was closed, may have left members out.
+            let is_rivalled = self.world.trace.iter().filter(|it| it.contains("$ Recover")).count()
+                > attempt * usize::from(matches!(command, Command::Recover { .. }));
+            let is_whole = !is_told && !is_rivalled;
+            exit = self.execute(&command, is_whole.then(|| self.seats.clone()));
+            is_told |= exit == Exit::Failed(WayOn::BeginsAnew);
+            if matches!(exit, Exit::Done | Exit::LeftOut) || self.world.is_over() {
+                return exit;
+            }
+            if attempt >= 2 && exit == Exit::Failed(WayOn::Unchanged) {
+                break;
+            }
+        }
+        // A refusal that changes nothing needs a cause that lasts.
+        let hosts = &self.world.etcd.hosts;
+        let is_impaired = (0..hosts.len()).any(|at| self.world.etcd.running(at).is_none());
+        let has_cause = match command {
+            Command::Recover { has_snapshot } => !self.seats.iter().any(|(at, is_learner)| {
+                !is_learner
+                    && !hosts[*at].is_dead
+                    && (has_snapshot || hosts[*at].data.as_ref().is_some_and(|it| !it.is_damaged))
+            }),
+            Command::Replace(_) => {
+                is_impaired
+                    || hosts.len() == 1
+                    || self.seats.iter().any(|(_, is_learner)| *is_learner)
+            }
+            _ => is_impaired,
+        };
+        self.world.require(
+            exit == Exit::Failed(WayOn::Unchanged) && has_cause,
+            "the plan cannot finish although the faults have stopped",
+        );
+        exit
+    }
+}
+
+fn seeds(usual: u64) -> std::ops::Range<u64> {
+    let number = |name| std::env::var(name).ok().map(|it: String| it.parse::<u64>().unwrap());
+    let first = number("PLAN_SIM_FIRST").unwrap_or(0);
+    first..first + number("PLAN_SIM_SEEDS").unwrap_or(usual)
+}
+
+#[test]
+fn no_plan_makes_a_cluster_worse() {
+    let (seeds, mut failed, mut finished) = (seeds(200), Vec::new(), 0);
+    for seed in seeds.clone() {
+        let mut run = Run::new(seed);
+        finished += usize::from(matches!(run.play(), Exit::Done | Exit::LeftOut));
+        if let Some(violation) = run.world.violation {
+            println!("seed {seed}: {violation}\n{}\n", run.world.trace.join("\n"));
+            failed.push(seed);
+        }
+    }
+    println!("{finished} plans have finished");
+    assert!(failed.is_empty(), "seeds {failed:?}");
+    assert!(finished >= seeds.count() / 2, "most plans are refused, so little is tested");
+}
+
+#[test]
+fn a_planted_bug_in_each_rule_is_caught() {
+    for (rule, first_seed, violation) in [
+        (Rule::Evidence, 0, "two clusters are writable"),
+        (Rule::Consent, 0, "the quorum is lost through our action"),
+        (Rule::Preflight, 0, "a failure that was foreseeable has cost a member"),
+        (Rule::Lock, 0, "the quorum is lost through our action"),
+        (Rule::Resume, 0, "exit code 0, but the cluster is not as promised"),
+        (Rule::Verification, 0, "exit code 0, but the cluster is not as promised"),
+    ] {
+        let found = |planted, seed| {
+            PLANTED.set(planted);
+            let mut run = Run::new(seed);
+            run.play();
+            run.world.violation
+        };
+        // A change of the plans moves the faults of a seed, so the search goes on from there.
+        let seed = (first_seed..first_seed + 5_000)
+            .find(|seed| found(Some(rule), *seed).as_deref() == Some(violation));
+        println!("{rule:?}: seed {seed:?}: {violation}");
+        assert_eq!(found(None, seed.expect("a seed that shows the bug")), None, "{rule:?}");
+    }
+}
