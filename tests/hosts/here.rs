@@ -4,78 +4,12 @@ use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
 use crate::column;
+use crate::staging::Staging;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::load::{self, Load};
-use crate::support::machine::{self, Machine};
+use crate::support::machine::Machine;
 use crate::support::tools::{self, Engine};
-
-/// A cluster that is saved as the context `staging`.
-struct Staging {
-    machine: Machine,
-    cluster: Cluster,
-}
-
-impl Staging {
-    fn start(machine: Machine, engine: Engine, variables: &[(&str, &str)]) -> Self {
-        let mut cluster = Cluster::prepare(engine, 3, &[]);
-        cluster.environment =
-            variables.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
-        (0..3).for_each(|index| cluster.spawn(index));
-        cluster.nodes.iter_mut().for_each(|node| node.wait_healthy());
-        machine.ok(&[
-            "context",
-            "add",
-            "staging",
-            &cluster.endpoints().join(","),
-            "--control=commands",
-            "--write",
-        ]);
-        Self { machine, cluster }
-    }
-
-    fn run(&self, words: &str) -> (i32, String) {
-        let words: Vec<&str> = words.split(' ').chain(["--context=staging"]).collect();
-        self.machine.run(&words)
-    }
-
-    fn says(&self, status: i32, words: &str, text: &str) -> String {
-        let (actual, said) = self.run(words);
-        assert!(actual == status && said.contains(text), "{words}: {actual}: {said}");
-        said
-    }
-
-    /// n1 and n2 end, and lose their data.
-    fn lose_two(&mut self) {
-        self.says(0, "kill n1,n2 --write --force", "n2 is killed");
-        for node in &mut self.cluster.nodes[..2] {
-            node.kill();
-            std::fs::remove_dir_all(&node.directory).unwrap();
-        }
-    }
-
-    fn column(&self, field: &str) -> Vec<String> {
-        column(&self.machine.ok(&["ps", "staging", "--json"]), field)
-    }
-}
-
-impl Drop for Staging {
-    /// Those that the program has started are no children of the test.
-    fn drop(&mut self) {
-        for node in &self.cluster.nodes {
-            let directory = node.directory.to_string_lossy().into_owned();
-            for entry in std::fs::read_dir("/proc").unwrap().flatten() {
-                let command = std::fs::read(entry.path().join("cmdline")).unwrap_or_default();
-                if let (true, Ok(pid)) = (
-                    String::from_utf8_lossy(&command).contains(&directory),
-                    entry.file_name().to_string_lossy().parse(),
-                ) {
-                    machine::kill(pid);
-                }
-            }
-        }
-    }
-}
 
 #[test]
 fn drills_run_on_a_staging_cluster_or_say_why_not() {
@@ -130,12 +64,7 @@ fn interrupted_after(step: &str) -> Staging {
         }
     };
     hide(true);
-    let words = ["recover", "staging", "--write", "--force"];
-    let mut plan = staging.machine.command(&words).stdout(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(plan.stdout.take().unwrap()).lines().map(Result::unwrap);
-    assert!(lines.any(|line| line.contains(&format!("✓ {step}"))));
-    plan.kill().unwrap();
-    plan.wait().unwrap();
+    assert!(staging.crash("recover --write --force", |line| line.contains(&format!("✓ {step}"))));
     hide(false);
     staging
 }
@@ -247,4 +176,31 @@ fn an_upgrade_is_rehearsed_on_a_local_cluster() {
     machine.ok(&["down"]);
     machine.ok(&["up", "-d"]);
     assert_eq!(column(&machine.ok(&["ps", "--json"]), "version"), ["3.5.1"; 3]);
+}
+
+#[test]
+fn a_recovery_is_rehearsed_on_a_local_cluster_of_etcd() {
+    if !tools::has_etcd37() {
+        return;
+    }
+    let machine = Machine::new();
+    machine.ok(&["up", "-d", "--etcd-bin", Engine::Etcd37.program().unwrap().to_str().unwrap()]);
+    let client = |name| {
+        crate::support::client::Client::new(
+            machine.node("default", name)["client_url"].as_str().unwrap(),
+        )
+    };
+    client("n3").put("kept", "1").unwrap();
+    machine.ok(&["kill", "n1,n2"]);
+    machine.ok(&["wipe", "n1,n2"]);
+    assert!(machine.ok(&["recover", "--force"]).contains("n1, n2, n3 have the same data"));
+    machine.ok(&["down"]);
+    machine.ok(&["up", "-d"]);
+    assert_eq!(client("n1").get("kept", false), Ok(Some("1".into())));
+}
+
+#[test]
+fn the_drills_of_the_recovery_and_the_autopilot_pass() {
+    let said = Machine::new().ok(&["drill", "run", "recover", "autopilot", "--ci"]);
+    assert!(said.contains("2 PASS"), "{said}");
 }

@@ -5,9 +5,13 @@
 #[macro_use]
 extern crate test_attribute;
 
+mod crashes;
 mod here;
 mod kube;
+mod model;
+mod rules;
 mod ssh;
+mod staging;
 #[path = "../support/mod.rs"]
 mod support;
 

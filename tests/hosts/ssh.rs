@@ -218,3 +218,19 @@ fn a_kubeadm_cluster_gets_every_write_of_its_survivor_back() {
     lab.says(0, &format!("logs prod cp{other}"), "\n{\"level\"");
     lab.says(1, "kill cp1 --context prod --write", "has no node cp1");
 }
+
+#[test]
+fn a_host_that_is_cut_off_is_no_reason_to_recover_or_to_replace() {
+    let Some(lab) = Lab::start("plain") else { return };
+    lab.says(0, "context add prod --ssh cp1 --read-key", "saved prod");
+    let before = lab.column("pid");
+    lab.on(1, "ip route add unreachable 10.7.0.2 && ip route add unreachable 10.7.0.3");
+    eventually("a leader on the other side", || {
+        let roles = lab.column("role");
+        roles[1..].contains(&"leader".to_owned()).then_some(()).ok_or(roles.join(" "))
+    });
+    lab.says(0, "recover prod --write --force", "not compared: cp1");
+    lab.says(1, "replace cp1 --context prod --write", "cannot connect to the peer port");
+    lab.says(1, "stop cp2 --context prod --write", "writes may stop");
+    assert_eq!(lab.column("pid"), before);
+}

@@ -187,3 +187,17 @@ pub fn are_there<const N: usize>(needed: [Result<PathBuf, String>; N]) -> bool {
 pub fn report_skipped(reason: &str) {
     super::harness::skip(reason);
 }
+
+/// The program of the previous release; `None`, and the test is skipped, if it is missing.
+pub fn previous_release() -> Option<PathBuf> {
+    let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/tools/previous/etcd-tui");
+    let program = std::env::var_os("ETCD_TUI_PREVIOUS").map_or(built, PathBuf::from);
+    if program.is_file() {
+        return Some(program);
+    }
+    report_skipped(&format!(
+        "{} is missing; .ci/build-previous builds it, or set ETCD_TUI_PREVIOUS",
+        program.display()
+    ));
+    None
+}

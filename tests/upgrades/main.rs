@@ -18,20 +18,5 @@ mod rolling;
 mod scripts;
 mod supervisor;
 
-use std::path::{Path, PathBuf};
-
 use support::harness::main;
-
-/// The program of the previous release; `None`, and the test is skipped, if it is missing.
-fn previous_release() -> Option<PathBuf> {
-    let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/tools/previous/etcd-tui");
-    let program = std::env::var_os("ETCD_TUI_PREVIOUS").map_or(built, PathBuf::from);
-    if program.is_file() {
-        return Some(program);
-    }
-    support::tools::report_skipped(&format!(
-        "{} is missing; .ci/build-previous builds it, or set ETCD_TUI_PREVIOUS",
-        program.display()
-    ));
-    None
-}
+use support::tools::previous_release;

@@ -172,6 +172,7 @@ impl Fleet {
         let mut site = current()?;
         take(&mut site, found.clone());
         site.ssh.iter().for_each(|host| self.reach.add_gateway(host));
+        self.reach.set_homes(&self.sites.borrow());
         found.map(|_| site)
     }
 

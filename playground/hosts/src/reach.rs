@@ -29,6 +29,8 @@ pub struct Reach {
     pub(crate) entries: Vec<String>,
     /// Those, and the members' hosts that ssh reaches without them.
     gateways: Mutex<Vec<Destination>>,
+    /// Each address that a member advertises, with the host of that member.
+    homes: Mutex<Vec<(SocketAddress, Destination)>>,
     pub(crate) kube: Option<Arc<Kube>>,
 }
 
@@ -46,7 +48,7 @@ impl Reach {
             }
         };
         let gateways = Mutex::new(entries.iter().map(|host| Destination::named(host)).collect());
-        let reach = Self { entries, gateways, kube };
+        let reach = Self { entries, gateways, homes: Mutex::default(), kube };
         known.iter().filter_map(|site| site.ssh.as_ref()).for_each(|host| reach.add_gateway(host));
         if let Some(first) = reach.entries.first()
             && let Err(error) = reach.gateway().await
@@ -69,6 +71,29 @@ impl Reach {
         }
     }
 
+    /// From now on, connections to these members go through their own hosts, as long as those respond. A
+    /// gateway may be on the other side of a partition.
+    pub(crate) fn set_homes(&self, sites: &[crate::Site]) {
+        let is_own = |url: &&String| {
+            sites.iter().filter(|it| it.member.client_urls.contains(url)).count() == 1
+        };
+        let mut homes = self.homes.lock();
+        homes.clear();
+        for (site, host) in sites
+            .iter()
+            .filter(|it| it.known().is_ok())
+            .filter_map(|it| Some((it, it.ssh.as_ref()?)))
+        {
+            homes.extend(
+                site.member
+                    .client_urls
+                    .iter()
+                    .filter(is_own)
+                    .filter_map(|url| Some((Url::parse(url).ok()?.address, host.clone()))),
+            );
+        }
+    }
+
     /// The first host that answers, or why the first one does not.
     pub(crate) async fn gateway(&self) -> Result<Arc<Master>, Error> {
         let mut failure = None;
@@ -86,6 +111,17 @@ impl Reach {
     async fn tunnel(&self, url: &Url) -> Result<Socket, NoTunnel> {
         let port = port_of(url)?;
         let Some(kube) = self.kube.clone() else {
+            let home = self
+                .homes
+                .lock()
+                .iter()
+                .find(|it| it.0 == url.address)
+                .and_then(|it| Master::of(&it.1).ok());
+            if let Some(home) = home
+                && let Ok(stream) = home.tunnel(url.host(), port).await
+            {
+                return Ok(Socket::Unix(stream));
+            }
             let master = self.gateway().await.map_err(NoTunnel::Route)?;
             return master.tunnel(url.host(), port).await.map(Socket::Unix);
         };

@@ -114,3 +114,73 @@ async fn a_manifest_gets_the_new_flags_in_the_place_of_the_old() {
     let edited = "  - --name=a\n  - --initial-cluster=b=y\n  - --initial-cluster-token=t\n  image: 'etcd:2'\n";
     assert_eq!(std::fs::read_to_string(file.path()).unwrap(), edited);
 }
+
+/// Commands that make the old data in `data`, each with the log directory of its member.
+const LAYOUTS: [(&str, &str); 6] = [
+    ("mkdir -p data/member/wal", "data/member/wal"),
+    ("mkdir -p data/member/own/log", "data/member/own/log"),
+    ("mkdir -p data/member fast/log", "fast/log"),
+    ("mkdir -p data/member fast; ln -s \"$PWD/fast\" data/member/wal", "data/member/wal"),
+    ("mkdir -p data big/wal; ln -s ../big data/member", "data/member/wal"),
+    ("mkdir -p data/member fast; ln -s fast link", "link"),
+];
+
+#[tokio::test]
+async fn a_swap_keeps_the_old_data_of_any_layout_wherever_it_is_interrupted() {
+    for ((layout, wal), moves) in
+        LAYOUTS.into_iter().flat_map(|it| (1..6).map(move |moves| (it, moves)))
+    {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().display();
+        let script = format!(
+            r#"cd {root}; {layout}; data=$PWD/data wal=$PWD/{wal} work=$PWD/data/plan
+            sync() {{ :; }}; etcd_pids() {{ :; }}
+            mkdir -p data/member/snap "$work"; echo old | tee "$wal/0.wal" >data/member/snap/db
+            can_rebuild "$data" "$wal" 1 >/dev/null
+            copy_data "$data" "$wal" "$work/new"; rm -rf "$work/new/member/own"
+            echo new | tee "$work/new/member/wal/0.wal" >"$work/new/member/snap/db"
+            (left={moves}; mv() {{ command mv "$@"; [ $((left -= 1)) != 0 ] || exit 0; }}; swap_data "$data" "$wal" "$work")
+            swap_data "$data" "$wal" "$work"
+            cat "$wal/0.wal" data/member/snap/db; grep -rh old ."#
+        );
+        assert_eq!(
+            Shell::Here.run(&script).await.map(|it| String::from_utf8(it).unwrap()),
+            Ok("new\nnew\nold\nold\n".into()),
+            "{layout}, {moves}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_preflight_names_what_a_host_lacks() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut site = site(systemd());
+    site.launch.arguments[1] = format!("--data-dir={}/gone", directory.path().display());
+    for (program, wal, bytes, cause) in [
+        ("/bin/sh", "", 1 << 60, "MiB are needed"),
+        ("/no/etcd", "", 1, "/no/etcd is missing"),
+        ("/bin/sh", "/proc", 1, "is a mount point"),
+    ] {
+        site.launch.program = program.into();
+        site.launch.variables = vec![("ETCD_WAL_DIR".into(), wal.into())];
+        let error = crate::run(&site, &Task::Check(crate::Need::Rebuild { bytes }), None)
+            .await
+            .unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
+    }
+    assert_eq!(directory.path().read_dir().unwrap().count(), 0);
+}
+
+#[test]
+fn the_stop_command_also_runs_without_a_process() {
+    let own = Runs::Commands { start: Some("up".into()), stop: Some("down".into()) };
+    let lines = script(
+        &Site { process: None, ..site(own) },
+        &Task::MoveAside { work: "w".into(), cluster: 9, member: 1 },
+    );
+    assert!(
+        lines[1].starts_with("run_own_stop down")
+            && lines[lines.len() - 1].starts_with("block_start"),
+        "{lines:?}"
+    );
+}

@@ -36,6 +36,8 @@ pub struct Witness {
     pub site: Option<Site>,
     pub contact: Contact,
     pub status: Option<MemberStatus>,
+    /// The responding members whose peer ports its host cannot reach.
+    pub cut_from: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -26,6 +26,8 @@ pub async fn gather(pool: &Pool, mut evidence: Evidence) -> Evidence {
     for (witness, found) in evidence.witnesses.iter_mut().zip(found) {
         (witness.contact, witness.status) = found;
     }
+    let cuts = join_all(evidence.witnesses.iter().map(|it| cut_from(pool, it, &evidence))).await;
+    evidence.witnesses.iter_mut().zip(cuts).for_each(|(witness, cut)| witness.cut_from = cut);
     // After its linearizable read, a member's own list is current.
     let serving = evidence.voters().filter(|it| it.serves()).filter_map(|it| it.endpoint.clone());
     if let Some(url) = serving.min_by_key(|url| pool.rank(url)) {
@@ -67,6 +69,26 @@ async fn ask(pool: &Pool, witness: &Witness, all: &Evidence) -> Probed {
         }
         (_, status) => (contact, status),
     }
+}
+
+/// A member that follows a leader reaches its peers. The host of any other one is asked to connect.
+async fn cut_from(pool: &Pool, witness: &Witness, all: &Evidence) -> Vec<String> {
+    let is_led =
+        witness.serves() || witness.status.as_ref().is_some_and(|it| it.learner && it.leader != 0);
+    let Some(route) = witness.host().filter(|_| !is_led).and_then(hosts::own_route) else {
+        return Vec::new();
+    };
+    let connector = pool.credentials().connector.by(route);
+    let is_closed = async |url: &String| {
+        connector.presented(url).await.is_err_and(|it| it.kind == FailureKind::Refused)
+    };
+    let is_cut = async |peer: &Witness| {
+        let closed = join_all(peer.member.peer_urls.iter().map(&is_closed)).await;
+        (!closed.contains(&false)).then(|| peer.name.clone())
+    };
+    let peers: Vec<&Witness> =
+        all.listed().filter(|it| it.responds() && it.name != witness.name).collect();
+    join_all(peers.into_iter().map(&is_cut)).await.into_iter().flatten().collect()
 }
 
 /// Asks whichever member is at this URL.

@@ -80,6 +80,9 @@ pub fn has_ended(seen: &Situation<'_>, name: &str, since: Now) -> Option<Next> {
         _ if site.is_local() => STAYS_FOR_MS / 4,
         _ => STAYS_FOR_MS,
     };
-    (seen.now.since(since) > limit)
-        .then(|| Next::Failed(format!("{name} does not keep running: its log says why")))
+    (seen.now.since(since) > limit).then(|| {
+        Next::Failed(format!(
+            "{name} does not keep running: see its log, and `replace` it if its data is damaged"
+        ))
+    })
 }

@@ -263,6 +263,14 @@ impl Found {
         }));
         recovery.left_out =
             self.unfit.iter().filter(|(name, _)| *name != source).cloned().collect();
+        let cut = self
+            .evidence
+            .iter()
+            .flat_map(Evidence::listed)
+            .filter(|it| it.cut_from.contains(&source));
+        recovery.left_out.extend(
+            cut.map(|it| (it.name.clone(), format!("its host cannot connect to {source}"))),
+        );
         losses.extend(
             recovery
                 .left_out

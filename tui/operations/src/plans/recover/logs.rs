@@ -112,7 +112,12 @@ impl Logs {
         };
         let grown =
             self.ends().filter(|(_, log)| recovery.newest.is_some_and(|then| has_grown(log, then)));
-        if let names @ [_, ..] = &grown.map(|(name, _)| name).collect::<Vec<_>>()[..] {
+        let names: Vec<&str> = grown.map(|(name, _)| name).collect();
+        // A minority has only the writes whose loss was accepted, and the new cluster cannot be undone.
+        let is_unseen = |name: &str| seen.cluster.site(name).is_none_or(|it| it.known().is_err());
+        let is_accepted = is_founded(seen, recovery)
+            && !recovery.is_majority(|name| names.contains(&name) || is_unseen(name));
+        if !names.is_empty() && !is_accepted {
             return Some(format!(
                 "the log of {} has grown since this plan began",
                 names.join(" and ")
@@ -146,7 +151,7 @@ impl Logs {
         let mut why = format!("{news}, so it is given up");
         if !is_undoing {
             why += &format!(
-                ": save what the new cluster lacks, then add each with {}",
+                ": save what the new cluster lacks, stop them, then add each with {}",
                 advice::replace_remote("MEMBER", seen.title)
             );
         }

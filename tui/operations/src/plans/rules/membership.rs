@@ -75,7 +75,13 @@ pub fn move_aside(evidence: &Evidence, replacement: &Replacement) -> Judgement {
         return Ok(Vec::new());
     }
     let Replacement { name, old, cluster, work, .. } = replacement.clone();
-    let (_, site) = reached(evidence, &name)?;
+    let (witness, site) = reached(evidence, &name)?;
+    if let Some(peer) =
+        evidence.voters().find(|it| it.serves() && witness.cut_from.contains(&it.name))
+    {
+        let peer = &peer.name;
+        return Err(Rule::Preflight.awaits(format!("the host of {name} cannot connect to the peer port of {peer}, so a new member could not join: fix the network first")));
+    }
     let listed: Vec<u64> = evidence.listed().map(|it| it.member.id).collect();
     match hosts::refusal(site, &Task::MoveAside { work, cluster, member: old.id }, &listed) {
         Some(why) => Err(Rule::Evidence.refuses(why)),

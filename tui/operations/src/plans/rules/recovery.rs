@@ -30,10 +30,14 @@ impl Recovery {
         self.members.iter().any(|(own, member)| own == name && !member.is_learner)
     }
 
+    /// Whether the members for which this holds are a quorum of the old cluster.
+    pub fn is_majority(&self, counts: impl Fn(&str) -> bool) -> bool {
+        let voters = || self.members.iter().filter(|(_, member)| !member.is_learner);
+        voters().filter(|(name, _)| counts(name)).count() >= health::quorum(voters().count())
+    }
+
     fn is_quorum(&self, witnesses: &[&Witness], counts: impl Fn(&Witness) -> bool) -> bool {
-        let voters = self.members.iter().filter(|(_, member)| !member.is_learner).count();
-        witnesses.iter().filter(|it| self.votes(&it.name) && counts(it)).count()
-            >= health::quorum(voters)
+        self.is_majority(|name| witnesses.iter().any(|it| it.name == name && counts(it)))
     }
 }
 
@@ -44,12 +48,14 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
         |is: fn(&Witness) -> bool| names(old.iter().copied().filter(|it| is(it))).join(" and ");
     if old.iter().any(|it| it.contact == Contact::Serves) {
         let serving = those(|it| it.contact == Contact::Serves);
-        return Err(Rule::Evidence.refuses(format!("the cluster has a quorum, as a read through {serving} proves: connect through a host of those")));
+        return Err(Rule::Evidence.refuses(format!(
+            "the cluster has a quorum, as a read through {serving} proves: it needs no recovery"
+        )));
     }
     let foreign = recovery.witnesses(evidence).find(|it| !old.contains(it));
     if let Some(Witness { name, .. }) = foreign.filter(|_| !recovery.is_founded(evidence)) {
         return Err(Rule::Evidence.refuses(format!(
-            "{name} has the data of another cluster, perhaps of an earlier recovery: go on with that, or stop {name} and move its data away"
+            "{name} has the data of another cluster, perhaps of an earlier recovery: to keep that one, stop the other members and `replace` them; otherwise stop {name} and move its data away"
         )));
     }
     if recovery.is_quorum(&old, Witness::runs) {

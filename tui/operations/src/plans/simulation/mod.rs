@@ -40,6 +40,8 @@ struct Run {
     second: Option<Operator>,
     laptops: [Laptop; 2],
     faults_left: u32,
+    /// The mean number of turns between two faults.
+    fault_gap: u32,
     seats: Seats,
     /// The hosts that never return.
     gone: BTreeSet<usize>,
@@ -65,6 +67,7 @@ impl Run {
             world.etcd.log(0).members.iter().map(on_host).collect(),
         );
         let (laptops, faults_left) = ([laptop.clone(), laptop], random.random_range(0..6));
+        let fault_gap = random.random_range(8..60);
         let seats = (0..voters + learners).map(|at| (at, at >= voters)).collect();
         Self {
             world,
@@ -74,6 +77,7 @@ impl Run {
             second: None,
             laptops,
             faults_left,
+            fault_gap,
             seats,
             gone: BTreeSet::new(),
         }
@@ -194,7 +198,7 @@ impl Run {
 
     /// Perhaps a fault, then one thing of each script and each operator. Returns whether any had one.
     fn turn(&mut self) -> bool {
-        if self.faults_left > 0 && self.random.random_ratio(1, 25) {
+        if self.faults_left > 0 && self.random.random_ratio(1, self.fault_gap) {
             self.faults_left -= 1;
             self.fault();
         }
@@ -345,8 +349,11 @@ impl Run {
             }
             _ => is_impaired,
         };
+        // Only a start shows that a member which was down before cannot start.
+        let is_damaged = matches!(command, Command::RollingRestart)
+            && hosts.iter().flat_map(|it| &it.data).any(|it| it.is_damaged);
         self.world.require(
-            exit == Exit::Failed(WayOn::Unchanged) && has_cause,
+            exit == Exit::Failed(WayOn::Unchanged) && has_cause || is_damaged,
             "the plan cannot finish although the faults have stopped",
         );
         exit

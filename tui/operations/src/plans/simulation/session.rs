@@ -5,7 +5,7 @@
 use client::{Failure, FailureKind};
 use hosts::{Holder, Site};
 
-use super::etcd::{host_of, member};
+use super::etcd::{host_of, member, name};
 use super::world::{Warrant, World, failure};
 use crate::cluster::saved_plan::SavedPlan;
 use crate::cluster::{Cluster, PollResult, Polling, on_host};
@@ -178,6 +178,12 @@ impl Session {
         evidence.remembered_revision = self.revision;
         for witness in &mut evidence.witnesses {
             let at = host_of(&witness.member.peer_urls[0]);
+            let is_cut = |peer: &usize| {
+                world.is_routed(at)
+                    && world.dial(*peer).is_ok()
+                    && world.etcd.hosts[*peer].side != world.etcd.hosts[at].side
+            };
+            witness.cut_from = (0..world.etcd.hosts.len()).filter(is_cut).map(name).collect();
             let is_reached = world.is_routed(at) || witness.is_listed && world.dial(at).is_ok();
             let Some(status) = world.etcd.status(at).filter(|_| is_reached) else { continue };
             witness.contact = match world.etcd.leader_of(at) {

@@ -74,10 +74,13 @@ impl World {
         !self.etcd.hosts[at].is_dead && !self.etcd.hosts[at].is_unrouted
     }
 
-    /// Whether a member's port is reached through the first host that responds.
+    /// Whether a member's port is reached through its own host, or else the first one that responds.
     pub fn dial(&self, at: usize) -> Result<&Data, FailureKind> {
-        let gateway =
-            (0..self.etcd.hosts.len()).find(|at| self.is_routed(*at)).ok_or(FailureKind::Route)?;
+        let gateway = [at]
+            .into_iter()
+            .chain(0..self.etcd.hosts.len())
+            .find(|at| self.is_routed(*at))
+            .ok_or(FailureKind::Route)?;
         match self.etcd.hosts[at].is_dead
             || self.etcd.hosts[at].side != self.etcd.hosts[gateway].side
         {
