@@ -21,7 +21,12 @@ const REMOVED: [((u32, u32), &[&str]); 2] = [
 pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Claim>) -> Ran {
     let mut commands = Vec::new();
     let outcome = async {
-        let site = fleet.look(name, false).await?;
+        // A check follows an inspection, and changes nothing.
+        let seen = fleet.sites().into_iter().find(|it| it.name == name && it.known().is_ok());
+        let site = match seen.filter(|_| matches!(task, Task::Check(_))) {
+            Some(site) => site,
+            None => fleet.look(name, false).await?,
+        };
         if is_done(&site, task) {
             return Ok(Outcome::Done);
         }

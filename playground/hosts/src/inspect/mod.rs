@@ -8,8 +8,8 @@ mod report;
 mod tests;
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::LazyLock;
-use std::time::Duration;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use text::shell::quote;
@@ -29,9 +29,50 @@ const RKE2_CONFIG: &str = "/var/lib/rancher/rke2/server/db/etcd/config";
 const ROUNDS_MAX: usize = 5;
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
-/// The paths that were wanted of each host, so that the next look takes one round.
-static WANTED: LazyLock<Mutex<HashMap<Option<Destination>, BTreeSet<Wanted>>>> =
+/// For so long, the flags and variables of a process that has opened its log are not read again.
+const DETAILS_KEPT_FOR: Duration = Duration::from_secs(20);
+
+type SharedInspector = Arc<tokio::sync::Mutex<Inspector>>;
+
+static INSPECTORS: LazyLock<Mutex<HashMap<Option<Destination>, SharedInspector>>> =
     LazyLock::new(Mutex::default);
+
+/// Runs the reports of one host, one at a time. All looks that wait share the next one.
+#[derive(Default)]
+struct Inspector {
+    /// The paths and units that were wanted, so that the next look takes one round.
+    paths: BTreeSet<Wanted>,
+    units: BTreeSet<String>,
+    /// The last report with these, and when it began.
+    last: Option<(Instant, Result<Report, Error>)>,
+    /// When all processes were last read in full.
+    read_in_full: Option<Instant>,
+}
+
+impl Inspector {
+    /// A report that began after `since`.
+    async fn report(&mut self, shell: &Shell, since: Instant) -> Result<Report, Error> {
+        if let Some((_, report)) = self.last.as_ref().filter(|(began, _)| *began > since) {
+            return report.clone();
+        }
+        let (began, mut known) = (Instant::now(), Vec::new());
+        match (&self.last, self.read_in_full) {
+            (Some((_, Ok(last))), Some(at)) if began - at < DETAILS_KEPT_FOR => {
+                known.extend(last.processes.iter().filter(|it| it.process.ids.is_some()).cloned())
+            }
+            _ => self.read_in_full = Some(began),
+        }
+        let keys = quote(&known.iter().map(Running::key).collect::<Vec<_>>().join(" "));
+        let units: Vec<String> = self.units.iter().map(quote).collect();
+        let mut script =
+            format!("{}\nknown={keys}\nreport {}\n", include_str!("report.sh"), units.join(" "));
+        script.extend(self.paths.iter().map(Wanted::command));
+        let late = |_| Err(Error::Failed("its host does not answer in time".to_owned()));
+        let output =
+            tokio::time::timeout(ANSWER_WITHIN, shell.run(&script)).await.unwrap_or_else(late);
+        self.last.insert((began, output.map(|it| Report::parse(&it, &known)))).1.clone()
+    }
+}
 
 /// An etcd on a host.
 #[derive(Clone, Debug)]
@@ -57,27 +98,27 @@ pub async fn inspect(
     settings: &ControlSettings,
     before: Option<&Site>,
 ) -> Result<Host, Error> {
-    let shell = Shell::at(at)?;
-    let unit = match before.and_then(|site| site.runs.as_ref()) {
-        Some(Runs::Systemd { unit }) => quote(unit),
-        _ => String::new(),
-    };
-    let mut asked = WANTED.lock().get(&at.cloned()).cloned().unwrap_or_default();
+    let (shell, since) = (Shell::at(at)?, Instant::now());
+    // Looks that begin together then share one report.
+    tokio::task::yield_now().await;
+    let inspector = INSPECTORS.lock().entry(at.cloned()).or_default().clone();
+    let mut inspector = inspector.lock().await;
+    if let Some(Runs::Systemd { unit }) = before.and_then(|site| site.runs.as_ref())
+        && inspector.units.insert(unit.clone())
+    {
+        inspector.last = None;
+    }
     let mut host = Host::default();
     for _ in 0..ROUNDS_MAX {
-        let mut script = format!("{}\nreport {unit}\n", include_str!("report.sh"));
-        script.extend(asked.iter().map(Wanted::command));
-        let late = |_| Error::Failed("its host does not answer in time".to_owned());
-        let output = tokio::time::timeout(ANSWER_WITHIN, shell.run(&script)).await.map_err(late)?;
-        let report = Report::parse(&output?);
+        let report = inspector.report(&shell, since).await?;
         host = read(&report, settings, before);
         let wanted = report.wanted.into_inner();
-        if wanted.is_subset(&asked) {
+        if wanted.is_subset(&inspector.paths) {
             break;
         }
-        asked.extend(wanted);
+        inspector.paths.extend(wanted);
+        inspector.last = None;
     }
-    WANTED.lock().insert(at.cloned(), asked);
     Ok(host)
 }
 

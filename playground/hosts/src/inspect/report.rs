@@ -42,7 +42,7 @@ pub struct Running {
     pub launch: Option<Launch>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Report {
     pub addresses: Vec<String>,
     pub processes: Vec<Running>,
@@ -131,8 +131,16 @@ fn running(fields: &[&str]) -> Option<Running> {
     })
 }
 
+impl Running {
+    /// Its word in `$known`.
+    pub fn key(&self) -> String {
+        format!("{}:{}", self.process.pid.unwrap_or(0), self.process.started)
+    }
+}
+
 impl Report {
-    pub fn parse(output: &[u8]) -> Self {
+    /// `known` are the processes that the script was told to abbreviate.
+    pub fn parse(output: &[u8], known: &[Running]) -> Self {
         let mut report = Self::default();
         for line in String::from_utf8_lossy(output).lines() {
             match line.split(' ').collect::<Vec<_>>()[..] {
@@ -140,6 +148,14 @@ impl Report {
                     report.addresses = text(all).split_whitespace().map(str::to_owned).collect();
                 }
                 ["process", ref fields @ ..] => report.processes.extend(running(fields)),
+                ["known", key, state, parent] => {
+                    let before = known.iter().find(|it| it.key() == key).cloned();
+                    report.processes.extend(before.map(|it| Running {
+                        parent: parent.parse().unwrap_or(0),
+                        process: Process { is_paused: state == "T", ..it.process },
+                        ..it
+                    }));
+                }
                 ["ended", pid] => report.processes.retain(|it| it.process.pid != pid.parse().ok()),
                 ["unit", shown] => report.units.push(text(shown)),
                 ["container", engine, json] => report.containers.push((engine.into(), text(json))),

@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Reports what runs etcd on this host, and changes nothing. Each line is a word and its fields; texts are
 # base64 after a colon. `report` takes the names of systemd units that are known already.
+# Of the processes in $known, as PID:START, only state and parent are reported.
 set +e
 
 # A host may be busy, so few processes are started.
@@ -25,6 +26,7 @@ file() {
 # The beginning of the last segment of a log.
 wal() {
     for segment in "$1"/*.wal; do :; done
+    [ -e "$segment" ] || return 0
     printf 'wal :%s' "$2"
     field head -c 256 "$segment"
     echo
@@ -45,6 +47,14 @@ process() {
     read -r stat 2>/dev/null <"$at/stat" || return 0
     # shellcheck disable=SC2086 # Its state, its parent and its start time are words of it.
     set -- "$1" ${stat##*) }
+    while read -r group; do
+        case $group in *.service) units="$units ${group##*/}" ;; esac
+    done 2>/dev/null <"$at/cgroup"
+    case " ${known:-} " in *" $1:${21} "*)
+        echo "known $1:${21} $2 $3"
+        return 0
+        ;;
+    esac
     printf 'process %s %s %s %s' "$1" "$2" "$3" "${21}"
     is_same "$at/ns/net" /proc/self/ns/net
     is_same "$at/root/" /
@@ -58,9 +68,6 @@ process() {
     log=$(ls -ln "$at/fd" 2>/dev/null | sed -n '/\.wal\( (deleted)\)*$/{s/ -> .*//;s/.* //p;q;}')
     field head -c 256 "$at/fd/${log:-none}"
     echo
-    while read -r group; do
-        case $group in *.service) units="$units ${group##*/}" ;; esac
-    done 2>/dev/null <"$at/cgroup"
 }
 
 report() {

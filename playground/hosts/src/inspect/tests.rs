@@ -26,7 +26,7 @@ fn process(pid: u32, same: &str, command: &str, variables: &str, member: u8) -> 
 }
 
 fn host(lines: &[String]) -> Host {
-    read(&Report::parse(lines.concat().as_bytes()), &ControlSettings::default(), None)
+    read(&Report::parse(lines.concat().as_bytes(), &[]), &ControlSettings::default(), None)
 }
 
 fn member(id: u64, url: &str) -> Member {
