@@ -6,8 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use client::{Failure, Wire};
-use drills::run::Supervisor;
+use drills::run::{MemberCall, Supervisor};
 use futures::future::BoxFuture;
+use operations::plans::{MemberPlan, PlanKind};
 use operations::remote::Remote;
 use playground::PlaygroundError;
 use protocol::{ClusterEvent, ClusterView, NodeAction, Request};
@@ -73,6 +74,18 @@ impl Supervisor for Staging {
             remote.perform(request, Some(&down)).await.map_err(|why| why.text)
         });
         Box::pin(async { done.await.unwrap_or_else(|error| Err(error.to_string())) })
+    }
+
+    fn guarded(&self, call: MemberCall, member: u64) -> Option<BoxFuture<'_, Result<(), String>>> {
+        let (kind, title) = match call {
+            MemberCall::Remove => {
+                (PlanKind::Members(MemberPlan::Remove(member)), "removing a member")
+            }
+            MemberCall::Defragment => (PlanKind::Defragment(member), "defragmenting a member"),
+        };
+        Some(Box::pin(
+            async move { self.0.run(&kind, title.to_owned()).await.map_err(|why| why.text) },
+        ))
     }
 
     fn events(&self, _since: u64) -> BoxFuture<'_, Option<mpsc::Receiver<ClusterEvent>>> {

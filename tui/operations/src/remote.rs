@@ -241,10 +241,9 @@ impl Remote {
                 for name in
                     Selector::parse_for(&selector, &view.nodes)?.resolve(&view, Eligible::Any)?
                 {
-                    let replaced =
-                        self.replace(view.node(&name).unwrap_or(&NodeView::default())).await;
-                    *self.operation.lock() = None;
-                    said.push(replaced?);
+                    said.push(
+                        self.replace(view.node(&name).unwrap_or(&NodeView::default())).await?,
+                    );
                 }
             }
             _ => return Err(refuse("only the supervisor of a local cluster does that")),
@@ -387,17 +386,15 @@ impl Remote {
             return Err(refuse(format!("cannot replace {name}: {why}")));
         }
         let kind = PlanKind::Members(MemberPlan::Replace(node.member_id.unwrap_or(0)));
-        let mut plan =
-            self.plan(&kind, None, false).await.map_err(|why| refuse(why.to_string()))?;
-        plan.run(&mut Requester {
-            remote: self,
-            title: Some(format!("replacing {name}")),
-            outage: None,
-        })
-        .await;
-        match plan.shortfall() {
-            Some(step) => Err(refuse(format!("{}: {}", step.title, step.text))),
-            None => Ok(format!("{name} is replaced")),
-        }
+        self.run(&kind, format!("replacing {name}")).await.map(|()| format!("{name} is replaced"))
+    }
+
+    /// Runs a plan to its end, and accepts no risk.
+    pub async fn run(&self, kind: &PlanKind, title: String) -> Result<(), Refusal> {
+        let mut plan = self.plan(kind, None, false).await.map_err(|why| refuse(why.to_string()))?;
+        plan.run(&mut Requester { remote: self, title: Some(title), outage: None }).await;
+        *self.operation.lock() = None;
+        plan.shortfall()
+            .map_or(Ok(()), |step| Err(refuse(format!("{}: {}", step.title, step.text))))
     }
 }

@@ -42,7 +42,7 @@ use context::Context;
 use member_api::DRILL_PREFIX;
 use observer::Observations;
 use run_lock::RunRecord;
-pub use supervisor::Supervisor;
+pub use supervisor::{MemberCall, Supervisor};
 pub use temporary::{Extras, Fill};
 
 use crate::applications::Application;

@@ -10,7 +10,7 @@ use text::order::Order as _;
 use tokio::time::Instant;
 
 use super::context::Context;
-use super::{conditions, links, member_api};
+use super::{MemberCall, conditions, links, member_api};
 use crate::counted;
 use crate::format::Step;
 use crate::format::action::Action;
@@ -115,6 +115,12 @@ pub async fn action(
 
 async fn remove(context: &Context, view: &ClusterView, names: &[String]) -> Result<String, String> {
     for name in names {
+        let id = view.node(name).and_then(|node| node.member_id).unwrap_or(0);
+        if let Some(plan) = context.client.guarded(MemberCall::Remove, id) {
+            plan.await?;
+            continue;
+        }
+
         let url = view.node(name).map(|node| node.peer_url.clone()).unwrap_or_default();
         member_api::member_remove(another_member(context, view, names)?, &url).await?;
     }
@@ -178,6 +184,13 @@ async fn by_api(context: &Context, view: &ClusterView, action: &Action) -> Resul
             let mut nodes: Vec<&NodeView> = view.nodes.iter().collect();
             nodes.order_by_key(|node| node.role == Role::Leader);
             for node in nodes {
+                if let Some(plan) =
+                    context.client.guarded(MemberCall::Defragment, node.member_id.unwrap_or(0))
+                {
+                    plan.await?;
+                    continue;
+                }
+
                 let channel = context.target(node)?.channel;
                 member_api::defragment(channel)
                     .await

@@ -10,6 +10,13 @@ use tokio::sync::mpsc;
 
 use crate::workload::Target;
 
+/// A call to etcd that can cost a cluster its quorum.
+#[derive(Clone, Copy, Debug)]
+pub enum MemberCall {
+    Remove,
+    Defragment,
+}
+
 /// The errors are sentences.
 pub trait Supervisor: Debug + Send + Sync {
     fn view(&self) -> BoxFuture<'_, Result<ClusterView, String>>;
@@ -22,6 +29,16 @@ pub trait Supervisor: Debug + Send + Sync {
 
     /// A connection to a client URL, as a user who may do everything.
     fn wire(&self, url: &str) -> Result<Wire, Failure>;
+
+    /// Makes such a call as a plan, under its safety rules. `None` if the drill is to call etcd itself: a
+    /// local cluster is there to show what etcd does.
+    fn guarded(
+        &self,
+        _call: MemberCall,
+        _member: u64,
+    ) -> Option<BoxFuture<'_, Result<(), String>>> {
+        None
+    }
 
     fn target(&self, name: &str, url: &str) -> Result<Target, Failure> {
         Ok(Target { name: name.to_owned(), channel: self.wire(url)? })
