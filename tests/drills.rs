@@ -357,3 +357,9 @@ fn an_application_uses_the_cluster_of_any_drill_or_of_none() {
     assert_eq!(running.wait().unwrap().code(), Some(0), "{rest:?}");
     assert!(rest.iter().any(|line| line == "election: guarantee kept"), "{rest:?}");
 }
+
+#[test]
+fn a_recovery_and_the_autopilot_are_rehearsed() {
+    let said = Machine::alone().ok(&["drill", "run", "recover", "autopilot", "--ci"]);
+    assert!(said.contains("2 PASS"), "{said}");
+}

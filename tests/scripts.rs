@@ -154,7 +154,7 @@ fn space_is_freed_past_a_dead_member_only_with_force(engine: Engine) {
         let (code, document) = site.json(&["free-space", "--write", "--force"]);
         let steps = document["steps"].as_array().unwrap();
         let count = |state: &str| steps.iter().filter(|step| step["state"] == state).count();
-        let is_past = (code, count("left-out"), count("done")) == (3, 1, 3);
+        let is_past = (code, count("left-out"), count("done")) == (3, 1, 4);
         is_past.then_some(()).ok_or(document.to_string())
     });
 }
@@ -369,7 +369,7 @@ fn a_backup_of_a_local_cluster_without_a_quorum_gets_a_warning() {
     let output = machine.command(&["backup"]).output().unwrap();
     assert!(output.stdout.starts_with(b"saved a snapshot of n3"), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stderr).contains("may lack recent writes"));
-    assert!(machine.fails(1, &["recover"]).contains("etcd-tui backup default"));
+    assert!(machine.ok(&["recover"]).contains("the quorum is back"));
 }
 
 #[test]

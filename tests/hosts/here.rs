@@ -4,11 +4,11 @@ use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
 use crate::column;
-use crate::staging::Staging;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::load::{self, Load};
 use crate::support::machine::Machine;
+use crate::support::staging::Staging;
 use crate::support::tools::{self, Engine};
 
 #[test]
@@ -197,10 +197,4 @@ fn a_recovery_is_rehearsed_on_a_local_cluster_of_etcd() {
     machine.ok(&["down"]);
     machine.ok(&["up", "-d"]);
     assert_eq!(client("n1").get("kept", false), Ok(Some("1".into())));
-}
-
-#[test]
-fn the_drills_of_the_recovery_and_the_autopilot_pass() {
-    let said = Machine::new().ok(&["drill", "run", "recover", "autopilot", "--ci"]);
-    assert!(said.contains("2 PASS"), "{said}");
 }

@@ -5,26 +5,16 @@
 #[macro_use]
 extern crate test_attribute;
 
-mod crashes;
 mod here;
 mod kube;
-mod model;
-mod rules;
+
 mod ssh;
-mod staging;
+
 #[path = "../support/mod.rs"]
 mod support;
 
 use support::harness::main;
-
-/// The values of a field of all nodes in the document of `ps --json`.
-fn column(ps: &str, field: &str) -> Vec<String> {
-    let ps: serde_json::Value = serde_json::from_str(ps).unwrap();
-    let text = |it: &serde_json::Value| {
-        it[field].as_str().map_or_else(|| it[field].to_string(), str::to_owned)
-    };
-    ps["nodes"].as_array().unwrap().iter().map(text).collect()
-}
+use support::staging::column;
 
 /// The processes whose variables have this text.
 fn processes_with(text: &str) -> Vec<String> {

@@ -226,8 +226,8 @@ fn a_host_that_is_cut_off_is_no_reason_to_recover_or_to_replace() {
     let before = lab.column("pid");
     lab.on(1, "ip route add unreachable 10.7.0.2 && ip route add unreachable 10.7.0.3");
     eventually("a leader on the other side", || {
-        let roles = lab.column("role");
-        roles[1..].contains(&"leader".to_owned()).then_some(()).ok_or(roles.join(" "))
+        let said = lab.etcdctl(2, "put key value || true");
+        (said == "OK\n").then_some(()).ok_or(said)
     });
     lab.says(0, "recover prod --write --force", "not compared: cp1");
     lab.says(1, "replace cp1 --context prod --write", "cannot connect to the peer port");

@@ -24,6 +24,7 @@ pub mod machine;
 pub mod polls;
 pub mod ports;
 pub mod process;
+pub mod staging;
 pub mod terminal;
 pub mod tools;
 

@@ -168,12 +168,12 @@ impl Supervisor {
             return;
         };
         let text = match (&result, &change) {
-            (Ok(verified), Change::Replace(node)) => format!("{node} is replaced: {verified}"),
+            (Ok(verified), Change::Replace(node)) => format!("{node} is replaced, {verified}"),
             (Ok(verified), Change::Grow(_) | Change::Shrink(_)) => {
-                format!("the cluster has {}: {verified}", ClusterSpec::count(self.spec.nodes.len()))
+                format!("the cluster has {}, {verified}", ClusterSpec::count(self.spec.nodes.len()))
             }
             (Ok(_), Change::Start(node)) => format!("{node} is started"),
-            (Ok(verified), Change::Recover) => format!("the cluster has a quorum: {verified}"),
+            (Ok(verified), Change::Recover) => format!("the cluster has a quorum, {verified}"),
             (Err(why), _) => format!("{title} stopped: {why}{}", self.remedy(&change)),
         };
         self.events.record(

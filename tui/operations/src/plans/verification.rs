@@ -228,13 +228,16 @@ impl Verification {
         }
         let compared = match sameness(&self.hashes, self.revision) {
             _ if self.hashes.len() < 2 => String::new(),
-            (Sameness::Same, text) => format!("; {text}"),
+            (Sameness::Same, _) if self.hashes.len() == context.seen.cluster.members.len() => {
+                "all members have the same data; ".to_owned()
+            }
+            (Sameness::Same, text) => format!("{text}; "),
             (sameness, text) => return self.retry(context, text, sameness == Sameness::Different),
         };
-        let rest = format!("{compared}{}{}", self.result, self.cleared.concat());
+        let rest = format!("{}{}", self.result, self.cleared.concat());
         match &self.gap {
-            Some(gap) => Next::LeftOut(format!("not verified: {gap}{rest}")),
-            None => Next::Done(format!("writes work{rest}")),
+            Some(gap) => Next::LeftOut(format!("{compared}not verified: {gap}{rest}")),
+            None => Next::Done(format!("{compared}writes work{rest}")),
         }
     }
 }

@@ -263,6 +263,14 @@ fn a_read_only_session_shows_the_plan_and_runs_nothing() {
     }
 }
 
+/// Presses `a`, unless a prompt is open already, and confirms.
+fn run_all(scene: &mut Scene) {
+    if !scene.asks() {
+        scene.press(&["a"]);
+    }
+    scene.confirm();
+}
+
 /// A cluster of three that carries out what it is asked, and may lose any answer.
 struct World {
     up: [bool; 3],
@@ -377,7 +385,7 @@ proptest! {
                 5 => world.serve(&mut scene, &mut waiting, true),
                 6..9 => world.serve(&mut scene, &mut waiting, false),
                 9 => {
-                    scene.press(&["a"]).confirm();
+                    run_all(&mut scene);
                     waiting.extend(asked(&scene));
                 }
                 _ => world.poll(&mut scene, &mut waiting),
@@ -386,7 +394,7 @@ proptest! {
         world.up = [true; 3];
         for round in 0..120 {
             if round % 10 == 0 {
-                scene.press(&["a"]).confirm();
+                run_all(&mut scene);
                 waiting.extend(asked(&scene));
             }
             world.serve(&mut scene, &mut waiting, false);

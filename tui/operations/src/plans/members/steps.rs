@@ -15,6 +15,8 @@ const REPEAT_MS: u64 = 3_000;
 /// How long etcd may refuse a change because a voter has connected only a moment ago.
 const SETTLES_WITHIN_MS: u64 = 30_000;
 
+/// Each attempt inspects all hosts.
+const RETRY_MS: u64 = 1_000;
 const SHOWS_WITHIN_MS: u64 = 120_000;
 const CATCHES_UP_WITHIN_MS: u64 = 30 * 60_000;
 const TOO_EARLY: &str = "etcd wants all voters to be connected for 5 s";
@@ -46,8 +48,8 @@ pub enum Asked {
     /// Its outcome is not known.
     #[default]
     Open,
-    /// Refused for a moment.
-    TooEarly,
+    /// Refused for a moment, at this time on the clock of the step.
+    TooEarly(u64),
     Accepted,
 }
 
@@ -85,12 +87,15 @@ impl Asked {
             (Event::Answered(Err(failure)), _)
                 if failure.kind == FailureKind::Unhealthy && may_settle =>
             {
-                (Self::TooEarly, Next::Wait(TOO_EARLY.to_owned()))
+                (Self::TooEarly(context.running_ms), Next::Wait(TOO_EARLY.to_owned()))
             }
             (Event::Answered(Err(failure)), _) if !failure.kind.is_temporary() => {
                 (Self::Open, Next::Failed(advise(&failure)))
             }
-            (Event::Polled, Self::TooEarly) => ask(TOO_EARLY),
+            (Event::Polled, state @ Self::TooEarly(at)) if context.running_ms < at + RETRY_MS => {
+                (state, Next::Wait(TOO_EARLY.to_owned()))
+            }
+            (Event::Polled, Self::TooEarly(_)) => ask(TOO_EARLY),
             (Event::Polled, Self::Open) if !context.awaiting && context.running_ms > REPEAT_MS => {
                 ask("asking again")
             }

@@ -92,7 +92,9 @@ impl Run {
         let (kind, etcd) = (self.random.random_range(0..7), &mut self.world.etcd);
         let host = &mut etcd.hosts[at];
         match kind {
-            0 | 1 => (host.data, host.is_enabled) = (None, false),
+            0 | 1 => {
+                (host.unmounted, host.is_enabled) = (host.data.take().filter(|_| kind == 1), false)
+            }
             2 => host.data.iter_mut().for_each(|data| data.is_damaged = true),
             3 | 4 => host.is_dead = true,
             5 => host.side = true,
@@ -104,7 +106,7 @@ impl Run {
         self.gone.extend((kind == 3).then_some(at));
         let what = [
             "has no data",
-            "has no data",
+            "is not mounted",
             "is damaged",
             "is gone",
             "is off",
@@ -141,6 +143,10 @@ impl Run {
 
     fn boot(&mut self, at: usize) {
         let host = &mut self.world.etcd.hosts[at];
+        if let Some(data) = host.unmounted.take() {
+            (host.data, host.is_dead, host.is_enabled) =
+                (Some(data), true, !self.world.kept_off.contains(&at));
+        }
         if !self.gone.contains(&at) && std::mem::take(&mut host.is_dead) && host.is_enabled {
             self.world.etcd.start(at);
         }
@@ -385,10 +391,10 @@ fn no_plan_makes_a_cluster_worse() {
 #[test]
 fn a_planted_bug_in_each_rule_is_caught() {
     for (rule, first_seed, violation) in [
-        (Rule::Evidence, 0, "two clusters are writable"),
-        (Rule::Consent, 0, "the quorum is lost through our action"),
-        (Rule::Preflight, 0, "a failure that was foreseeable has cost a member"),
-        (Rule::Lock, 0, "the quorum is lost through our action"),
+        (Rule::Evidence, 213, "a write that a survivor has is lost without consent"),
+        (Rule::Consent, 631, "the quorum is lost through our action"),
+        (Rule::Preflight, 19, "a failure that was foreseeable has cost a member"),
+        (Rule::Lock, 517, "the quorum is lost through our action"),
         (Rule::Resume, 0, "exit code 0, but the cluster is not as promised"),
         (Rule::Verification, 0, "exit code 0, but the cluster is not as promised"),
     ] {
@@ -399,7 +405,7 @@ fn a_planted_bug_in_each_rule_is_caught() {
             run.world.violation
         };
         // A change of the plans moves the faults of a seed, so the search goes on from there.
-        let seed = (first_seed..first_seed + 5_000)
+        let seed = (first_seed..first_seed + 3_000)
             .find(|seed| found(Some(rule), *seed).as_deref() == Some(violation));
         println!("{rule:?}: seed {seed:?}: {violation}");
         assert_eq!(found(None, seed.expect("a seed that shows the bug")), None, "{rule:?}");

@@ -200,6 +200,9 @@ impl World {
             });
         }
         let data = host.data.clone().unwrap_or_default();
+        self.etcd.hosts[at]
+            .unmounted
+            .take_if(|_| matches!(task, Task::Act(NodeAction::Stop) | Task::MoveAside { .. }));
         match task {
             Task::Check(_) => {
                 return Ok(Outcome::Checked { notes: Vec::new(), raises_revision: true });

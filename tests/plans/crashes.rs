@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::staging::Staging;
 use crate::support::load::{self, Load};
 use crate::support::machine::Machine;
+use crate::support::staging::Staging;
 use crate::support::tools::{self, Engine};
 
 /// Runs a plan again and again, each time for one more step. `between` runs after each kill.

@@ -5,8 +5,8 @@ use std::process::Stdio;
 
 use serde_json::{Value, json};
 
-use crate::staging::Staging;
 use crate::support::machine::Machine;
+use crate::support::staging::Staging;
 use crate::support::terminal::Terminal;
 use crate::support::tools::{self, Engine};
 use crate::support::{eventually, http};

@@ -3,10 +3,9 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
-use crate::column;
-use crate::support::cluster::Cluster;
-use crate::support::machine::{self, Machine};
-use crate::support::tools::Engine;
+use super::cluster::Cluster;
+use super::machine::{self, Machine};
+use super::tools::Engine;
 
 /// A cluster that is saved as the context `staging`.
 pub struct Staging {
@@ -103,4 +102,13 @@ impl Drop for Staging {
             }
         }
     }
+}
+
+/// The values of a field of all nodes in the document of `ps --json`.
+pub fn column(ps: &str, field: &str) -> Vec<String> {
+    let ps: serde_json::Value = serde_json::from_str(ps).unwrap();
+    let text = |it: &serde_json::Value| {
+        it[field].as_str().map_or_else(|| it[field].to_string(), str::to_owned)
+    };
+    ps["nodes"].as_array().unwrap().iter().map(text).collect()
 }
