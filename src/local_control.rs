@@ -111,6 +111,9 @@ impl LocalControl {
             |task| Request::Host { node: node(), task },
             |action| Request::Act { action, selector: node() },
         );
+        if matches!(task, Task::Act(NodeAction::Restart) | Task::Upgrade(_)) {
+            site.start_refusal().map_or(Ok(()), |why| Err(Error::Refused(why)))?;
+        }
         let requests = match task {
             Task::Act(NodeAction::Start) => vec![host(HostTask::Start)],
             Task::Act(NodeAction::Stop) => vec![host(HostTask::Stop)],

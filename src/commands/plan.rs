@@ -3,12 +3,13 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use futures::future::BoxFuture;
 use operations::cluster::risk::{self, Risk};
 use operations::observer::Observer;
 use operations::plan_run::{Operator, PlanRun, StepReport, StepState};
 use operations::plans::{Argument, Finding, NodePlan, PlanKind, Status};
 
-use super::interrupt::or_interrupted;
+use super::interrupt::{Interrupted, or_interrupted};
 use super::target::{Found, POLL_EVERY, Permission};
 use crate::output::{self, Meter};
 use crate::{local_control, state_dir};
@@ -63,11 +64,19 @@ pub struct Terminal<'a> {
     commands: Option<Vec<String>>,
     /// The facts that were printed before a prompt.
     said: Vec<String>,
+    is_prompting: bool,
 }
 
 impl<'a> Terminal<'a> {
     pub fn new(title: &'a str, flags: PlanFlags) -> Self {
-        Self { title, flags, meter: Meter::default(), commands: None, said: Vec::new() }
+        Self {
+            title,
+            flags,
+            meter: Meter::default(),
+            commands: None,
+            said: Vec::new(),
+            is_prompting: false,
+        }
     }
 
     fn print(&mut self, lines: &[String]) -> anyhow::Result<()> {
@@ -92,9 +101,18 @@ impl Operator for Terminal<'_> {
         self.flags.force && is_shown
     }
 
-    fn confirms(&mut self, risks: &[Risk]) -> bool {
+    fn confirms(&mut self, risks: &[Risk]) -> BoxFuture<'_, bool> {
         let name = tui::typed_name(self.title);
-        output::ask(&format!("{}.\nType {name} to go on: ", risk::describe(risks))) == Some(name)
+        let prompt = format!("{}.\nType {name} to go on: ", risk::describe(risks));
+        let (sender, typed) = tokio::sync::oneshot::channel();
+        // After Ctrl-C, the runtime would wait for a blocking task of its own.
+        std::thread::spawn(move || sender.send(output::ask(&prompt)));
+        Box::pin(async move {
+            self.is_prompting = true;
+            let typed = typed.await;
+            self.is_prompting = false;
+            typed == Ok(Some(name))
+        })
     }
 
     fn is_forced(&self) -> bool {
@@ -156,12 +174,21 @@ pub async fn run(
 ) -> anyhow::Result<ExitCode> {
     let dry_run = flags.permission.dry_run;
     let mut terminal = Terminal::new(title, flags);
+    if let Some(next) = plan.next().filter(|_| plan.is_resumed()) {
+        terminal.print(&[format!(
+            "going on with step {} of the plan that was interrupted",
+            next + 1
+        )])?;
+    }
     if dry_run {
         plan.dry_run(&mut terminal).await;
     } else {
         let ended =
             or_interrupted(carry_out(&mut plan, &mut terminal), || interrupted.to_owned()).await;
         plan.close().await;
+        if terminal.is_prompting {
+            return Err(Interrupted("the step that needs consent has not run".to_owned()).into());
+        }
         ended?;
     }
     let Terminal { said, meter, .. } = terminal;
@@ -198,12 +225,6 @@ pub async fn run(
 }
 
 async fn carry_out(plan: &mut PlanRun, terminal: &mut Terminal<'_>) -> anyhow::Result<()> {
-    if let Some(next) = plan.next().filter(|_| plan.is_resumed()) {
-        terminal.print(&[format!(
-            "going on with step {} of the plan that was interrupted",
-            next + 1
-        )])?;
-    }
     while let Some(next) = plan.next() {
         let step = &plan.steps()[next];
         terminal.commands = step.needs_user.then(|| with_commands(step));

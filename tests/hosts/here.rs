@@ -193,7 +193,7 @@ fn a_recovery_is_rehearsed_on_a_local_cluster_of_etcd() {
     client("n3").put("kept", "1").unwrap();
     machine.ok(&["kill", "n1,n2"]);
     machine.ok(&["wipe", "n1,n2"]);
-    assert!(machine.ok(&["recover", "--force"]).contains("n1, n2, n3 have the same data"));
+    assert!(machine.ok(&["recover", "--force"]).contains("all members have the same data"));
     machine.ok(&["down"]);
     machine.ok(&["up", "-d"]);
     assert_eq!(client("n1").get("kept", false), Ok(Some("1".into())));

@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::Stdio;
 
+use operations::maintenance::{Evidence, Witness, probe};
+use protocol::request::{HostTask, Request};
 use serde_json::{Value, json};
 
 use crate::support::machine::Machine;
@@ -16,6 +18,10 @@ fn start() -> Option<Staging> {
         .then(|| Staging::start(Machine::new(), Engine::Etcd37, &[("ETCD_BCRYPT_COST", "4")]))?;
     staging.cluster.client(2).put("kept", "1").unwrap();
     Some(staging)
+}
+
+fn runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
 }
 
 fn enable_authentication(staging: &Staging) {
@@ -49,7 +55,7 @@ fn a_refused_login_is_no_lost_quorum_and_a_real_loss_needs_no_login() {
     staging.says(1, "stop n1,n2 --write --user=root:wrong", "writes stop; --force");
     assert_eq!(staging.column("pid"), pids);
     staging.lose_two();
-    staging.says(0, "recover --write --force --user=root:right", "n1, n2, n3 have the same data");
+    staging.says(0, "recover --write --force --user=root:right", "all members have the same data");
 }
 
 #[test]
@@ -66,6 +72,11 @@ fn consent_does_not_outlive_its_facts() {
         .get_envs()
         .filter_map(|(name, value)| Some((name.to_str()?, value?.to_str()?)))
         .collect();
+    let mut terminal = Terminal::run(50, 200, &variables, &["recover", "staging", "--write"]);
+    terminal.shows("Type staging");
+    terminal.press("\x03");
+    terminal.shows("has not run");
+    assert_eq!(terminal.ends(), 130);
     let mut terminal = Terminal::run(
         50,
         200,
@@ -202,4 +213,51 @@ fn what_etcd_3_4_cannot_keep_or_do_is_said_first() {
         "recover --dry-run",
         "any keys of the v2 API are lost; these tools cannot raise the revision",
     );
+}
+
+#[test]
+fn a_member_that_dies_during_a_slow_inspection_does_not_count() {
+    let Some(mut staging) = start() else { return };
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let urls =
+        [staging.cluster.endpoints().remove(0), format!("http://{}", silent.local_addr().unwrap())];
+    let witnesses =
+        urls.map(|url| Witness { is_listed: true, endpoint: Some(url), ..Witness::default() });
+    let evidence = Evidence { witnesses: witnesses.into(), ..Evidence::default() };
+    let gathered = std::thread::spawn(|| {
+        runtime().block_on(async {
+            probe::gather(&client::Pool::new(Default::default()), evidence).await
+        })
+    });
+    let _unanswered = silent.accept().unwrap();
+    // The member serves the inspection's read before it serves all of these.
+    (0..10).for_each(|_| drop(staging.cluster.client(0).get("kept", false)));
+    staging.cluster.nodes[0].kill();
+    assert!(!gathered.join().unwrap().witnesses[0].serves());
+}
+
+#[test]
+fn the_supervisor_starts_no_wiped_node_for_a_plan() {
+    let machine = Machine::new();
+    for words in [["up", "-d"], ["kill", "n1"], ["wipe", "n1"]] {
+        machine.ok(&words);
+    }
+    let home = playground::Home::new(machine.home.path());
+    let refusal = runtime().block_on(async {
+        let supervisor = playground::Client::connect(&home, "default").await.unwrap();
+        supervisor.perform(Request::Host { node: "n1".into(), task: HostTask::Start }).await
+    });
+    assert!(refusal.unwrap_err().to_string().contains("the data of n1 is gone"));
+}
+
+#[test]
+fn an_interrupted_recovery_does_not_take_over_the_next_one() {
+    let Some(mut staging) = start() else { return };
+    staging.lose_two();
+    assert!(staging.crash("recover --write --force", |line| line.contains("add n1 to it")));
+    staging.cluster.client(0).put("newer", "1").unwrap();
+    staging.says(0, "kill n3 --write --force", "killed");
+    fs::remove_dir_all(staging.cluster.nodes[2].directory.join("member")).unwrap();
+    staging.says(0, "recover --write --force", "n1 has the newest data");
+    assert_eq!(staging.cluster.client(2).get("newer", false), Ok(Some("1".into())));
 }

@@ -27,6 +27,10 @@ impl Supervisor {
         }
         let order = match (task, self.nodes.is_live(node)) {
             (HostTask::Stop, _) => Order::Stop,
+            // A wipe may have come after the plan's last inspection.
+            (HostTask::Start, false) if !self.has_data(node) => {
+                return Err(refuse(format!("the data of {node} is gone: `replace` it")));
+            }
             (HostTask::Start, _) | (HostTask::Join(_) | HostTask::Adopt, true) => Order::Start,
             (HostTask::MoveAside | HostTask::Forget, true) => {
                 return Err(refuse(format!("{node} is still running")));
@@ -47,6 +51,10 @@ impl Supervisor {
         let effects = self.nodes.order(order, &[node.to_owned()], self.now()).map_err(refuse)?;
         self.execute(effects).await;
         Ok(())
+    }
+
+    fn has_data(&self, node: &str) -> bool {
+        std::fs::read_dir(self.dirs.data(node)).is_ok_and(|mut entries| entries.next().is_some())
     }
 
     fn create(&mut self, node: &str, task: &HostTask) -> Result<(), Refusal> {

@@ -56,8 +56,8 @@ pub trait Operator: Send {
     fn accepts(&mut self, plan: &PlanRun, risks: &[Risk]) -> bool;
 
     /// Prompts for them otherwise.
-    fn confirms(&mut self, _risks: &[Risk]) -> bool {
-        false
+    fn confirms(&mut self, _risks: &[Risk]) -> BoxFuture<'_, bool> {
+        Box::pin(async { false })
     }
 
     /// Whether an optional step that is blocked is left out.
@@ -263,7 +263,7 @@ impl PlanRun {
         while let Some(risks) = self.attempt(index, operator).await {
             if !operator.accepts(self, &risks) {
                 self.unlock().await;
-                if !operator.confirms(&risks) {
+                if !operator.confirms(&risks).await {
                     let texts: Vec<&str> = risks.iter().map(|it| it.text.as_str()).collect();
                     self.runner.rows[index].state =
                         State::Failed(format!("{}; --force accepts that", texts.join("; ")));

@@ -149,9 +149,10 @@ impl Shared {
         !self.shows_secrets && directories.any(|name| name.eq_ignore_ascii_case(b"secrets"))
     }
 
-    /// Whether to offer the plan that recovers a quorum. A local cluster has `start all` and `restore`.
+    /// Whether to offer the plan that recovers a quorum. Local nodes with their data only need a start.
     pub fn offers_recovery(&self) -> bool {
-        !self.session.local && self.cluster.has_lost_quorum()
+        let is_wiped = || self.cluster.sites.iter().any(|site| site.start_refusal().is_some());
+        self.cluster.has_lost_quorum() && (!self.session.local || is_wiped())
     }
 
     /// What plans decide by.

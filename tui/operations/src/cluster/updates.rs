@@ -335,8 +335,9 @@ impl Cluster {
         };
         let changed = states(&view) != states(&self.view);
         if let (Some(operation), None) = (&self.view.operation, &view.operation) {
-            let text = format!("{}: done", operation.title);
-            self.note(self.now, Level::Good, text);
+            // The supervisor's own event says whether it has succeeded.
+            let text = format!("{}: ended", operation.title);
+            self.note(self.now, Level::Text, text);
         }
         self.view = view;
         self.supervisor_gone = false;

@@ -3,7 +3,7 @@
 //! Invariant: the read that proves a quorum needs no login. etcd confirms the quorum before it checks
 //! permissions, so a wrong password hides nothing.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use client::keys::{PROBE_KEY, kv};
 use client::members::{self, MemberStatus, member_status};
@@ -18,14 +18,15 @@ use super::{Contact, Evidence, Witness};
 
 const RESPONDS_WITHIN: Duration = Duration::from_secs(3);
 
+/// A response that is older at the end of an inspection is requested again.
+const FRESH_FOR: Duration = Duration::from_secs(2);
+
 type Probed = (Contact, Option<MemberStatus>);
 
 /// Completes evidence whose sites are fresh.
 pub async fn gather(pool: &Pool, mut evidence: Evidence) -> Evidence {
-    let found = join_all(evidence.witnesses.iter().map(|it| ask(pool, it, &evidence))).await;
-    for (witness, found) in evidence.witnesses.iter_mut().zip(found) {
-        (witness.contact, witness.status) = found;
-    }
+    let began = Instant::now();
+    ask_each(pool, &mut evidence, |_| true).await;
     let cuts = join_all(evidence.witnesses.iter().map(|it| cut_from(pool, it, &evidence))).await;
     evidence.witnesses.iter_mut().zip(cuts).for_each(|(witness, cut)| witness.cut_from = cut);
     // After its linearizable read, a member's own list is current.
@@ -34,7 +35,23 @@ pub async fn gather(pool: &Pool, mut evidence: Evidence) -> Evidence {
         let (list, alarms) = join(members::member_list(pool, &url), members::alarms(pool)).await;
         (evidence.members, evidence.alarms) = (list.ok(), alarms.ok());
     }
+    if began.elapsed() > FRESH_FOR {
+        ask_each(pool, &mut evidence, Witness::responds).await;
+    }
     evidence
+}
+
+async fn ask_each(pool: &Pool, evidence: &mut Evidence, is_asked: fn(&Witness) -> bool) {
+    let asked: Vec<_> = evidence
+        .witnesses
+        .iter()
+        .filter(|it| is_asked(it))
+        .map(|it| ask(pool, it, evidence))
+        .collect();
+    let found = join_all(asked).await;
+    for (witness, found) in evidence.witnesses.iter_mut().filter(|it| is_asked(it)).zip(found) {
+        (witness.contact, witness.status) = found;
+    }
 }
 
 /// Asks through the member's own host, and on the route of the session: its sshd may forbid tunnels.

@@ -193,10 +193,11 @@ impl Gate {
         }
         if self.is_dry {
             let serving = evidence.voters().filter(|it| it.serves()).count();
-            let text = format!(
-                "{serving} of {} voters serve, and the quorum and membership rules allow each step",
-                evidence.voters().count()
-            );
+            let state = match serving {
+                0 => "no linearizable read succeeds".to_owned(),
+                _ => format!("{serving} of {} voters serve", evidence.voters().count()),
+            };
+            let text = format!("{state}, and the quorum and membership rules allow each step");
             self.report(Rule::Evidence, Status::Passed, text);
             risks.into_iter().for_each(|it| {
                 self.report(Rule::Consent, Status::Warning, format!("needs consent: {}", it.text))

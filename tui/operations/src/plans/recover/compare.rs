@@ -200,7 +200,7 @@ impl Found {
                 self.findings().join("; ")
             ),
             None => format!(
-                "no voter has sound data: choose a snapshot ({})",
+                "no voter has sound data: choose a snapshot with --snapshot ({})",
                 self.findings().join("; ")
             ),
         })

@@ -92,6 +92,16 @@ fn is_founded(seen: &Situation<'_>, recovery: &Recovery) -> bool {
         && recovery.source.as_ref().is_some_and(|name| has_new_data(seen, recovery, name))
 }
 
+/// Whether the new cluster has lost the data of so many voters that it needs a recovery of its own.
+fn is_lost_again(seen: &Situation<'_>, recovery: &Recovery) -> bool {
+    let cluster = seen.cluster;
+    let is_new = cluster.answers().map(|it| it.cluster_id != recovery.cluster).min() == Some(true);
+    let voters = || cluster.members.iter().filter(|it| !it.learner);
+    let is_lost = |site: &Site| site.process.is_none() && site.start_refusal().is_some();
+    let lost = voters().filter(|it| cluster.site(&it.name).is_some_and(is_lost)).count();
+    is_new && lost > 0 && voters().count() - lost < health::quorum(voters().count())
+}
+
 const NOT_COMPARED: &str = "the survivors are to be compared first";
 
 /// Whether this program does the work on a member's host.
@@ -108,7 +118,7 @@ impl Recover {
     pub fn new(seen: &Situation<'_>) -> Self {
         let cluster = seen.cluster;
         let saved = cluster.saved_plans.iter().find_map(|plan| match &plan.choices {
-            Choices::Recover(recovery) if recovery.has_begun => Some(recovery.clone()),
+            Choices::Recover(it) if it.has_begun && !is_lost_again(seen, it) => Some(it.clone()),
             _ => None,
         });
         let sites = cluster.sites.iter().filter(|site| site.is_listed);

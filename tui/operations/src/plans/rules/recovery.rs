@@ -54,6 +54,11 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
     }
     let foreign = recovery.witnesses(evidence).find(|it| !old.contains(it));
     if let Some(Witness { name, .. }) = foreign.filter(|_| !recovery.is_founded(evidence)) {
+        if let Some(source) = recovery.source.as_ref().filter(|_| recovery.has_begun) {
+            return Err(Rule::Evidence.refuses(format!(
+                "{name} has the data of a newer cluster, and {source} is not seen with it: bring {source} back, or recover that cluster with --anew"
+            )));
+        }
         return Err(Rule::Evidence.refuses(format!(
             "{name} has the data of another cluster, perhaps of an earlier recovery: to keep that one, stop the other members and `replace` them; otherwise stop {name} and move its data away"
         )));
