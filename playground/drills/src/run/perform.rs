@@ -179,27 +179,26 @@ async fn by_api(context: &Context, view: &ClusterView, action: &Action) -> Resul
         Action::Disarm => {
             Ok(format!("disarmed {}", counted(member_api::disarm(channel).await?, "alarm")))
         }
-        Action::Defragment => {
-            // The leader last: a member answers no requests while it is defragmented.
-            let mut nodes: Vec<&NodeView> = view.nodes.iter().collect();
-            nodes.order_by_key(|node| node.role == Role::Leader);
-            for node in nodes {
-                if let Some(plan) =
-                    context.client.guarded(MemberCall::Defragment, node.member_id.unwrap_or(0))
-                {
-                    plan.await?;
-                    continue;
-                }
-
-                let channel = context.target(node)?.channel;
-                member_api::defragment(channel)
-                    .await
-                    .map_err(|why| format!("{}: {why}", node.name))?;
-            }
-            Ok("defragmented every member".into())
-        }
+        Action::Defragment => defragment(context, view).await,
         other => Err(format!("{other} is not a request to members")),
     }
+}
+
+async fn defragment(context: &Context, view: &ClusterView) -> Result<String, String> {
+    // The leader last: a member answers no requests while it is defragmented.
+    let mut nodes: Vec<&NodeView> = view.nodes.iter().collect();
+    nodes.order_by_key(|node| node.role == Role::Leader);
+    for node in nodes {
+        if let Some(plan) =
+            context.client.guarded(MemberCall::Defragment, node.member_id.unwrap_or(0))
+        {
+            plan.await?;
+            continue;
+        }
+        let channel = context.target(node)?.channel;
+        member_api::defragment(channel).await.map_err(|why| format!("{}: {why}", node.name))?;
+    }
+    Ok("defragmented every member".into())
 }
 
 /// Waits for a leader and returns the state of the cluster then, or after a time limit. On a busy

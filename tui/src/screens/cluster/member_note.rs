@@ -46,7 +46,9 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
         return Some((Tone::Text, "it is no member at this step of the change".to_owned()));
     }
     if row.status.is_none() || !row.healthy() {
-        return Some(silent(row, shared.cluster.has_lost_quorum()));
+        let site = row.node.as_ref().and_then(|node| shared.cluster.site(&node.name));
+        let is_wiped = site.is_some_and(|it| it.is_local() && it.start_refusal().is_some());
+        return Some(silent(row, shared.cluster.has_lost_quorum(), is_wiped));
     }
     let is_alone = row.cut_off || row.leaderless();
     let text = match shared.offers_recovery() {
@@ -71,7 +73,7 @@ fn sentence(shared: &Shared, row: &MemberRow) -> (Tone, String) {
 }
 
 /// Why the member does not answer. What that means for the cluster is in the headline only.
-fn silent(row: &MemberRow, has_lost_quorum: bool) -> (Tone, String) {
+fn silent(row: &MemberRow, has_lost_quorum: bool, is_wiped: bool) -> (Tone, String) {
     let state = row.node.as_ref().map(|node| node.state);
     // Replacing a member is a change of members, which needs a quorum.
     let by_quorum = |with, without| if has_lost_quorum { without } else { with };
@@ -84,8 +86,13 @@ fn silent(row: &MemberRow, has_lost_quorum: bool) -> (Tone, String) {
         }
         Some(NodeState::Paused) => "it is paused: press p to resume it",
         Some(NodeState::Starting) => "it is starting",
-        Some(NodeState::Stopped)
-            if row.node.as_ref().is_some_and(|it| it.host.is_some() && it.why.is_some()) =>
+        Some(state @ (NodeState::Stopped | NodeState::Exited))
+            if is_wiped
+                || state == NodeState::Stopped
+                    && row
+                        .node
+                        .as_ref()
+                        .is_some_and(|it| it.host.is_some() && it.why.is_some()) =>
         {
             by_quorum(
                 "its data is gone: press R to replace it",

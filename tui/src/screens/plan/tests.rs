@@ -111,7 +111,7 @@ fn the_leader_hands_over_and_is_defragmented_last() {
     (1..=3).for_each(|_| answer(&mut scene, Ok(Answer::Hash { hash: 7, compacted: 1 })));
     assert_eq!(requests(&scene), []);
     assert!(
-        scene.text().contains("writes work; n1, n2, n3 have the same data"),
+        scene.text().contains("all members have the same data; writes work"),
         "{}",
         scene.text()
     );

@@ -152,7 +152,10 @@ impl Plan for Recover {
     fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
         let level = if seen.cluster.has_quorum() { Level::Good } else { Level::Bad };
         let now = format!("Now: {}.", seen.cluster.health().reason);
-        let findings = self.shared.get().findings.into_iter().map(|text| (Level::Text, text));
+        // They describe the old cluster.
+        let findings =
+            self.shared.get().findings.into_iter().filter(|_| !seen.cluster.has_quorum());
+        let findings = findings.map(|text| (Level::Text, text));
         [(level, now)].into_iter().chain(findings).collect()
     }
 
