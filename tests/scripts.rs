@@ -369,7 +369,8 @@ fn a_backup_of_a_local_cluster_without_a_quorum_gets_a_warning() {
     let output = machine.command(&["backup"]).output().unwrap();
     assert!(output.stdout.starts_with(b"saved a snapshot of n3"), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stderr).contains("may lack recent writes"));
-    assert!(machine.ok(&["recover"]).contains("the quorum is back"));
+    let said = machine.ok(&["recover"]);
+    assert!(said.contains("the quorum is back") && !said.contains("stop all"), "{said}");
 }
 
 #[test]

@@ -229,7 +229,12 @@ async fn carry_out(plan: &mut PlanRun, terminal: &mut Terminal<'_>) -> anyhow::R
         let step = &plan.steps()[next];
         terminal.commands = step.needs_user.then(|| with_commands(step));
         plan.run_step(terminal).await;
-        terminal.print(&[line(&plan.steps()[next])])?;
+        let steps = plan.steps();
+        // A row of check marks would read as if the steps had run.
+        let is_repetition = next > 0 && steps[next - 1].text == steps[next].text;
+        if !(is_repetition && plan.is_needless()) {
+            terminal.print(&[line(&steps[next])])?;
+        }
     }
     Ok(())
 }

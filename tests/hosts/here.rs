@@ -40,7 +40,7 @@ fn a_quorum_comes_back_by_a_start_or_from_the_survivor() {
     staging.says(1, "kill n1,n2 --write", "writes stop; --force");
     staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
     let said = staging.says(0, "recover --write", "the quorum is back");
-    assert!(said.contains("stop all members: not needed"), "{said}");
+    assert!(said.contains("not needed") && !said.contains("stop all"), "{said}");
 
     staging.lose_two();
     staging.says(1, "recover --write", "n3 has the newest data");

@@ -138,6 +138,10 @@ impl PlanRun {
         self.runner.next().filter(|at| self.runner.rows[*at].state == State::Waiting)
     }
 
+    pub fn is_needless(&self) -> bool {
+        self.plan.is_needless(&situation(&self.observer, &self.context.cluster))
+    }
+
     pub fn is_resumed(&self) -> bool {
         self.runner.is_resumed
     }

@@ -43,6 +43,11 @@ pub trait Plan: Debug + Send + Sync {
 
     fn steps(&self, seen: &Situation<'_>) -> Vec<Box<dyn Step>>;
 
+    /// Whether the cluster needs none of the steps that are left.
+    fn is_needless(&self, _seen: &Situation<'_>) -> bool {
+        false
+    }
+
     /// What a later session needs to go on; `None` if the cluster itself tells it all.
     fn choices(&self) -> Option<Choices> {
         None

@@ -176,6 +176,10 @@ impl Plan for Recover {
         steps
     }
 
+    fn is_needless(&self, seen: &Situation<'_>) -> bool {
+        !self.shared.is_needed(seen)
+    }
+
     fn choices(&self) -> Option<Choices> {
         Some(Choices::Recover(self.shared.get()))
     }
