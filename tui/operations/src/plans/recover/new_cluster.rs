@@ -200,6 +200,14 @@ impl Step for OnSource {
         if self.phase != Phase::Prepare && !has_begun {
             return Next::Failed("all members are to be stopped first".to_owned());
         }
+        // The lock is free during a prompt.
+        if self.phase == Phase::Copy && is_founded(seen, &self.shared.get()) {
+            let Recovery { members, wanted, snapshot, .. } = self.shared.get();
+            *self.shared.0.lock() = Recovery { members, wanted, snapshot, ..Recovery::default() };
+            return Next::Failed(format!(
+                "another recovery has made a new cluster of {source}, so this one is given up: finish that one, or `replace` the other members"
+            ));
+        }
         self.started.take_if(|_| event == Event::Started);
         if self.started.is_some() || !is_controlled(seen, &source) {
             return self.await_cluster(seen, &source);

@@ -411,3 +411,10 @@ fn a_planted_bug_in_each_rule_is_caught() {
         assert_eq!(found(None, seed.expect("a seed that shows the bug")), None, "{rule:?}");
     }
 }
+
+#[test]
+fn a_recovery_is_given_up_after_another_operator_has_made_the_new_cluster() {
+    let mut run = Run::new(3104);
+    run.play();
+    assert_eq!(run.world.violation, None);
+}
