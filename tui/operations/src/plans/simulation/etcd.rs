@@ -49,7 +49,7 @@ pub struct Host {
     pub leader: u64,
     pub data: Option<Data>,
     pub aside: Vec<Data>,
-    /// A volume that a colleague may mount again, until the member is told to stop.
+    /// Data on an unmounted volume. It can return, unless a plan has stopped the member.
     pub unmounted: Option<Data>,
     /// The data in the directory of each recovery; `None` after the swap.
     pub prepared: BTreeMap<String, Option<Data>>,
