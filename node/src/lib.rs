@@ -18,6 +18,8 @@ pub mod net;
 pub mod rpc_errors;
 pub mod rpc_methods;
 mod server;
+#[cfg(test)]
+mod simulation;
 pub mod storage;
 pub mod util;
 pub mod watch;

@@ -34,11 +34,9 @@ pub mod message;
 mod old_entries;
 pub mod proposals;
 pub mod raft_loop;
-mod read_gate;
+pub(crate) mod read_gate;
 pub mod read_index;
 pub mod router;
-#[cfg(test)]
-mod simulation;
 pub mod transport;
 mod vacancy;
 pub mod wal;

@@ -1,6 +1,6 @@
 //! Deterministic simulation of a whole cluster in one thread with virtual time.
 //!
-//! The members run production code: [`super::router`] and everything below it, message validation,
+//! The members run production code: the consensus router and everything below it, message validation,
 //! admission of peers, state machine, watch hub and lessor, and on a simulated disk the log, the
 //! store, snapshots, backups and the start. Threads, network and clients are simulated. A seed
 //! determines everything: the faults of network and processes ([`nemesis`]), those of disks and
