@@ -111,11 +111,13 @@ impl SimulatedCluster {
         {
             return self.fail(node, &error, false);
         }
+        // The real thread works until its queue is empty. Only a fault makes it slow.
+        let spare_tasks = if self.healed { 16 } else { 1 - draw % 2 };
         let run = self.running(node);
         for _ in 0..steps {
             run.store.step();
         }
-        if draw % 2 == 0 {
+        for _ in 0..spare_tasks {
             run.keeper.wal.step_spares();
         }
         // It would wait for the reader of the sealed runs.

@@ -81,10 +81,13 @@ const LENGTH_TICKS: u64 = 400;
 
 /// Runs the history of one seed.
 fn run_seed(seed: u64, bug: Option<PlantedBug>) -> (Checked, SimulatedCluster) {
+    run_for(number("SIM_LENGTH", LENGTH_TICKS), seed, bug)
+}
+
+fn run_for(ticks: u64, seed: u64, bug: Option<PlantedBug>) -> (Checked, SimulatedCluster) {
     let mut cluster = SimulatedCluster::new(Settings::of(seed, bug));
-    let end = number("SIM_LENGTH", LENGTH_TICKS) * TICK;
     let outcome_or_panic = catch_unwind(AssertUnwindSafe(|| {
-        cluster.run_until(end)?;
+        cluster.run_until(ticks * TICK)?;
         cluster.recover()
     }));
     let outcome = outcome_or_panic.unwrap_or_else(|panic| {
@@ -145,6 +148,11 @@ fn try_seeds(first: u64) {
 #[test]
 fn a_cluster_keeps_its_guarantees_under_faults() {
     try_seeds(number("SIM_FIRST", 0));
+}
+
+#[test]
+fn a_long_log_returns_to_its_bound() {
+    assert_eq!(run_for(2000, 101, None).0, Ok(()));
 }
 
 #[test]
