@@ -87,16 +87,18 @@ impl LogThread {
     fn prune_snapshots(&mut self) {
         let Some(prune) = self.keeper.prune().filter(|_| self.pruning.is_none()) else { return };
         let snapshots = self.transport.snapshots.clone();
-        let mut pace = snapshots.prune_pace(&self.keeper.store);
+        let mut throttle = snapshots.prune_throttle(&self.keeper.store);
         let work = move || {
-            std::thread::sleep(match snapshots.prune(prune.newest, prune.log_first, &mut pace) {
-                Ok(true) => return Some(LogJob::Pruned(prune)),
-                Ok(false) => PRUNE_PAUSE,
-                Err(error) => {
-                    tracing::warn!(%error, "old snapshots were not removed");
-                    PRUNE_PAUSE_AFTER_ERROR
-                }
-            });
+            std::thread::sleep(
+                match snapshots.prune(prune.newest, prune.log_first, &mut throttle) {
+                    Ok(true) => return Some(LogJob::Pruned(prune)),
+                    Ok(false) => PRUNE_PAUSE,
+                    Err(error) => {
+                        tracing::warn!(%error, "old snapshots were not removed");
+                        PRUNE_PAUSE_AFTER_ERROR
+                    }
+                },
+            );
             None
         };
         self.pruning = std::thread::Builder::new().name("prune".to_owned()).spawn(work).ok();

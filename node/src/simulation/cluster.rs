@@ -108,6 +108,7 @@ pub struct Counts {
     pub repairs: u64,
     pub backups: u64,
     pub catch_ups: u64,
+    pub throttled: u64,
     /// Histories that end without a quorum, because the data of a voter was destroyed.
     pub destroyed: u64,
 }

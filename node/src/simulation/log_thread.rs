@@ -4,6 +4,7 @@
 //! Jobs wait in a queue. A sync takes all of them, and they reach the disk when it ends.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use raft::eraftpb::{Entry, Message};
 
@@ -13,7 +14,7 @@ use super::cluster::{Event, SimulatedCluster};
 use crate::consensus::inputs::{Input, LogJob};
 use crate::consensus::log_keeper::LogKeeper;
 use crate::consensus::wal::WalError;
-use crate::storage::disk::Pace;
+use crate::storage::disk::{Clock, Job};
 
 /// The jobs of the log that are not done.
 #[derive(Default)]
@@ -101,9 +102,16 @@ impl SimulatedCluster {
 
     /// What the threads in the background do during one tick.
     pub fn work_in_background(&mut self, node: u64) -> Checked {
+        // The slowest disk exhausts the budgets of the throttle, and so leaves more to a power loss.
+        let latency = [50, 1000, 300_000][((self.settings.seed + node) % 3) as usize];
+        let disk = &self.machine(node).disk;
+        disk.set_latency(Duration::from_micros(latency));
+        Clock::of(disk.root()).sleep(Duration::from_millis(100));
         if self.member(node).slow_disk_until > self.now {
             return Ok(());
         }
+        self.counts.throttled +=
+            u64::from(self.running(node).store.throttle(Job::WRITER).is_active());
         let (steps, draw) = (self.random.between(0, 4), self.random.between(0, 1000));
         let defragments = self.settings.disk_faults && !self.healed && draw < 3;
         if steps > 1
@@ -131,11 +139,11 @@ impl SimulatedCluster {
             return Ok(());
         };
         self.interrupt_sometimes(node, 10, 6);
-        match self.machine(node).directories.snapshots.prune(
-            prune.newest,
-            prune.log_first,
-            &mut Pace::full_speed(),
-        ) {
+        let store = self.running(node).store.clone();
+        let snapshots = &self.machine(node).directories.snapshots;
+        let mut throttle = snapshots.prune_throttle(&store);
+        drop(store);
+        match snapshots.prune(prune.newest, prune.log_first, &mut throttle) {
             Ok(true) => self.log_job(node, LogJob::Pruned(prune)),
             Ok(false) => {}
             Err(error) => self.explain(node, &error, error.is_damage())?,

@@ -132,6 +132,7 @@ fn try_seeds(first: u64) {
         ("snapshots installed", sum(|it| it.installs)),
         ("backups", sum(|it| it.backups)),
         ("catch-ups", sum(|it| it.catch_ups)),
+        ("ticks with a throttled store", sum(|it| it.throttled)),
     ];
     println!(
         "{tested:?}, {} repairs, {} ended without a quorum",

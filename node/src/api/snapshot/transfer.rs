@@ -17,7 +17,7 @@ use tokio::sync::mpsc::{self, Receiver, Sender};
 use tonic::Status;
 
 use crate::backup;
-use crate::storage::disk::{File, SteadyWriter};
+use crate::storage::disk::{Clock, File, Job, Throttle};
 use crate::util::task;
 
 /// etcd's chunk size; clients rely on it.
@@ -27,8 +27,6 @@ const STEP_CHUNKS: usize = 16;
 const STEP_BYTES: usize = STEP_CHUNKS * CHUNK_BYTES;
 /// The capacity of [`Chunks`].
 pub const CHUNKS_AHEAD: usize = 2 * STEP_CHUNKS;
-/// Limit of the time that syncs add, because clients do not wait forever for the next chunk.
-const SYNCS_MAX: Duration = Duration::from_secs(10);
 
 pub type Chunks = Sender<Result<SnapshotResponse, Status>>;
 
@@ -128,17 +126,18 @@ impl Transfer<'_> {
     async fn send_through(&mut self, file: File, mut steps: Receiver<Bytes>) -> Result<(), Error> {
         let chunks = self.chunks.clone();
         let stored = task::spawn_blocking(move || {
-            let (mut writer, mut size) = (SteadyWriter::new(file, SYNCS_MAX), 0);
+            let (mut throttle, mut size) = (Throttle::urgent(Job::LARGE_FILE, Clock::Real), 0);
             while let Some(step) = steps.blocking_recv().filter(|_| !chunks.is_closed()) {
-                writer.write_all(&step)?;
+                file.write_all_at(&step, size)?;
+                throttle.after_write(&file, step.len())?;
                 size += step.len() as u64;
             }
-            io::Result::Ok((Arc::new(writer.into_file()), size))
+            io::Result::Ok((Arc::new(file), size))
         });
         let (file, size) = stored.await??;
         let sent = self.send_file(&file, size).await;
         // Closing it here would free all its space on the thread of clients.
-        drop(task::spawn_blocking(move || file.empty(|_| ())));
+        drop(task::spawn_blocking(move || file.empty(&mut Throttle::off())));
         sent
     }
 

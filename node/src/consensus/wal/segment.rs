@@ -8,7 +8,6 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
 use etcd_log::crc32c;
 use raft::eraftpb::HardState;
@@ -18,7 +17,7 @@ use super::record::{self, Chain, Kind};
 use super::zeros::Zeros;
 use super::{FORMAT_VERSION, Identity, SnapshotMarker, WalError, WalOptions};
 use crate::storage::codec::{CodecError, Decoder, put_number};
-use crate::storage::disk::{self, File};
+use crate::storage::disk::{self, File, Throttle};
 use crate::util::pieces::Pieces;
 
 pub(super) const MAGIC: &[u8; 8] = b"ETUI-WAL";
@@ -29,10 +28,6 @@ const HEADER_CHAIN: Chain = Chain { epoch: 0, previous: 0 };
 /// Size of one write of zeros. Linux sizes the folios of the page cache by it, and each later sync
 /// looks at all blocks of a folio.
 const ZERO_CHUNK_BYTES: usize = 32 << 10;
-/// Zeros are synced in steps, so that a sync of the log never waits for a whole file.
-const STEP_BYTES: u64 = 256 << 10;
-/// The step for a file that is needed soon, because each sync costs time.
-const HURRIED_STEP_BYTES: u64 = 1 << 20;
 
 /// The numbers in the name of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,27 +134,6 @@ pub(super) fn read_header(bytes: &[u8], path: &Path) -> Result<(Header, usize, C
     Ok((header, framed.end, chain))
 }
 
-/// What another thread asks of a preparation.
-#[derive(Debug, Default)]
-pub(super) struct Urgency {
-    pub stop: AtomicBool,
-    /// The file is not needed soon. Zeros at full speed would slow down the syncs of the log.
-    pub has_time: AtomicBool,
-}
-
-impl Urgency {
-    fn step_bytes(&self) -> u64 {
-        if self.has_time.load(Ordering::Relaxed) { STEP_BYTES } else { HURRIED_STEP_BYTES }
-    }
-
-    /// Rests after a step that took this long, if there is time.
-    pub(super) fn rest_after(&self, step: Duration) {
-        if self.has_time.load(Ordering::Relaxed) && !self.stop.load(Ordering::Relaxed) {
-            disk::rest_after(step);
-        }
-    }
-}
-
 /// A file full of zeros that can become a segment.
 #[derive(Debug)]
 pub(super) struct ZeroedFile {
@@ -175,7 +149,8 @@ impl ZeroedFile {
         path: PathBuf,
         options: WalOptions,
         zeros: Zeros,
-        urgency: &Urgency,
+        throttle: &mut Throttle,
+        stop: &AtomicBool,
     ) -> Result<Self, WalError> {
         let bytes = options.segment_bytes;
         let file = match File::open_rw(&path) {
@@ -183,44 +158,42 @@ impl ZeroedFile {
             opened => opened,
         };
         let file = file.map_err(WalError::io("create", &path))?;
-        let filled = match zeros {
-            Zeros::Written => {
-                file.set_len(bytes).and_then(|()| fill(&file, bytes, options, urgency))
+        let mut zero = || {
+            let is_allocated = match zeros {
+                Zeros::Written => file.set_len(bytes).map(|()| false)?,
+                // A recycled file loses its old records. Not every file system can allocate, and a
+                // full disk fails again below.
+                Zeros::Allocated => file.empty(throttle).map(|()| file.allocate(bytes).is_ok())?,
+            };
+            if !is_allocated {
+                fill(&file, options, throttle, stop)?;
             }
-            Zeros::Allocated => allocate(&file, bytes, options, urgency),
+            if options.unsafe_no_fsync { Ok(()) } else { file.sync_all() }
         };
-        filled.map_err(WalError::io("fill with zeros", &path))?;
+        zero().map_err(WalError::io("fill with zeros", &path))?;
         Ok(Self { file, path, bytes })
     }
 }
 
-fn allocate(file: &File, bytes: u64, options: WalOptions, urgency: &Urgency) -> io::Result<()> {
-    // A recycled file loses its old records.
-    file.empty(|step| urgency.rest_after(step))?;
-    if file.allocate(bytes).is_err() {
-        // Not every file system can do it, and a full disk fails again.
-        return fill(file, bytes, options, urgency);
-    }
-    if options.unsafe_no_fsync { Ok(()) } else { file.sync_all() }
-}
-
-fn fill(file: &File, bytes: u64, options: WalOptions, urgency: &Urgency) -> io::Result<()> {
-    let zeros = vec![0; ZERO_CHUNK_BYTES.min(bytes as usize)];
-    let (mut at, mut synced, mut began) = (0, 0, Instant::now());
-    while at < bytes {
-        if urgency.stop.load(Ordering::Relaxed) {
+fn fill(
+    file: &File,
+    options: WalOptions,
+    throttle: &mut Throttle,
+    stop: &AtomicBool,
+) -> io::Result<()> {
+    let bytes = options.segment_bytes as usize;
+    let zeros = vec![0; ZERO_CHUNK_BYTES.min(bytes)];
+    for at in (0..bytes).step_by(ZERO_CHUNK_BYTES) {
+        if stop.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::Interrupted.into());
         }
-        let length = (zeros.len() as u64).min(bytes - at);
-        file.write_all_at(&zeros[..length as usize], at)?;
-        at += length;
-        if at - synced >= urgency.step_bytes() && !options.unsafe_no_fsync {
-            file.sync_data()?;
-            urgency.rest_after(began.elapsed());
-            (synced, began) = (at, Instant::now());
+        let chunk = &zeros[..zeros.len().min(bytes - at)];
+        file.write_all_at(chunk, at as u64)?;
+        if !options.unsafe_no_fsync {
+            throttle.after_write(file, chunk.len())?;
         }
     }
-    if options.unsafe_no_fsync { Ok(()) } else { file.sync_all() }
+    Ok(())
 }
 
 /// The segment to which records are appended.

@@ -25,10 +25,10 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use super::segment::{Urgency, ZeroedFile, sync_directory};
+use super::segment::{ZeroedFile, sync_directory};
 use super::zeros::Zeros;
 use super::{WalError, WalOptions};
-use crate::storage::disk::{self, File};
+use crate::storage::disk::{self, Clock, File, Job, Throttle};
 
 /// Number of retired segments to keep for reuse.
 const REUSABLE_MAX: usize = 1;
@@ -48,7 +48,9 @@ pub(super) struct Spares {
 struct Shared {
     state: Mutex<SpareState>,
     changed: Condvar,
-    urgency: Urgency,
+    stop: AtomicBool,
+    /// No file is needed soon.
+    has_time: AtomicBool,
     /// Set once [`SpareState::failure`] is set.
     failed: AtomicBool,
 }
@@ -117,7 +119,7 @@ impl Spares {
 
     /// Says whether files can be prepared and removed slowly.
     pub(super) fn set_has_time(&self, has_time: bool) {
-        self.shared.urgency.has_time.store(has_time, Ordering::Relaxed);
+        self.shared.has_time.store(has_time, Ordering::Relaxed);
     }
 
     /// Returns the prepared file; waits for it if necessary. `next` applies to the file after it.
@@ -170,7 +172,7 @@ impl Drop for Spares {
             // Set under the lock. Otherwise the thread could miss the change between checking and
             // waiting.
             let _state = self.shared.state.lock();
-            self.shared.urgency.stop.store(true, Ordering::Relaxed);
+            self.shared.stop.store(true, Ordering::Relaxed);
         }
         self.shared.changed.notify_all();
         #[cfg(test)]
@@ -222,7 +224,7 @@ impl Worker {
             if let Some(path) = state.retired.pop_front() {
                 return Task::Retire(path);
             }
-            if self.shared.urgency.stop.load(Ordering::Relaxed) {
+            if self.shared.stop.load(Ordering::Relaxed) {
                 return Task::Stop;
             }
             match &state.ready {
@@ -241,12 +243,18 @@ impl Worker {
     fn prepare(&mut self) {
         let path = self.reusable.pop().unwrap_or_else(|| self.temporary_name());
         let zeros = self.shared.state.lock().zeros;
-        let zeroed = ZeroedFile::prepare(path.clone(), self.options, zeros, &self.shared.urgency);
+        let zeroed = ZeroedFile::prepare(
+            path.clone(),
+            self.options,
+            zeros,
+            &mut self.throttle(),
+            &self.shared.stop,
+        );
         let mut state = self.shared.state.lock();
         if let Err(error) = &zeroed {
             // The incomplete file may occupy the space that is missing.
             let _ = disk::remove_file(&path);
-            if self.shared.urgency.stop.load(Ordering::Relaxed) {
+            if self.shared.stop.load(Ordering::Relaxed) {
                 return;
             }
             if state.ready.is_none() {
@@ -271,9 +279,15 @@ impl Worker {
             return Ok(());
         }
         // If this fails, the removal frees the space at once.
-        let rest = |step| self.shared.urgency.rest_after(step);
-        let _ = File::open_rw(&retired).and_then(|file| file.empty(rest));
+        let _ = File::open_rw(&retired).and_then(|file| file.empty(&mut self.throttle()));
         disk::remove_file(&retired).map_err(WalError::io("remove", &retired))
+    }
+
+    fn throttle(&self) -> Throttle {
+        let shared = self.shared.clone();
+        Throttle::new(Job::SEGMENT, Clock::of(&self.dir), move || {
+            shared.has_time.load(Ordering::Relaxed) && !shared.stop.load(Ordering::Relaxed)
+        })
     }
 
     fn temporary_name(&mut self) -> PathBuf {
@@ -298,7 +312,7 @@ mod tests {
     #[test]
     fn a_preparation_that_a_stop_interrupts_is_no_failure() {
         let (home, shared) = (tempfile::tempdir().unwrap(), Arc::<Shared>::default());
-        shared.urgency.stop.store(true, Ordering::Relaxed);
+        shared.stop.store(true, Ordering::Relaxed);
         let (dir, options) = (home.path().to_owned(), WalOptions::default());
         Worker { dir, options, shared: shared.clone(), reusable: Vec::new(), made: 0 }.prepare();
         assert!(shared.state.lock().ready.is_none());

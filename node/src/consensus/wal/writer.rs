@@ -17,6 +17,7 @@ use super::spare::Spares;
 use super::state::LogState;
 use super::zeros::{LARGE_RECORD_BYTES, RecentRecords, Zeros};
 use super::{Identity, Recovered, SnapshotMarker, WalError, WalOptions, batch};
+use crate::storage::disk::{Clock, Job, Throttle};
 use crate::storage::files;
 use crate::util::pieces::Pieces;
 use crate::util::simulated;
@@ -86,7 +87,8 @@ impl Wal {
         }
         recover::remove_temporary_files(dir)?;
         let path = dir.join("first.tmp");
-        let zeroed = ZeroedFile::prepare(path, options, Zeros::Written, &Default::default())?;
+        let throttle = &mut Throttle::urgent(Job::SEGMENT, Clock::of(dir));
+        let zeroed = ZeroedFile::prepare(path, options, Zeros::Written, throttle, &false.into())?;
         let header = Header {
             identity: *identity,
             name: Name { sequence: 1, first_index: 1 },

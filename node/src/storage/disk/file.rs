@@ -8,13 +8,13 @@ use std::io::{self, IoSlice, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise, posix_fallocate};
 use nix::libc::off_t;
 use nix::sys::uio::pwritev;
 
+use super::Throttle;
 #[cfg(test)]
 use super::simulated::{Access, SimulatedFile};
 
@@ -95,12 +95,10 @@ impl File {
 
     /// Frees the space of the file in steps. A disk that discards freed space takes tens of
     /// milliseconds for 64 MiB, and a sync of the log would wait for that.
-    /// `after_step` gets the time that a step took.
-    pub(crate) fn empty(&self, mut after_step: impl FnMut(Duration)) -> io::Result<()> {
+    pub(crate) fn empty(&self, throttle: &mut Throttle) -> io::Result<()> {
         for step in (0..self.size()?.div_ceil(FREED_BYTES_MAX)).rev() {
-            let began = Instant::now();
             self.set_len(step * FREED_BYTES_MAX)?;
-            after_step(began.elapsed());
+            throttle.after_step();
         }
         Ok(())
     }

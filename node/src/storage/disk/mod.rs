@@ -7,13 +7,13 @@
 //! Files and directories created here are accessible to their owner only. No function here syncs
 //! unless its name says so.
 
+mod clock;
 mod file;
-mod pace;
 #[cfg(test)]
 mod simulated;
-mod steady_writer;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -21,11 +21,11 @@ use std::{fs, io};
 
 use text::order::Order as _;
 
+pub(crate) use clock::Clock;
 pub(crate) use file::File;
-pub(crate) use pace::{Pace, REST_PER_STEP, rest_after};
 #[cfg(test)]
 pub(crate) use simulated::SimulatedDisk;
-pub(crate) use steady_writer::SteadyWriter;
+pub(crate) use throttle::{Job, Throttle, step_bytes};
 
 /// Returns from the function with the simulated disk's answer if `$path` is on one.
 macro_rules! if_simulated {
@@ -97,14 +97,14 @@ pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
 
 /// Like [`remove_file`]. If that was the last name, it frees the space in steps, and the file does not
 /// stay readable.
-pub(crate) fn remove_in_steps(path: &Path, pace: &mut Pace) -> io::Result<()> {
-    let file = pace.wants_steps().then(|| File::open_rw(path).ok()).flatten();
+pub(crate) fn remove_in_steps(path: &Path, throttle: &mut Throttle) -> io::Result<()> {
+    let file = throttle.is_active().then(|| File::open_rw(path).ok()).flatten();
     remove_file(path)?;
     if let Some(file) = file.filter(File::has_no_name) {
         // If this fails, closing the file frees the space at once.
-        let _ = file.empty(|_| pace.after_step());
+        let _ = file.empty(throttle);
     }
-    pace.after_step();
+    throttle.after_step();
     Ok(())
 }
 

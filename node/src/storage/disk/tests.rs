@@ -309,21 +309,3 @@ fn disks_are_separate_and_serve_any_thread_until_they_are_dropped() {
     assert!(!exists(&path));
     assert_eq!(code(create_dir_all(&path)), Some(EIO), "it must not reach the real disk");
 }
-
-#[test]
-fn a_steady_writer_syncs_each_step_while_it_has_time() {
-    use std::time::Duration;
-
-    use steady_writer::STEP_BYTES;
-    for (time, synced_steps) in
-        [(Duration::MAX, 2), (Duration::from_nanos(1), 1), (Duration::ZERO, 0)]
-    {
-        let disk = SimulatedDisk::new();
-        let path = disk.root().join("file");
-        let mut writer = SteadyWriter::new(write_durably(&path, b""), time);
-        writer.write_all(&vec![1; 2 * STEP_BYTES + 5]).unwrap();
-        assert_eq!(writer.into_file().size().unwrap(), 2 * STEP_BYTES as u64 + 5);
-        disk.lose_power(&mut |_| 0);
-        assert_eq!(read(&path).unwrap().len(), synced_steps * STEP_BYTES);
-    }
-}

@@ -4,18 +4,13 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use super::SnapshotError;
-use crate::storage::disk::{self, File};
+use crate::storage::disk::{self, Clock, File, Job, Throttle};
 use crate::util::simulated;
 
-/// The file is synced in steps of this size. A sync of the log waits for the data that the disk has
-/// queued, and one sync at the end would queue the whole file.
-const SYNC_BYTES: usize = 2 << 20;
-
 /// Removed when dropped, unless it has been published.
-#[derive(Debug)]
 pub struct Temporary {
     file: File,
-    unsynced: usize,
+    throttle: Throttle,
     path: PathBuf,
     dir: PathBuf,
     published: bool,
@@ -25,7 +20,8 @@ impl Temporary {
     pub(super) fn create(dir: &Path) -> Result<Self, SnapshotError> {
         let path = dir.join(format!("{:016x}.snap.tmp", simulated::random_number()));
         let file = File::create_new(&path).map_err(SnapshotError::io("create", &path))?;
-        Ok(Self { file, unsynced: 0, path, dir: dir.to_owned(), published: false })
+        let throttle = Throttle::urgent(Job::LARGE_FILE, Clock::of(dir));
+        Ok(Self { file, throttle, path, dir: dir.to_owned(), published: false })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -45,11 +41,9 @@ impl Temporary {
 
 impl Write for Temporary {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.unsynced >= SYNC_BYTES {
-            self.file.sync_all()?;
-            self.unsynced = 0;
-        }
-        self.file.write(bytes).inspect(|written| self.unsynced += written)
+        let written = self.file.write(bytes)?;
+        self.throttle.after_write(&self.file, written)?;
+        Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {

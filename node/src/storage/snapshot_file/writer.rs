@@ -15,7 +15,6 @@ use crate::storage::record_codec;
 
 /// A snapshot that is being written. A file is removed if this is dropped before
 /// [`SnapshotWriter::finish`].
-#[derive(Debug)]
 pub struct SnapshotWriter<W = Temporary> {
     sink: W,
     /// The name of the sink in errors.

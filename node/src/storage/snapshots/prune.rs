@@ -4,25 +4,27 @@
 //! Nothing is removed unless the snapshot that replaces it can be read.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use super::{Error, Place, Snapshots};
-use crate::storage::disk::{self, Pace};
+use crate::storage::disk::{self, Job, Throttle};
 use crate::storage::snapshot_file;
 use crate::storage::store::Store;
 
 /// An old snapshot with its own records is kept up to this size, as long as the log continues it.
 /// The two are a copy of all data that shares no file with the store.
 const SPARE_BYTES_MAX: u64 = 1 << 20;
-/// A removal rests for at most this long in all.
-const RESTS_MAX: Duration = Duration::from_secs(20);
-/// More than light writes add to log and store in that time.
+/// More than light writes add to log and store during a throttled removal.
 const FREE_BYTES_MIN: u64 = 2 << 30;
 
 impl Snapshots {
     /// Removes what is older than `newest`, a snapshot with a durable marker in the log. `log_first`
     /// is the first index in the log. Returns false if something was in use, and is left.
-    pub fn prune(&self, newest: Place, log_first: u64, pace: &mut Pace) -> Result<bool, Error> {
+    pub fn prune(
+        &self,
+        newest: Place,
+        log_first: u64,
+        throttle: &mut Throttle,
+    ) -> Result<bool, Error> {
         let written = self.written.load(Ordering::SeqCst);
         let mut needed = self.open(newest)?.contents()?.files;
         let mut is_done = true;
@@ -44,18 +46,18 @@ impl Snapshots {
         }
         let retired = self.files.retire_all_except(&needed)?;
         drop(users);
-        pace.resume();
-        retired.remove(pace)?;
+        throttle.resume();
+        retired.remove(throttle)?;
         Ok(is_done)
     }
 
-    /// The pace for [`Snapshots::prune`]. It is slow only if the disk has room for the writes during it,
+    /// The throttle for [`Snapshots::prune`]. It is slow only if the disk has room for the writes during it,
     /// and for a backup.
-    pub fn prune_pace(&self, store: &Store) -> Pace {
+    pub fn prune_throttle(&self, store: &Store) -> Throttle {
         let needed = FREE_BYTES_MIN + 2 * store.logical_bytes();
         match disk::free_bytes(&self.dir) {
-            Ok(free) if free >= needed => store.pace(RESTS_MAX),
-            _ => Pace::full_speed(),
+            Ok(free) if free >= needed => store.throttle(Job::REMOVAL),
+            _ => Throttle::off(),
         }
     }
 

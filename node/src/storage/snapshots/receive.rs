@@ -14,7 +14,7 @@ use raft::eraftpb::SnapshotMetadata;
 
 use super::{Error, Item, Snapshot, Snapshots, raft_meta};
 use crate::state::mvcc::Revision;
-use crate::storage::disk::Pace;
+use crate::storage::disk::Throttle;
 use crate::storage::snapshot_file::{Fingerprint, Format, SnapshotReader, SnapshotWriter};
 use crate::storage::store::{Checksums, Packer, RecordFiles, Run, RunCell};
 
@@ -70,7 +70,7 @@ struct NewFiles<'a> {
 impl Drop for NewFiles<'_> {
     fn drop(&mut self) {
         // What stays is removed with the next old snapshot.
-        self.ids.iter().for_each(|id| drop(self.files.remove(*id, &mut Pace::full_speed())));
+        self.ids.iter().for_each(|id| drop(self.files.remove(*id, &mut Throttle::off())));
     }
 }
 
@@ -144,7 +144,7 @@ impl Runs<'_, '_> {
         let changes = std::mem::take(&mut self.packer.changes);
         for write in &changes.file_writes {
             self.new_files.ids.push(write.id);
-            self.new_files.files.write(write, &mut Pace::full_speed())?;
+            self.new_files.files.write(write, &mut Throttle::off())?;
         }
         changes.run_cells().try_for_each(|cell| Ok(self.writer.push_item(&cell?.encode())?))
     }

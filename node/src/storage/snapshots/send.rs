@@ -8,7 +8,7 @@ use std::io::Write;
 use std::path::Path;
 
 use super::{Error, Snapshot};
-use crate::storage::disk::Pace;
+use crate::storage::disk::Throttle;
 use crate::storage::snapshot_file::{Fingerprint, Format, SnapshotWriter};
 use crate::storage::store::StoreError;
 
@@ -27,7 +27,7 @@ impl Snapshot {
         while let Some(cell) = self.next_run()? {
             let run = cell.read(&files, None);
             if let (Err(StoreError::Damaged(_)), Some(id)) = (&run, cell.file()?) {
-                let _ = files.remove(id, &mut Pace::full_speed());
+                let _ = files.remove(id, &mut Throttle::off());
             }
             let run = run?;
             run.records()?.iter().try_for_each(|stored| writer.push_item(run.encoded(stored)))?;

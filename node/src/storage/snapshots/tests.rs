@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::state::mvcc::{Fields, Record, RecordKind, Revision};
-use crate::storage::disk::{Pace, SimulatedDisk};
+use crate::storage::disk::{Clock, Job, SimulatedDisk, Throttle};
 use crate::storage::record_codec::RecordView;
 use crate::storage::snapshot_file::SnapshotWriter;
 use crate::storage::store::{Batch, Compaction, Store};
@@ -137,9 +137,9 @@ fn compacted_records_leave_the_disk_with_the_last_snapshot_that_has_them() {
     member.compact(42);
     assert!(member.store.dropped_bytes() >= 36 * VALUE_BYTES as u64);
     let (new, open) = (member.take(), member.snapshots.open(old).unwrap());
-    assert!(!member.snapshots.prune(new, 1, &mut Pace::full_speed()).unwrap());
+    assert!(!member.snapshots.prune(new, 1, &mut Throttle::off()).unwrap());
     open.send(std::io::sink()).expect("an open snapshot keeps its files");
-    assert!(member.snapshots.prune(new, 1, &mut Pace::full_speed()).unwrap());
+    assert!(member.snapshots.prune(new, 1, &mut Throttle::off()).unwrap());
     assert_eq!((member.snapshots.places().unwrap(), member.values_on_disk()), (vec![new], 4));
 }
 
@@ -150,8 +150,9 @@ fn a_snapshot_can_begin_while_old_files_are_freed() {
     member.put(1);
     member.compact(22);
     let (users, (send, was_locked)) = (member.snapshots.users.clone(), std::sync::mpsc::channel());
-    let mut pace = Pace::new(Default::default(), move || send.send(users.is_locked()).is_ok());
-    assert!(member.snapshots.prune(member.take(), 1, &mut pace).unwrap());
+    let mut throttle =
+        Throttle::new(Job::WRITER, Clock::Real, move || send.send(users.is_locked()).is_ok());
+    assert!(member.snapshots.prune(member.take(), 1, &mut throttle).unwrap());
     assert_eq!((was_locked.try_iter().max(), member.values_on_disk()), (Some(false), 4));
 }
 
@@ -166,7 +167,7 @@ fn old_files_are_freed_slowly_only_with_room_for_writes_and_a_backup() {
         let has_steps = (0..10).any(|_| {
             member.store.drain().unwrap();
             member.put(1);
-            snapshots.prune_pace(&member.store).wants_steps()
+            snapshots.prune_throttle(&member.store).is_active()
         });
         assert_eq!(has_steps, is_slow, "{free} bytes free");
     }
@@ -179,7 +180,7 @@ fn a_small_snapshot_with_its_own_records_stays_while_the_log_continues_it() {
     SnapshotWriter::create(member.snapshots.dir(), &first).unwrap().finish().unwrap();
     let newest = member.take();
     for (log_first, left) in [(2, vec![newest, (1, 1)]), (3, vec![newest])] {
-        assert!(member.snapshots.prune(newest, log_first, &mut Pace::full_speed()).unwrap());
+        assert!(member.snapshots.prune(newest, log_first, &mut Throttle::off()).unwrap());
         assert_eq!(member.snapshots.places().unwrap(), left);
     }
 }

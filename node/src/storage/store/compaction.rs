@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::state::mvcc::Revision;
-use crate::storage::disk::Pace;
+use crate::storage::disk::Throttle;
 use crate::util::simulated;
 
 use super::cell::Checksums;
@@ -92,11 +92,11 @@ impl CompactionScan {
     pub(super) fn step(
         &mut self,
         engine: &Engine,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<CompactionStep, StoreError> {
-        let step = match self.pass_by_index(engine, pace)? {
+        let step = match self.pass_by_index(engine, throttle)? {
             Some(step) => step,
-            None => self.read_and_filter(engine, pace)?,
+            None => self.read_and_filter(engine, throttle)?,
         };
         self.debt.add_step(step.read.max(step.dropped), step.removed.bytes);
         Ok(step)
@@ -107,7 +107,7 @@ impl CompactionScan {
     fn pass_by_index(
         &mut self,
         engine: &Engine,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<Option<CompactionStep>, StoreError> {
         let (mut step, mut packer) = (CompactionStep::default(), Packer::default());
         for cell in engine.read_some_cells(self.next, UNREAD_FILES_MAX)? {
@@ -118,12 +118,12 @@ impl CompactionScan {
             if are_few(&kept, &records) {
                 packer.changes.remove_cell(cell.last);
                 packer.changes.old_files.push(records.file);
-                if !pace.wants_steps() {
+                if !throttle.is_active() {
                     engine.files.start_reading(records.file, kept.iter().map(|it| it.1.clone()));
                 }
                 for (from, _) in kept {
                     let run = cell.read(&engine.files, Some(Part::From { from, bytes: 0 }))?;
-                    packer.copy(&run, &run.records()?, pace);
+                    packer.copy(&run, &run.records()?, throttle);
                 }
                 // A snapshot may keep the file for some time.
                 engine.files.uncache(records.file);
@@ -149,9 +149,9 @@ impl CompactionScan {
     fn read_and_filter(
         &mut self,
         engine: &Engine,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<CompactionStep, StoreError> {
-        let mut read = engine.read_runs(self.next, step_bytes(), pace)?;
+        let mut read = engine.read_runs(self.next, step_bytes(), throttle)?;
         let older = read.runs.partition_point(|run| run.last.main <= self.revision());
         let done = read.next.is_none() || older < read.runs.len();
         // The run after the older ones may begin before the revision.
@@ -165,7 +165,7 @@ impl CompactionScan {
             match group {
                 [one] if !one.has_changed => {}
                 [one] if !one.needs_packing() => one.replace_index(&mut packer.changes),
-                _ => dropped += repack(group, &mut packer, pace),
+                _ => dropped += repack(group, &mut packer, throttle),
             }
         }
         let (changes, written) = packer.finish();
@@ -220,11 +220,11 @@ fn are_few(kept: &[(Revision, Range<usize>)], records: &LargeRecords) -> bool {
 }
 
 /// Replaces neighbouring runs by new ones; returns the size of their files.
-fn repack(group: &[Remainder<'_>], packer: &mut Packer, pace: &mut Pace) -> u64 {
+fn repack(group: &[Remainder<'_>], packer: &mut Packer, throttle: &mut Throttle) -> u64 {
     for remainder in group {
         packer.changes.remove_cell(remainder.run.last);
         packer.changes.old_files.extend(remainder.run.file);
-        packer.copy(remainder.run, &remainder.kept, pace);
+        packer.copy(remainder.run, &remainder.kept, throttle);
     }
     packer.end_run();
     group.iter().map(|remainder| remainder.run.file_bytes()).sum()

@@ -7,8 +7,6 @@
 //! Copied runs do not change in the old database: compaction is paused, and no reset runs.
 //! The new database becomes the current one only if its checksums equal those of the old one.
 
-use std::time::Duration;
-
 use super::applied_index::StoredMark;
 use super::cell::{self, Checksums};
 use super::engine::Engine;
@@ -18,13 +16,11 @@ use super::writer::{PIECE_CELLS, remove};
 use super::{Store, StoreError};
 use crate::state::MetaRow;
 use crate::state::mvcc::Revision;
-use crate::storage::disk::{self, Pace};
+use crate::storage::disk::{self, Job, Throttle};
 use crate::util::simulated;
 
 /// After a pass over at most this many bytes, the writer takes over.
 const LAST_PASS_BYTES: usize = 4 << 20;
-/// It rests for at most this long in all, because etcdctl waits only 5 s for it.
-const RESTS_MAX: Duration = Duration::from_secs(1);
 
 /// A new database that is being filled.
 pub(super) struct FreshDatabase {
@@ -55,11 +51,11 @@ fn move_to(store: &Store, generation: u64) -> Result<(), StoreError> {
         Engine::open(&shared.directory.generation(generation), shared.options.cache_bytes)?;
     let (packer, sums, next) = Default::default();
     let mut fresh = Box::new(FreshDatabase { generation, engine, dropped: 0, packer, sums, next });
-    let (mut previous, mut pace) = (u64::MAX, store.pace(RESTS_MAX));
+    let (mut previous, mut throttle) = (u64::MAX, store.throttle(Job::DEFRAGMENTATION));
     loop {
         let (sealed, before) = (store.seal()?.wait()?, fresh.sums.bytes);
-        pace.resume();
-        fresh.copy_runs(&sealed.engine, sealed.last, &mut pace)?;
+        throttle.resume();
+        fresh.copy_runs(&sealed.engine, sealed.last, &mut throttle)?;
         let copied = fresh.sums.bytes - before;
         // The passes must shrink. Compaction is paused, so endless passes would fill the quota.
         if copied <= simulated::size(LAST_PASS_BYTES, 200) as u64 || copied > previous / 4 * 3 {
@@ -72,8 +68,8 @@ fn move_to(store: &Store, generation: u64) -> Result<(), StoreError> {
     let old = shared.engine();
     shared.run(|reply| Command::MoveTo(fresh, reply))?;
     drop(pause);
-    pace.resume();
-    remove(&old, &mut pace);
+    throttle.resume();
+    remove(&old, &mut throttle);
     Ok(())
 }
 
@@ -83,17 +79,21 @@ impl FreshDatabase {
         &mut self,
         old: &Engine,
         last: Revision,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<(), StoreError> {
         loop {
             let cells = old.read_cells(self.next..=last)?;
             let Some(end) = cells.last() else { return Ok(()) };
             self.next = end.last.successor();
             for cell in &cells {
-                self.copy_run(old, cell, pace)?;
-                pace.after_step();
+                self.copy_run(old, cell, throttle)?;
+                throttle.after_step();
                 if !self.packer.changes.file_writes.is_empty() {
-                    self.engine.write_with(std::mem::take(&mut self.packer.changes), None, pace)?;
+                    self.engine.write_with(
+                        std::mem::take(&mut self.packer.changes),
+                        None,
+                        throttle,
+                    )?;
                 }
             }
             self.engine.write(std::mem::take(&mut self.packer.changes), None)?;
@@ -105,20 +105,20 @@ impl FreshDatabase {
         &mut self,
         old: &Engine,
         cell: &RunCell,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<(), StoreError> {
         if let Some(records) = cell.large_records()?.filter(LargeRecords::is_dense) {
             self.sums.add(records.sums);
             return self.share(old, cell, records.file);
         }
-        let run = cell.read_with(&old.files, None, pace)?;
+        let run = cell.read_with(&old.files, None, throttle)?;
         let records = run.records()?;
         records.iter().for_each(|stored| self.sums.add(stored.sums()));
         if let Some(id) = run.file.filter(|_| run.is_dense()) {
             return self.share(old, cell, id);
         }
         self.dropped += run.file_bytes();
-        self.packer.copy(&run, &records, pace);
+        self.packer.copy(&run, &records, throttle);
         Ok(())
     }
 
@@ -133,10 +133,10 @@ impl FreshDatabase {
         &mut self,
         old: &Engine,
         mark: &StoredMark,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<(), StoreError> {
-        self.copy_runs(old, mark.last, pace)?;
-        self.engine.write_with(std::mem::take(&mut self.packer).finish().0, None, pace)?;
+        self.copy_runs(old, mark.last, throttle)?;
+        self.engine.write_with(std::mem::take(&mut self.packer).finish().0, None, throttle)?;
         if self.sums != mark.sums {
             return Err(StoreError::Damaged("records are missing or duplicated".into()));
         }

@@ -25,7 +25,7 @@ use sled::{Batch, Db, Iter};
 
 use crate::state::MetaRow;
 use crate::state::mvcc::Revision;
-use crate::storage::disk::{self, File, Pace};
+use crate::storage::disk::{self, File, Throttle};
 use crate::storage::files::blames_the_machine;
 
 use super::StoreError;
@@ -131,21 +131,21 @@ impl Engine {
         changes: Changes,
         mark: Option<&StoredMark>,
     ) -> Result<(), StoreError> {
-        self.write_with(changes, mark, &mut Pace::full_speed())
+        self.write_with(changes, mark, &mut Throttle::off())
     }
 
-    /// The same, at this pace. Readers do not wait for its rests.
+    /// The same, with this throttle. Readers do not wait for its pauses.
     pub(super) fn write_with(
         &self,
         Changes { cells, file_writes, old_files }: Changes,
         mark: Option<&StoredMark>,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<(), StoreError> {
         #[cfg(test)]
         self.largest_write.fetch_max(cells.len(), std::sync::atomic::Ordering::Relaxed);
         let count = cells.len();
         let mut batch = Batch::default();
-        file_writes.into_iter().try_for_each(|write| self.files.write(&write, pace))?;
+        file_writes.into_iter().try_for_each(|write| self.files.write(&write, throttle))?;
         for (key, value) in cells {
             match value {
                 Some(value) => batch.insert(key, value),
@@ -163,7 +163,7 @@ impl Engine {
         if !old_files.is_empty() {
             self.flush()?;
         }
-        old_files.into_iter().try_for_each(|id| self.files.remove(id, pace))
+        old_files.into_iter().try_for_each(|id| self.files.remove(id, throttle))
     }
 
     /// Waits until sled has passed everything to the operating system.
@@ -240,14 +240,14 @@ impl Engine {
 
     /// The runs with records at or after `from`, in order, until about `limit` bytes are collected.
     /// Returns at least one if there is any. The first may also have earlier records.
-    /// Writes wait for it, so `pace` should have no rests.
+    /// Writes wait for it, so `throttle` must not pause.
     pub(super) fn read_runs(
         &self,
         from: Revision,
         limit: u64,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<Runs, StoreError> {
-        self.read_up_to(from, limit, None, pace)
+        self.read_up_to(from, limit, None, throttle)
     }
 
     /// The same, but of each run only about `limit` bytes from `from` on.
@@ -256,7 +256,7 @@ impl Engine {
             from,
             limit,
             Some(Part::From { from, bytes: limit as usize }),
-            &mut Pace::full_speed(),
+            &mut Throttle::off(),
         )
     }
 
@@ -265,13 +265,13 @@ impl Engine {
         from: Revision,
         limit: u64,
         part: Option<Part<'_>>,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<Runs, StoreError> {
         let _still = self.whole.read();
         guarded(|| {
             let (mut runs, mut collected) = (Vec::new(), 0);
             for cell in self.cells_from(from) {
-                let run = self.run_cell(cell)?.read_with(&self.files, part, pace)?;
+                let run = self.run_cell(cell)?.read_with(&self.files, part, throttle)?;
                 let next = Some(run.last.successor());
                 collected += run.bytes.len() as u64;
                 runs.push(run);

@@ -8,7 +8,7 @@ use super::record_files::{FileWrite, RecordFiles};
 use super::run::{Part, RunCell};
 use crate::state::mvcc::Revision;
 use crate::storage::codec::{Decoder, put_number};
-use crate::storage::disk::Pace;
+use crate::storage::disk::Throttle;
 use crate::storage::record_codec;
 use crate::util::fuzz::parts;
 
@@ -61,7 +61,7 @@ fn read(cell: &RunCell, file: &[u8]) -> Result<(), StoreError> {
         let write = FileWrite { id, offset: 0, bytes: file.to_vec().into(), is_last: false };
         files
             .create_directory()
-            .and_then(|()| files.write(&write, &mut Pace::full_speed()))
+            .and_then(|()| files.write(&write, &mut Throttle::off()))
             .expect("a record file");
     }
     let part = |bytes| Some(Part::From { from: Revision::new(3, 0), bytes });

@@ -17,7 +17,7 @@ use super::engine::Engine;
 use super::run::Run;
 use super::{SCAN_BYTES, StoreError};
 use crate::state::mvcc::{Record, Revision};
-use crate::storage::disk::Pace;
+use crate::storage::disk::Throttle;
 
 /// Threads of the second stage. They get the reads in turn.
 const DECODERS: usize = 2;
@@ -61,7 +61,7 @@ fn read(engine: &Engine, decoders: &[Sender<Vec<Run>>]) -> Result<HashSet<u64>, 
     let (mut files, mut next) = (HashSet::new(), Some(Revision::default()));
     for decoder in decoders.iter().cycle() {
         let Some(from) = next else { break };
-        let read = engine.read_runs(from, SCAN_BYTES, &mut Pace::full_speed())?;
+        let read = engine.read_runs(from, SCAN_BYTES, &mut Throttle::off())?;
         files.extend(read.runs.iter().filter_map(|run| run.file));
         next = decoder.send(read.runs).ok().and(read.next);
     }

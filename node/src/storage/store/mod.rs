@@ -22,10 +22,10 @@
 //!
 //! # Modules
 //! `cell`: format of sled entries · `engine`: access to sled · `directory`: directories of the
-//! databases · `queue`: unwritten batches · `writer`, `timing`: the writer thread · `compaction`, `debt`:
+//! databases · `queue`: unwritten batches · `writer`: the writer thread · `compaction`, `debt`:
 //! physical compaction · `applied_index`: the applied position · `corruption`: notification of damage ·
 //! `run`, `record_files`: format and files of records · `sealed`: the runs for a snapshot ·
-//! `defragmentation` · `traffic`: the pace of such work · `open`, `load`, `panics`: the startup ·
+//! `defragmentation` · `open`, `load`, `panics`: the startup ·
 //! `lookup`: reads by revision · `simulated_db`, `stepped`: on a simulated disk.
 
 mod applied_index;
@@ -52,8 +52,6 @@ mod simulated_db;
 mod stepped;
 #[cfg(test)]
 mod tests;
-mod timing;
-mod traffic;
 mod writer;
 
 use std::collections::HashSet;
@@ -69,7 +67,7 @@ use crate::metrics::{CompactionCounts, Histogram};
 use crate::state::MetaRow;
 use crate::state::mvcc::{History, HistoryError, Kv, OnPut, Record, Revision, RevisionSet, Sweep};
 use crate::storage::codec::CodecError;
-use crate::storage::disk::Pace;
+use crate::storage::disk::{Job, Throttle};
 use crate::storage::record_codec::RecordView;
 use crate::util::planted::{Bug, is_planted};
 
@@ -432,9 +430,9 @@ impl Store {
         defragmentation::defragment(self)
     }
 
-    /// The pace for work beside the writes of clients. Its rests take at most `limit` in all.
-    pub fn pace(&self, limit: Duration) -> Pace {
-        self.handle.shared.pace(limit)
+    /// A throttle that is active under light writes.
+    pub(crate) fn throttle(&self, job: Job) -> Throttle {
+        self.handle.shared.throttle(job)
     }
 
     /// Size of the files.

@@ -10,17 +10,15 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread;
-use std::time::Instant;
 
 use super::applied_index::{StoredMark, VERSION};
 use super::directory::StoreDirectory;
 use super::engine::Engine;
 use super::queue::Shared;
 use super::run::Packer;
-use super::timing::Timing;
 use super::writer::Writer;
 use super::{Handle, Loaded, Store, StoreError, StoreOptions, cell, panics};
-use crate::storage::disk::Pace;
+use crate::storage::disk::{Job, Throttle};
 
 /// Number of meta rows to read while the lock is held once.
 const ROWS_AT_ONCE: usize = 4096;
@@ -94,8 +92,7 @@ fn read(
 ) -> Result<Option<Opened>, StoreError> {
     let engine = Engine::open(&directory.generation(generation), options.cache_bytes)?;
     let Some((mut mark, has_digest)) = engine.mark()? else {
-        let empty =
-            engine.read_runs(Default::default(), 0, &mut Pace::full_speed())?.runs.is_empty();
+        let empty = engine.read_runs(Default::default(), 0, &mut Throttle::off())?.runs.is_empty();
         return match empty && engine.read_rows(&[], 1)?.entries.is_empty() {
             true => Ok(None),
             false => Err(StoreError::Damaged("the applied position is missing".into())),
@@ -160,9 +157,9 @@ fn start(
         packer: Packer::default(),
         compaction_scan: None,
         next_compaction: None,
-        compact_at: Instant::now(),
-        timing: Timing::new(shared.options.linger, Instant::now()),
-        pace: Pace::full_speed(),
+        compact_at: shared.clock.now(),
+        syncs: shared.throttle(Job::WRITER),
+        throttle: Throttle::off(),
         unflushed: 0,
     };
     #[cfg(test)]

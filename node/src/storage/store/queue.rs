@@ -23,14 +23,12 @@ use super::corruption::CorruptionNotice;
 use super::defragmentation::FreshDatabase;
 use super::directory::StoreDirectory;
 use super::engine::Engine;
-use super::record_files::{RecordFiles, STEP_BYTES};
+use super::record_files::RecordFiles;
 use super::run::RunCell;
 use super::sealed::Sealed;
-use super::timing::Timing;
-use super::traffic::Traffic;
 use super::{AppliedMark, Batch, Compaction, StoreError, StoreOptions};
 use crate::state::MetaRow;
-use crate::storage::disk::Pace;
+use crate::storage::disk::{Clock, Job, Throttle, step_bytes};
 
 /// Estimated overhead in memory of a record or row in the queue.
 const OVERHEAD: usize = 64;
@@ -38,6 +36,11 @@ const OVERHEAD: usize = 64;
 /// Meta rows in one write, unless a single batch has more. Each costs far more than its size: see
 /// `writer`.
 const ROWS_MAX: usize = 2048;
+
+/// A batch counts as load for this long.
+const RECENT: Duration = Duration::from_millis(500);
+/// A complete step waits this long, while the responses and events of its records are sent.
+const STEP_LINGER: Duration = Duration::from_millis(15);
 
 /// A batch in the queue.
 pub(super) struct PendingBatch {
@@ -118,7 +121,11 @@ pub(super) struct QueueState {
     commands: VecDeque<(u64, Command)>,
     /// For each pause of compaction, the revision up to which its reader is done.
     pauses: Vec<i64>,
-    traffic: Traffic,
+    /// When the last batch came, and the last one with which the queue filled a write.
+    last_batch: Option<Instant>,
+    last_full: Option<Instant>,
+    /// When the waiting batches are written.
+    write_at: Option<Instant>,
     stepping: bool,
     stopping: bool,
 }
@@ -126,6 +133,7 @@ pub(super) struct QueueState {
 pub(super) struct Shared {
     pub(super) directory: StoreDirectory,
     pub(super) options: StoreOptions,
+    pub(super) clock: Clock,
     pub(super) corruption: CorruptionNotice,
     /// Counts the beginnings and the ends of replacements, so it is odd during one.
     pub(super) epoch: AtomicU64,
@@ -163,7 +171,9 @@ impl Shared {
             awaited: 0,
             commands: VecDeque::new(),
             pauses: Vec::new(),
-            traffic: Traffic::default(),
+            last_batch: None,
+            last_full: None,
+            write_at: None,
             stepping: false,
             stopping: false,
         };
@@ -172,6 +182,7 @@ impl Shared {
         Self {
             directory,
             options,
+            clock: Clock::of(state.engine.dir()),
             corruption,
             epoch,
             new_generation,
@@ -227,21 +238,18 @@ impl Shared {
         self.state.lock().pending_bytes <= self.options.pending_limit
     }
 
-    /// See [`Store::pace`](super::Store::pace). It does not keep the store open.
-    pub(super) fn pace(self: &Arc<Self>, limit: Duration) -> Pace {
-        // The simulation must not depend on the clock.
-        #[cfg(test)]
-        if crate::storage::disk::is_simulated(self.engine().dir()) {
-            return Pace::full_speed();
-        }
+    /// See [`Store::throttle`](super::Store::throttle). It does not keep the store open.
+    pub(super) fn throttle(self: &Arc<Self>, job: Job) -> Throttle {
         let shared = Arc::downgrade(self);
-        Pace::new(limit, move || shared.upgrade().is_some_and(|shared| shared.has_time()))
+        Throttle::new(job, self.clock.clone(), move || {
+            shared.upgrade().is_some_and(|shared| shared.has_time())
+        })
     }
 
     fn has_time(&self) -> bool {
         let state = self.state.lock();
         let is_awaited = state.is_ending() || state.awaited > state.written;
-        !is_awaited && state.traffic.is_light(Instant::now())
+        !is_awaited && state.is_light(self.clock.now())
     }
 
     /// Waits while the queue is full.
@@ -274,8 +282,10 @@ impl Shared {
         state.enqueued += 1;
         // A compaction alone does not make the store busy.
         if !(batch.records.is_empty() && batch.meta_rows.is_empty()) {
-            let is_full = state.pending_bytes >= self.options.batch_bytes;
-            state.traffic.add_batch(is_full, Instant::now());
+            state.last_batch = Some(self.clock.now());
+            if state.pending_bytes >= self.options.batch_bytes {
+                state.last_full = state.last_batch;
+            }
         }
         let Batch { mark, records, meta_rows, compaction } = batch;
         let compaction = compaction.map(Arc::new);
@@ -284,7 +294,7 @@ impl Shared {
         // The writer waits after the first batch until there is enough for one write. Waking it for
         // every batch would cost more than the write.
         let reaches = |size| before.1 < size && state.pending_bytes >= size;
-        if before.0 || reaches(STEP_BYTES) || reaches(self.options.batch_bytes) {
+        if before.0 || reaches(step_bytes()) || reaches(self.options.batch_bytes) {
             self.work.notify_one();
         }
         Ok(())
@@ -403,8 +413,8 @@ impl Shared {
         Source::Database(state.engine.clone(), first)
     }
 
-    /// Waits for work.
-    pub(super) fn next_work(&self, step: Option<NextStep>, timing: &mut Timing) -> Work {
+    /// Waits for work. From `ready_at` on, the writer can sync a step.
+    pub(super) fn next_work(&self, step: Option<NextStep>, ready_at: Instant) -> Work {
         let mut state = self.state.lock();
         loop {
             if state.commands.front().is_some_and(|(after, _)| *after <= state.written)
@@ -412,7 +422,7 @@ impl Shared {
             {
                 return Work::Run(command);
             }
-            let (now, step) = (Instant::now(), step.filter(|step| state.allows(*step)));
+            let (now, step) = (self.clock.now(), step.filter(|step| state.allows(*step)));
             if step.is_some_and(|step| step.is_owed) && !state.is_ending() {
                 state.stepping = true;
                 return Work::CompactionStep;
@@ -420,10 +430,10 @@ impl Shared {
             if state.pending.is_empty() && state.stopping {
                 return Work::Stop;
             }
-            let write_at =
-                (!state.pending.is_empty()).then(|| timing.write_at(state.pending_bytes, now));
+            let write_at = (!state.pending.is_empty())
+                .then(|| state.schedule(self.options.linger, ready_at, now));
             if write_at.is_some_and(|due| now >= due || state.is_urgent(self.options.batch_bytes)) {
-                timing.take(state.pending_bytes >= self.options.batch_bytes, now);
+                state.write_at = None;
                 return Work::Write(state.take(self.options.batch_bytes));
             }
             let compact_at = step.map(|step| step.at);
@@ -482,6 +492,22 @@ impl QueueState {
         self.pauses.iter().all(|done| *done > step.revision)
     }
 
+    /// Only light writes throttle the background. Without writes no client gains from it, and under
+    /// heavy ones the log and the history would grow faster than they are removed.
+    fn is_light(&self, now: Instant) -> bool {
+        let is_recent = |at: Option<Instant>| at.is_some_and(|at| now < at + RECENT);
+        is_recent(self.last_batch) && !is_recent(self.last_full)
+    }
+
+    /// When to write the waiting batches. Under light writes, a complete step goes early.
+    fn schedule(&mut self, linger: Duration, ready_at: Instant, now: Instant) -> Instant {
+        let mut at = self.write_at.unwrap_or(now + linger);
+        if self.pending_bytes >= step_bytes() && self.is_light(now) {
+            at = at.min(ready_at.max(now + STEP_LINGER));
+        }
+        *self.write_at.insert(at)
+    }
+
     /// A member flushes before it stops.
     fn is_ending(&self) -> bool {
         self.stopping || self.commands.iter().any(|(_, it)| matches!(it, Command::Flush(_)))
@@ -538,4 +564,49 @@ fn memory_size(batch: &Batch) -> usize {
         .iter()
         .map(|row| row.key.len() + row.value.as_ref().map_or(0, |value| value.len()) + OVERHEAD);
     OVERHEAD + records.sum::<usize>() + rows.sum::<usize>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Store;
+    use super::*;
+    use crate::storage::disk::SimulatedDisk;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    fn with_state(check: impl FnOnce(&mut QueueState, Instant)) {
+        let disk = SimulatedDisk::new();
+        let options = StoreOptions { linger: Duration::ZERO, ..StoreOptions::default() };
+        let (store, _) = Store::open(&disk.root().join("state"), options).unwrap();
+        store.shared().with(|state| check(state, Instant::now()));
+    }
+
+    #[test]
+    fn writes_are_light_after_a_recent_batch_unless_the_queue_was_full() {
+        with_state(|state, start| {
+            assert!(!state.is_light(start));
+            (state.last_full, state.last_batch) = (Some(start), Some(start + RECENT / 2));
+            let after = |halves| state.is_light(start + RECENT / 2 * halves);
+            assert_eq!([1, 2, 3].map(after), [false, true, false]);
+        });
+    }
+
+    #[test]
+    fn a_step_is_written_early_under_light_writes_and_no_write_is_put_off() {
+        let step = step_bytes();
+        for (bytes, is_heavy, pause, due) in [
+            (step - 1, false, 0, 100),
+            (step, false, 0, 15),
+            (step, false, 28, 28),
+            (step, false, 7000, 100),
+            (step, true, 0, 100),
+        ] {
+            with_state(|state, start| {
+                (state.last_batch, state.last_full) = (Some(start), is_heavy.then_some(start));
+                state.pending_bytes = bytes;
+                let at = |now| state.schedule(100 * MS, start + pause * MS, now) - start;
+                assert_eq!([start, start + 3 * MS].map(at), [due * MS; 2]);
+            });
+        }
+    }
 }

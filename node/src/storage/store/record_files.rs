@@ -20,7 +20,7 @@ use std::time::Duration;
 use nix::libc::{EMFILE, ENFILE};
 
 use super::StoreError;
-use crate::storage::disk::{self, File, Pace};
+use crate::storage::disk::{self, File, Throttle, step_bytes};
 use crate::storage::files::blames_the_machine;
 use crate::util::pieces::Pieces;
 use crate::util::simulated;
@@ -29,8 +29,6 @@ use crate::util::simulated;
 /// connections that send nothing.
 const OPEN_TRIES: u32 = 300;
 const OPEN_PAUSE: Duration = Duration::from_millis(50);
-/// A file is written and read in steps of this size, because clients wait behind each.
-pub(super) const STEP_BYTES: usize = 256 << 10;
 /// A file of this size leaves the page cache when it is read whole or written in steps: current values
 /// are in memory, history is seldom read, and the kernel reuses these pages faster than it finds new ones.
 pub(super) const UNCACHED_BYTES_MIN: usize = 1 << 20;
@@ -47,23 +45,21 @@ pub(in crate::storage) struct FileWrite {
 impl FileWrite {
     /// The steps of the file that this write completes.
     pub(super) fn completed(&self) -> Range<usize> {
-        let step_of = |offset: usize| offset - offset % STEP_BYTES;
+        let step_of = |offset: usize| offset - offset % step_bytes();
         let end = self.offset + self.bytes.size();
         let end = if self.is_last { end } else { step_of(end) };
         step_of(self.offset)..end
     }
 
-    fn in_steps(&self, file: &File, pace: &mut Pace) -> io::Result<()> {
+    fn in_steps(&self, file: &File, throttle: &mut Throttle) -> io::Result<()> {
         let (mut at, mut synced) = (self.offset, self.offset);
-        for part in self.bytes.slices().flat_map(|slice| slice.chunks(STEP_BYTES)) {
+        for part in self.bytes.slices().flat_map(|slice| slice.chunks(step_bytes())) {
             file.write_all_at(part, at as u64)?;
             at += part.len();
-            if at - synced >= STEP_BYTES && pace.wants_steps() {
-                pace.sync_step(|| file.sync_data())?;
+            if throttle.after_write(file, part.len())? {
                 if at >= UNCACHED_BYTES_MIN {
                     file.uncache(at);
                 }
-                pace.after_step();
                 synced = at;
             }
         }
@@ -90,13 +86,13 @@ impl RecordFiles {
 
     /// Starts the writeback of each complete step. The kernel would otherwise collect gigabytes and
     /// write them at once, and syncs of the log would wait for more than a second.
-    /// If `pace` wants steps, it syncs each, so that the log's next sync does not pay for them.
-    pub fn write(&self, write: &FileWrite, pace: &mut Pace) -> Result<(), StoreError> {
+    /// If `throttle` is active, it syncs each, so that the log's next sync does not pay for them.
+    pub fn write(&self, write: &FileWrite, throttle: &mut Throttle) -> Result<(), StoreError> {
         let path = self.path(write.id);
         let open = if write.offset == 0 { File::create_new } else { File::open_rw };
         let written = with_descriptor(|| open(&path)).and_then(|file| {
-            if write.bytes.size() > STEP_BYTES && pace.wants_steps() {
-                return write.in_steps(&file, pace);
+            if write.bytes.size() > step_bytes() && throttle.is_active() {
+                return write.in_steps(&file, throttle);
             }
             file.write_parts_at(&Vec::from_iter(write.bytes.slices()), write.offset as u64)?;
             file.start_writeback(write.completed());
@@ -111,7 +107,7 @@ impl RecordFiles {
         id: u64,
         range: Range<usize>,
         mut bytes: Vec<u8>,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<Vec<u8>, StoreError> {
         let path = self.path(id);
         let read = with_descriptor(|| File::open(&path)).and_then(|file| {
@@ -120,12 +116,12 @@ impl RecordFiles {
             }
             bytes.reserve_exact(range.len().saturating_sub(bytes.len()));
             bytes.truncate(range.len());
-            let step = if pace.wants_steps() { STEP_BYTES } else { range.len().max(1) };
+            let step = if throttle.is_active() { step_bytes() } else { range.len().max(1) };
             for start in (0..range.len()).step_by(step) {
                 let end = range.len().min(start + step);
                 bytes.resize(bytes.len().max(end), 0);
                 file.read_exact_at(&mut bytes[start..end], (range.start + start) as u64)?;
-                pace.after_step();
+                throttle.after_step();
             }
             Ok(bytes)
         });
@@ -179,8 +175,8 @@ impl RecordFiles {
         })
     }
 
-    pub fn remove(&self, id: u64, pace: &mut Pace) -> Result<(), StoreError> {
-        remove(&self.path(id), pace)
+    pub fn remove(&self, id: u64, throttle: &mut Throttle) -> Result<(), StoreError> {
+        remove(&self.path(id), throttle)
     }
 
     /// The ids of all files.
@@ -188,13 +184,13 @@ impl RecordFiles {
         Ok(self.paths()?.iter().filter_map(|path| id_of(path)).collect())
     }
 
-    pub(super) fn remove_all(&self, pace: &mut Pace) -> Result<(), StoreError> {
-        Retired(self.paths()?).remove(pace)
+    pub(super) fn remove_all(&self, throttle: &mut Throttle) -> Result<(), StoreError> {
+        Retired(self.paths()?).remove(throttle)
     }
 
     /// Removes the orphans.
     pub fn remove_all_except(&self, used: &HashSet<u64>) -> Result<(), StoreError> {
-        Retired(self.orphans(used)?).remove(&mut Pace::full_speed())
+        Retired(self.orphans(used)?).remove(&mut Throttle::off())
     }
 
     /// Takes the ids from the orphans, which is faster than removing them. The ids can be used again
@@ -206,7 +202,7 @@ impl RecordFiles {
             match disk::rename(&path, &name) {
                 Ok(()) => retired.push(name),
                 // A full disk may have no room for a name.
-                Err(_) => remove(&path, &mut Pace::full_speed())?,
+                Err(_) => remove(&path, &mut Throttle::off())?,
             }
         }
         Ok(Retired(retired))
@@ -235,13 +231,13 @@ impl RecordFiles {
 pub(in crate::storage) struct Retired(Vec<PathBuf>);
 
 impl Retired {
-    pub fn remove(self, pace: &mut Pace) -> Result<(), StoreError> {
-        self.0.iter().try_for_each(|path| remove(path, pace))
+    pub fn remove(self, throttle: &mut Throttle) -> Result<(), StoreError> {
+        self.0.iter().try_for_each(|path| remove(path, throttle))
     }
 }
 
-fn remove(path: &Path, pace: &mut Pace) -> Result<(), StoreError> {
-    disk::remove_in_steps(path, pace).map_err(|error| StoreError::io("remove", path, error))
+fn remove(path: &Path, throttle: &mut Throttle) -> Result<(), StoreError> {
+    disk::remove_in_steps(path, throttle).map_err(|error| StoreError::io("remove", path, error))
 }
 
 fn id_of(path: &Path) -> Option<u64> {
@@ -276,20 +272,20 @@ mod tests {
 
     #[test]
     fn each_byte_of_a_growing_file_goes_to_disk_once_and_within_a_step() {
-        let sizes = [1, STEP_BYTES - 1, 100, 3 * STEP_BYTES, 100, 100];
+        let sizes = [1, step_bytes() - 1, 100, 3 * step_bytes(), 100, 100];
         let (mut offset, mut on_disk) = (0, 0);
         for (at, size) in sizes.into_iter().enumerate() {
             let is_last = at == sizes.len() - 1;
             let write = FileWrite { id: 1, offset, bytes: vec![0; size].into(), is_last };
             assert_eq!(write.completed().start, on_disk);
             (offset, on_disk) = (offset + size, write.completed().end);
-            assert!(offset - on_disk < STEP_BYTES && (is_last || on_disk % STEP_BYTES == 0));
+            assert!(offset - on_disk < step_bytes() && (is_last || on_disk % step_bytes() == 0));
         }
         assert_eq!(on_disk, offset);
     }
 
-    fn in_steps() -> Pace {
-        Pace::new(Duration::ZERO, || true)
+    fn in_steps() -> Throttle {
+        Throttle::new(disk::Job::WRITER, disk::Clock::Real, || true)
     }
 
     fn files_with(bytes: &[u8]) -> (tempfile::TempDir, RecordFiles) {
@@ -302,17 +298,17 @@ mod tests {
 
     #[test]
     fn steps_write_and_read_the_same_bytes() {
-        let whole: Vec<u8> = (0..5 * STEP_BYTES + 7).map(|at| (at % 251) as u8).collect();
+        let whole: Vec<u8> = (0..5 * step_bytes() + 7).map(|at| (at % 251) as u8).collect();
         let ((_home, files), mut bytes) = (files_with(&whole[..9]), Pieces::default());
-        for part in [9..100, 100..3 * STEP_BYTES, 3 * STEP_BYTES..whole.len()] {
+        for part in [9..100, 100..3 * step_bytes(), 3 * step_bytes()..whole.len()] {
             bytes.share(whole[part].to_vec().into());
         }
         files
             .write(&FileWrite { id: 1, offset: 9, bytes, is_last: true }, &mut in_steps())
             .unwrap();
         assert!(std::fs::read(files.path(1)).unwrap() == whole);
-        for range in [0..whole.len(), 5..5, 5..STEP_BYTES + 5, 5..STEP_BYTES + 6] {
-            for buffer in [vec![], vec![1; 2 * STEP_BYTES]] {
+        for range in [0..whole.len(), 5..5, 5..step_bytes() + 5, 5..step_bytes() + 6] {
+            for buffer in [vec![], vec![1; 2 * step_bytes()]] {
                 let read = files.read(1, range.clone(), buffer, &mut in_steps()).unwrap();
                 assert!(read == whole[range.clone()], "{range:?}");
             }

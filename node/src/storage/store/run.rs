@@ -16,10 +16,10 @@ use etcd_log::crc32c;
 
 use super::StoreError;
 use super::cell::{self, BODY_LIMIT, Checksums, Kind, Write};
-use super::record_files::{FileWrite, RecordFiles, STEP_BYTES, UNCACHED_BYTES_MIN};
+use super::record_files::{FileWrite, RecordFiles, UNCACHED_BYTES_MIN};
 use crate::state::mvcc::{Record, RecordKind, Revision};
 use crate::storage::codec::{CodecError, Decoder, put_number, put_signed};
-use crate::storage::disk::Pace;
+use crate::storage::disk::{Throttle, step_bytes};
 use crate::storage::record_codec::{self, RecordView};
 use crate::util::pieces::Pieces;
 use crate::util::simulated;
@@ -163,22 +163,22 @@ impl RunCell {
 
     /// Reads and verifies the run, or a part of it.
     pub fn read(&self, files: &RecordFiles, part: Option<Part<'_>>) -> Result<Run, StoreError> {
-        self.read_with(files, part, &mut Pace::full_speed())
+        self.read_with(files, part, &mut Throttle::off())
     }
 
-    /// The same, at this pace.
+    /// The same, with this throttle.
     pub(super) fn read_with(
         &self,
         files: &RecordFiles,
         part: Option<Part<'_>>,
-        pace: &mut Pace,
+        throttle: &mut Throttle,
     ) -> Result<Run, StoreError> {
         let Some(mut index) = self.index()? else {
             let blocks = std::iter::once(0..self.body.len()).collect();
             return Ok(Run { last: self.last, file: None, bytes: self.body.clone(), blocks });
         };
         let last = part.and_then(|part| index.narrow_to(part)).unwrap_or(self.last);
-        let bytes = files.read(index.id, index.range.clone(), Vec::new(), pace)?;
+        let bytes = files.read(index.id, index.range.clone(), Vec::new(), throttle)?;
         if part.is_none() && bytes.len() >= UNCACHED_BYTES_MIN {
             files.uncache(index.id);
         }
@@ -194,11 +194,11 @@ impl RunCell {
     ) -> Result<(), StoreError> {
         let Some(mut rest) = self.index()? else { return Ok(()) };
         let (id, size) = (rest.id, rest.range.end);
-        let pace = &mut Pace::full_speed();
+        let throttle = &mut Throttle::off();
         // The file may end with a gap, which no step reads.
-        files.read(id, size..size, Vec::new(), pace)?;
+        files.read(id, size..size, Vec::new(), throttle)?;
         while let Some(step) = rest.take_step() {
-            let bytes = files.read(id, step.range.clone(), std::mem::take(buffer), pace)?;
+            let bytes = files.read(id, step.range.clone(), std::mem::take(buffer), throttle)?;
             *buffer = step.verify(self.last, bytes)?.bytes;
             after_step();
         }
@@ -349,7 +349,7 @@ impl FileIndex {
                 return false;
             }
             let read = read.get_or_insert(range.start..range.start);
-            if range.start.abs_diff(read.end) > SKIPPED_BYTES_MAX || read.len() >= STEP_BYTES {
+            if range.start.abs_diff(read.end) > SKIPPED_BYTES_MAX || read.len() >= step_bytes() {
                 rest = &[];
                 return false;
             }
@@ -361,7 +361,7 @@ impl FileIndex {
 
     /// Takes the first block, and those that end within a step of its start.
     fn take_step(&mut self) -> Option<Self> {
-        let end = self.blocks.first()?.range.start.saturating_add(STEP_BYTES);
+        let end = self.blocks.first()?.range.start.saturating_add(step_bytes());
         let count = self.blocks.iter().take_while(|block| block.range.end <= end).count();
         let blocks: Vec<Block> = self.blocks.drain(..count.max(1)).collect();
         Some(Self { id: self.id, range: span(&blocks), blocks })
@@ -480,10 +480,10 @@ impl Packer {
     }
 
     /// Adds records of another run.
-    pub(super) fn copy(&mut self, run: &Run, records: &[Stored<'_>], pace: &mut Pace) {
+    pub(super) fn copy(&mut self, run: &Run, records: &[Stored<'_>], throttle: &mut Throttle) {
         for stored in records {
             self.push_encoded(stored.record.revision, run.encoded(stored));
-            pace.after_step();
+            throttle.after_step();
         }
     }
 

@@ -6,7 +6,6 @@
 //! last reader is done.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crossbeam_channel::Receiver;
 
@@ -16,9 +15,7 @@ use super::record_files::RecordFiles;
 use super::run::RunCell;
 use super::{CompactionPause, StoreError};
 use crate::state::mvcc::Revision;
-
-/// A snapshot rests for at most this long in all, because a follower may wait for it.
-const RESTS_MAX: Duration = Duration::from_millis(500);
+use crate::storage::disk::Job;
 
 /// The writer's answer to a request to seal.
 pub(super) struct Sealed {
@@ -55,7 +52,7 @@ impl SealedRuns {
         let store = self.pause.store.clone();
         let Sealed { engine, last, sums } = self.wait()?;
         let (mut next, mut buffer) = (Revision::default(), Vec::new());
-        let mut pace = store.pace(RESTS_MAX);
+        let mut throttle = store.throttle(Job::SNAPSHOT);
         loop {
             let cells = store.report_damage(engine.read_cells(next..=last))?;
             let Some(end) = cells.last() else { break };
@@ -63,7 +60,7 @@ impl SealedRuns {
             for cell in &cells {
                 let file = cell.file().map_err(StoreError::from)?;
                 if let Some(id) = file.filter(|id| !shared.contains(id)) {
-                    let rest = || pace.after_step();
+                    let rest = || throttle.after_step();
                     // In this order, because only synced pages can leave the page cache.
                     store.report_damage(engine.files.sync(id))?;
                     store.report_damage(cell.verify_in_steps(&engine.files, &mut buffer, rest))?;

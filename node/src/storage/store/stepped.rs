@@ -3,8 +3,6 @@
 //! # Invariant
 //! Whoever would wait for the writer does its work instead, so the same calls give the same writes.
 
-use std::time::Instant;
-
 use crossbeam_channel::Receiver;
 
 use super::Store;
@@ -28,7 +26,7 @@ impl Shared {
         let mut slot = self.stepped.lock();
         let Some(writer) = slot.as_mut() else { return false };
         assert!(self.options.linger.is_zero(), "a writer without a thread cannot linger");
-        let step = writer.next_step().map(|step| NextStep { at: Instant::now(), ..step });
+        let step = writer.next_step().map(|step| NextStep { at: self.clock.now(), ..step });
         if !self.has_work(step) {
             return false;
         }

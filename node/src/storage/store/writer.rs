@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::state::mvcc::Revision;
-use crate::storage::disk::{self, Pace};
+use crate::storage::disk::{self, Job, Throttle};
 
 use super::applied_index::StoredMark;
 use super::cell::{self, Write};
@@ -30,7 +30,6 @@ use super::engine::Engine;
 use super::queue::{Adoption, Command, NextStep, PendingBatch, Shared, Work};
 use super::run::{Changes, Packer};
 use super::sealed::Sealed;
-use super::timing::Timing;
 use super::{Compaction, StoreError};
 use crate::state::MetaRow;
 
@@ -59,10 +58,10 @@ pub(super) struct Writer {
     pub(super) compaction_scan: Option<CompactionScan>,
     pub(super) next_compaction: Option<Arc<Compaction>>,
     pub(super) compact_at: Instant,
-    pub(super) timing: Timing,
-    /// The pace of the running compaction, and of the writes between its steps. It has no rests,
-    /// because more writes would collect during them.
-    pub(super) pace: Pace,
+    /// The throttle of the syncs of growing files.
+    pub(super) syncs: Throttle,
+    /// The throttle of the running compaction, and of the writes between its steps.
+    pub(super) throttle: Throttle,
     pub(super) unflushed: u64,
 }
 
@@ -86,7 +85,7 @@ impl Writer {
 
     /// Waits for the next task and does it. Returns whether to go on.
     pub(super) fn work_once(&mut self, step: Option<NextStep>) -> bool {
-        let work = self.shared.next_work(step, &mut self.timing);
+        let work = self.shared.next_work(step, self.syncs.ready_at());
         let is_last = matches!(work, Work::Stop);
         let done = match work {
             Work::Write(batches) => self.write(&batches),
@@ -158,18 +157,8 @@ impl Writer {
     fn write_changes(&mut self, changes: Changes) -> Result<(), StoreError> {
         let grown = changes.file_writes.iter().filter(|write| !write.completed().is_empty());
         let grown: Vec<u64> = grown.map(|write| write.id).collect();
-        self.engine.write_with(changes, Some(&self.mark), &mut self.pace)?;
-        // The simulation must not depend on the clock, and a power loss takes more without syncs.
-        #[cfg(test)]
-        if disk::is_simulated(self.engine.dir()) {
-            return Ok(());
-        }
-        let began = Instant::now();
-        if self.timing.may_sync(began) {
-            grown.into_iter().try_for_each(|id| self.engine.files.sync(id))?;
-            self.timing.synced(began, Instant::now());
-        }
-        Ok(())
+        self.engine.write_with(changes, Some(&self.mark), &mut self.throttle)?;
+        self.syncs.try_step(|| grown.into_iter().try_for_each(|id| self.engine.files.sync(id)))
     }
 
     pub(super) fn flush_after(&mut self, bytes: u64) -> Result<(), StoreError> {
@@ -256,25 +245,25 @@ impl Writer {
             self.shared.with(|state| state.compacted = state.compacted.max(done));
         } else if self.compaction_scan.is_none() {
             self.compaction_scan = Some(CompactionScan::new(compaction));
-            self.renew_pace();
-            self.compact_at = Instant::now();
+            self.renew_throttle();
+            self.compact_at = self.shared.clock.now();
         } else if self.next_compaction.as_ref().is_none_or(|c| c.revision < compaction.revision) {
             // A newer compaction removes everything that an older one would.
             self.next_compaction = Some(compaction);
         }
     }
 
-    fn renew_pace(&mut self) {
-        self.pace = match self.compaction_scan {
-            Some(_) => self.shared.pace(Duration::ZERO),
-            None => Pace::full_speed(),
+    fn renew_throttle(&mut self) {
+        self.throttle = match self.compaction_scan {
+            Some(_) => self.shared.throttle(Job::WRITER),
+            None => Throttle::off(),
         };
     }
 
     fn compaction_step(&mut self) -> Result<(), StoreError> {
         let Some(compaction_scan) = &mut self.compaction_scan else { return Ok(()) };
-        let (began, syncs_left) = (Instant::now(), self.pace.syncs_left());
-        let step = compaction_scan.step(&self.engine, &mut self.pace)?;
+        let (began, syncs_left) = (self.shared.clock.now(), self.throttle.syncs_left());
+        let step = compaction_scan.step(&self.engine, &mut self.throttle)?;
         self.mark.sums.subtract(step.removed);
         let counts = self.shared.options.compactions.clone();
         counts.keys.fetch_add(step.removed.count, Ordering::Relaxed);
@@ -298,20 +287,20 @@ impl Writer {
         self.flush_after(step.written)?;
         self.shared.stepped(self.mark.sums.bytes, step.dropped, self.mark.compacted);
         // Half speed: a pause as long as the step leaves CPU time for consensus.
-        let now = Instant::now();
+        let now = self.shared.clock.now();
         counts.pause.observe_ms(now - began);
-        // The syncs of its pace count as a part of the pause.
-        self.compact_at = now + (now - began).saturating_sub(syncs_left - self.pace.syncs_left());
+        // The syncs of its throttle count as a part of the pause.
+        self.compact_at =
+            now + (now - began).saturating_sub(syncs_left - self.throttle.syncs_left());
         if step.done {
-            self.renew_pace();
+            self.renew_throttle();
         }
         Ok(())
     }
 
     /// Ends a defragmentation. Its caller removes the old database.
     fn move_to(&mut self, mut fresh: FreshDatabase) -> Result<(), StoreError> {
-        // In steps, but without rests, because writes wait.
-        fresh.complete(&self.engine, &self.mark, &mut self.shared.pace(Duration::ZERO))?;
+        fresh.complete(&self.engine, &self.mark, &mut self.shared.throttle(Job::WRITER))?;
         self.shared.directory.publish(fresh.generation)?;
         self.swap(fresh.generation, fresh.engine);
         self.shared.with(|state| state.dropped_bytes += fresh.dropped);
@@ -331,7 +320,7 @@ impl Writer {
         self.row_cells.clear();
         self.compaction_scan = None;
         self.next_compaction = None;
-        self.renew_pace();
+        self.renew_throttle();
         self.unflushed = 0;
         let old = self.swap(generation, fresh);
         self.shared.with(|state| {
@@ -345,7 +334,7 @@ impl Writer {
                 let kept = directory.set_aside(old_generation)?;
                 tracing::warn!(reason, kept = %kept.display(), "a damaged applied state was set aside");
             }
-            None => remove(&old, &mut Pace::full_speed()),
+            None => remove(&old, &mut Throttle::off()),
         }
         Ok(())
     }
@@ -368,7 +357,7 @@ fn cost(cells: &[Write]) -> u64 {
 
 /// Removes the files of a replaced database after its last read. If that fails, the next open
 /// removes them.
-pub(super) fn remove(engine: &Arc<Engine>, pace: &mut Pace) {
+pub(super) fn remove(engine: &Arc<Engine>, throttle: &mut Throttle) {
     // A read takes milliseconds, and would report a missing file of a record as damage.
     while Arc::strong_count(engine) > 1 {
         #[cfg(test)]
@@ -376,7 +365,7 @@ pub(super) fn remove(engine: &Arc<Engine>, pace: &mut Pace) {
         std::thread::sleep(Duration::from_millis(1));
     }
     // What this leaves goes with the directory.
-    let _ = engine.files.remove_all(pace);
+    let _ = engine.files.remove_all(throttle);
     if let Err(error) = disk::remove_dir_all(engine.dir()) {
         tracing::warn!(%error, "an old applied state could not be removed");
     }

@@ -7,6 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use nix::errno::Errno;
@@ -14,6 +16,7 @@ use nix::errno::Errno;
 use super::Choose;
 use super::contents::Contents;
 use super::journal::{InodeId, Journal, OldEntry};
+use crate::storage::disk::Clock;
 
 const ROOT: InodeId = 0;
 
@@ -46,6 +49,9 @@ pub(in crate::storage::disk) struct FileSystem {
     pub(super) has_stopped: bool,
     pub(super) capacity: Option<u64>,
     pub(super) power_losses: u64,
+    pub clock: Clock,
+    /// The virtual time that each change takes.
+    pub(super) latency: Duration,
 }
 
 impl fmt::Debug for FileSystem {
@@ -150,6 +156,8 @@ impl FileSystem {
             has_stopped: false,
             capacity: None,
             power_losses: 0,
+            clock: Clock::Virtual(Arc::new(Instant::now().into())),
+            latency: Duration::ZERO,
         }
     }
 
@@ -185,6 +193,7 @@ impl FileSystem {
 
     /// Counts one changing operation, or refuses it.
     pub(super) fn begin_change(&mut self) -> io::Result<()> {
+        self.clock.sleep(self.latency);
         match &mut self.changes_left {
             Some(0) => {
                 self.has_stopped = true;

@@ -68,6 +68,11 @@ impl SimulatedDisk {
         &self.root
     }
 
+    /// Each changing operation advances the disk's clock by this much.
+    pub(crate) fn set_latency(&self, latency: std::time::Duration) {
+        self.file_system.lock().latency = latency;
+    }
+
     /// Files cannot grow beyond `bytes` in all: a write stores what fits, and fails with `ENOSPC`.
     pub(crate) fn set_capacity(&self, bytes: Option<u64>) {
         self.file_system.lock().capacity = bytes;

@@ -107,7 +107,7 @@ fn damage_anywhere_in_the_file_is_never_served() {
 fn a_snapshot_finds_damage_in_each_step_of_a_file() {
     let home = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(home.path(), quick()).unwrap();
-    let step = record_files::STEP_BYTES;
+    let step = crate::storage::disk::step_bytes();
     let sizes = [step / 3, step / 3, step / 2, 2 * step, 10_000];
     let records = (2..).zip(sizes).map(|(main, size)| put(main, 0, size));
     store.enqueue(batch(1, records.collect())).unwrap();
@@ -315,7 +315,7 @@ fn a_record_file_without_an_index_is_removed_at_the_start() {
     let used = record_files(home.path());
     let bytes = b"written before a kill".to_vec().into();
     let orphan = record_files::FileWrite { id: 7, offset: 0, bytes, is_last: true };
-    store.handle.shared.engine().files.write(&orphan, &mut Pace::full_speed()).unwrap();
+    store.handle.shared.engine().files.write(&orphan, &mut Throttle::off()).unwrap();
     drop(store);
     assert_eq!(load(&Store::open(home.path(), quick()).unwrap().0).unwrap(), [put(2, 0, 70_000)]);
     assert_eq!(record_files(home.path()), used);
