@@ -44,9 +44,9 @@ proto:
 # Record the pictures of the documentation from real clusters: all, or `just pictures failover keys`.
 pictures *NAMES:
     cargo build --release --locked
-    python3 -B docs/recorder "${CARGO_TARGET_DIR:-target}/release/etcd-tui" {{NAMES}}
+    python3 -B .ci/recorder "${CARGO_TARGET_DIR:-target}/release/etcd-tui" {{NAMES}}
 
 # Run the examples of the documentation again and write their output into the pages.
 examples:
     cargo build --release --locked
-    docs/run-examples target/release/etcd-tui
+    .ci/run-examples target/release/etcd-tui
