@@ -1,7 +1,7 @@
 //! Tests: no command, flag, variable, drill or exit code of a verdict is lost. The lists are in
 //! `tests/upgrades/interface`.
 
-#[path = "../tests/upgrades/recorded.rs"]
+#[path = "../tests/it/upgrades/recorded.rs"]
 mod recorded;
 
 use std::collections::BTreeSet;

@@ -6,7 +6,6 @@
 //! do not count as length. A folder that is named here but missing is a failure, because a
 //! check that reads nothing passes for ever.
 
-mod harness;
 mod layers;
 
 use std::fs;
@@ -108,6 +107,8 @@ const ROOT_ONLY: &[&str] = &["anyhow", "clap", "directories", "tracing-subscribe
 /// Pure modules and what they must not mention.
 const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
     (&["node/state/src"], &["tokio", "tonic", "Instant::now", "SystemTime::now", "rand::"]),
+    // Their harness would silently drop such a test.
+    (&["tests/it"], &["tokio::test"]),
     // Tasks of clients are measured: `turns::spawn`.
     (&["node/src/api"], &["tokio::spawn", "task::spawn"]),
     (&["node/proxy/src/balancer"], &["tokio", "tonic", "Instant::now", "rand::"]),

@@ -320,7 +320,14 @@ fn a_recycled_file_holds_only_zeros_however_they_are_made() {
         [(Zeros::Written, 8192), (Zeros::Allocated, 8192), (Zeros::Allocated, 5 << 20)]
     {
         std::fs::write(&path, vec![7; size]).unwrap();
-        ZeroedFile::prepare(path.clone(), options(8192), zeros, &mut crate::storage::disk::Throttle::off(), &false.into()).unwrap();
+        ZeroedFile::prepare(
+            path.clone(),
+            options(8192),
+            zeros,
+            &mut crate::storage::disk::Throttle::off(),
+            &false.into(),
+        )
+        .unwrap();
         assert!(std::fs::read(&path).unwrap() == [0; 8192], "{zeros:?}");
     }
 }

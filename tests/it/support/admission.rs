@@ -1,0 +1,63 @@
+//! Decides when the next test starts. Most tests wait for timeouts, so many more than one for each
+//! processor can run. But an overloaded cluster loses its leader, so the measured load decides.
+//!
+//! # Invariant
+//! Tests start in the order in which they ask. Timed tests run only beside each other. On a machine
+//! that is busy with other work, two tests run at a time, or one timed test.
+
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+
+use parking_lot::FairMutex;
+
+/// Ports and file descriptors suffice for this many tests.
+pub const TESTS_MAX: usize = 12;
+
+/// The tests that run: untimed, timed.
+static RUNNING: [AtomicUsize; 2] = [const { AtomicUsize::new(0) }; 2];
+
+/// A test runs until this is dropped.
+pub struct Admitted(&'static AtomicUsize);
+
+impl Drop for Admitted {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, SeqCst);
+    }
+}
+
+/// Waits until a test may start.
+pub fn wait(is_timed: bool) -> Admitted {
+    static QUEUE: FairMutex<()> = FairMutex::new(());
+    let _first = QUEUE.lock();
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    // Above `least` tests, this share of the processors must have been idle for a whole `period`.
+    let (least, most, idle_min, period) = match is_timed {
+        true => (1, 2 * cores, 0.4, Duration::from_millis(2000)),
+        false => (2, 6 * cores, 0.2, Duration::from_millis(200)),
+    };
+    let [own, others] = [is_timed, !is_timed].map(|it| &RUNNING[usize::from(it)]);
+    let (mut began, mut before) = (Instant::now(), processor_times());
+    loop {
+        let mut limit = least;
+        if began.elapsed() >= period {
+            let now = processor_times();
+            if now.0 - before.0 >= idle_min * (now.1 - before.1) {
+                limit = most;
+            }
+            (began, before) = (Instant::now(), now);
+        }
+        if others.load(SeqCst) == 0 && own.load(SeqCst) < limit {
+            own.fetch_add(1, SeqCst);
+            return Admitted(own);
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// The idle and the total time of all processors. Waiting for the disk is not idle.
+fn processor_times() -> (f64, f64) {
+    let stat = std::fs::read_to_string("/proc/stat").unwrap();
+    let times: Vec<f64> =
+        stat.split_whitespace().skip(1).take(8).map(|it| it.parse().unwrap()).collect();
+    (times[3], times.iter().sum())
+}

@@ -1,0 +1,143 @@
+//! The test harness. It has libtest's arguments and output. Unlike libtest, it can count a test as
+//! ignored when a program turns out to be missing, and it starts tests as [`admission`] allows.
+//!
+//! # Invariant
+//! A test that calls [`skip`] never counts as passed. It still fails if it panics.
+
+use std::cell::RefCell;
+use std::fs::File;
+use std::io::Write as _;
+use std::process::ExitCode;
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
+
+use super::admission;
+
+/// The argument of `#[test(…)]`. Kinds run in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// The default.
+    Product,
+    /// Only real etcd runs, so it checks the scenario and not the product.
+    Reference,
+    /// The product judges durations in it, so it needs a machine with time to spare.
+    Timed,
+    /// A drill of the catalogue, which is timed too.
+    Drill,
+    /// It prints figures, and takes minutes.
+    Measurement,
+}
+
+impl Kind {
+    /// Its name in `ETCD_TUI_SUITES`.
+    fn suite(self) -> &'static str {
+        match self {
+            Self::Product | Self::Timed => "product",
+            Self::Reference => "reference",
+            Self::Drill => "drills",
+            Self::Measurement => "measurements",
+        }
+    }
+}
+
+/// A function with `#[test]`.
+pub struct Test {
+    /// With the name of the program, and of each module.
+    pub path: &'static str,
+    pub function: fn(),
+    pub kind: Kind,
+}
+
+inventory::collect!(Test);
+
+/// What `#[test]` expands to.
+macro_rules! register {
+    ($kind:ident $(#[doc = $doc:literal])* fn $name:ident() $body:block) => {
+        fn $name() $body
+        inventory::submit!(crate::support::harness::Test {
+            path: concat!(module_path!(), "::", stringify!($name)),
+            function: $name,
+            kind: crate::support::harness::Kind::$kind,
+        });
+    };
+}
+pub(crate) use register;
+
+/// Modules with long tests start first, so that short tests fill their waits.
+const LONG: &[&str] =
+    &["hosts", "plans", "clients::patroni", "links", "faults", "scripts", "terminal"];
+
+thread_local! {
+    /// Why the test on this thread is skipped. `None` on a thread that [`run`] has not started.
+    static SKIPPED: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
+}
+
+/// Makes the running test count as ignored.
+pub fn skip(reason: &str) {
+    SKIPPED.with_borrow_mut(|reasons| {
+        let reasons = reasons.as_mut().expect("only the thread of a test can skip it");
+        if !reasons.iter().any(|known| known == reason) {
+            reasons.push(reason.to_owned());
+        }
+    });
+}
+
+/// Runs the tests that the arguments select.
+pub fn main() -> ExitCode {
+    let mut arguments = Arguments::from_args();
+    let threads = || std::env::var("RUST_TEST_THREADS").ok()?.parse().ok();
+    arguments.test_threads = arguments.test_threads.or_else(threads).or(Some(admission::TESTS_MAX));
+    let functions = inventory::iter::<Test>()
+        .map(|test| trial(test.kind, test.path.trim_start_matches("it::").into(), test.function));
+    let drills = crate::drills::catalogue::ids().map(|id| {
+        trial(Kind::Drill, format!("drills::catalogue::{id}"), move || {
+            crate::drills::catalogue::passes(&id)
+        })
+    });
+    let mut trials: Vec<_> = functions.chain(drills).collect();
+    let suites = std::env::var("ETCD_TUI_SUITES").unwrap_or_else(|_| "product".into());
+    for suite in suites.split(',') {
+        assert!(
+            trials.iter().any(|(kind, _)| kind.suite() == suite),
+            "no suite {suite:?}: see docs/testing.md"
+        );
+    }
+    trials.retain(|(kind, _)| suites.split(',').any(|suite| suite == kind.suite()));
+    trials.sort_by_cached_key(|(kind, trial)| {
+        let rank = LONG.iter().position(|module| trial.name().starts_with(module));
+        (*kind, rank.unwrap_or(LONG.len()), trial.name().to_owned())
+    });
+    libtest_mimic::run(&arguments, trials.into_iter().map(|(_, trial)| trial).collect()).exit_code()
+}
+
+fn trial(kind: Kind, name: String, function: impl FnOnce() + Send + 'static) -> (Kind, Trial) {
+    static TIMES: LazyLock<(Instant, File)> = LazyLock::new(|| {
+        (Instant::now(), File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/times.txt")).unwrap())
+    });
+    let trial = Trial::ignorable_test(name.clone(), move || {
+        let _admitted = admission::wait(kind >= Kind::Timed);
+        let seconds = || TIMES.0.elapsed().as_secs_f32();
+        let (began, completion) = (seconds(), run(&name, function));
+        (&TIMES.1).write_all(
+            format!("{:.1} s from {began:.1} s: {name}\n", seconds() - began).as_bytes(),
+        )?;
+        completion
+    });
+    (kind, trial)
+}
+
+/// Runs a test on a thread of its own, so that the message of a panic has its name.
+pub fn run(name: &str, function: impl FnOnce() + Send + 'static) -> Result<Completion, Failed> {
+    let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+        SKIPPED.set(Some(Vec::new()));
+        function();
+        SKIPPED.take().unwrap_or_default()
+    });
+    match thread?.join() {
+        Ok(reasons) if reasons.is_empty() => Ok(Completion::Completed),
+        Ok(reasons) => Ok(Completion::ignored_with(reasons.join("; "))),
+        Err(panic) => std::panic::resume_unwind(panic),
+    }
+}

@@ -1,0 +1,13 @@
+//! The two promises of `docs/upgrades.md`: scripts keep working, and stored data opens.
+//!
+//! `releases/` has what each release wrote, and `interface/` what scripts may rely on. The command
+//! line is compared with its list by `src/interface_tests.rs`, which also sees hidden flags.
+
+mod fixtures;
+mod later_formats;
+mod recorded;
+mod rolling;
+mod scripts;
+mod supervisor;
+
+use crate::support::tools::previous_release;
