@@ -17,6 +17,14 @@ test-fast:
 test:
     cargo test --workspace --locked
 
+# Every drill of the catalogue, as CI runs them.
+test-drills:
+    ETCD_TUI_SUITES=drills cargo test --workspace --locked --test it
+
+# The scenarios on real etcd alone: after adding or changing one, `just test-reference compat::kv`.
+test-reference *FILTER:
+    ETCD_TUI_SUITES=reference cargo test --workspace --locked --test it -- {{FILTER}}
+
 # The consensus simulation with one seed.
 sim SEED:
     SIM_SEED={{SEED}} cargo test -p etcd-tui-node --lib simulation::a_cluster_keeps_its_guarantees_under_faults

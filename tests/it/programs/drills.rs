@@ -47,7 +47,6 @@ fn the_correct_python_service_passes_on_our_node() {
 
 #[test(Timed)]
 fn the_correct_go_service_passes_on_etcd() {
-    // Without Go, `.ci/run` builds neither.
     if tools::has_etcd37() && tools::are_there([tools::go_service()]) {
         passes(Engine::Etcd37, vec![tools::go_service().unwrap().display().to_string()]);
     }

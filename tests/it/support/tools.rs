@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Engine {
     Ours,
-    /// etcd 3.7. No package contains it: `.ci/run` builds it where Go is installed.
+    /// etcd 3.7. No package contains it: `.ci/run` builds it.
     Etcd37,
     Etcd35,
     Etcd34,
@@ -159,15 +159,8 @@ pub fn tools_required() -> bool {
     set("CI", "true") || set("ETCD_TUI_REQUIRE_TOOLS", "1")
 }
 
-/// Whether etcd 3.7 exists. Without Go `.ci/run` cannot build it, so the test is skipped there, too.
 pub fn has_etcd37() -> bool {
-    match Engine::Etcd37.program() {
-        Ok(_) => true,
-        Err(reason) => {
-            report_skipped(&reason);
-            false
-        }
-    }
+    are_there([Engine::Etcd37.program()])
 }
 
 /// Whether all `needed` programs exist. If not, the test is reported as skipped, or fails where
