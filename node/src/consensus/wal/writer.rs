@@ -88,7 +88,7 @@ impl Wal {
         recover::remove_temporary_files(dir)?;
         let path = dir.join("first.tmp");
         let throttle = &mut Throttle::urgent(Job::SEGMENT, Clock::of(dir));
-        let zeroed = ZeroedFile::prepare(path, options, Zeros::Written, throttle, &false.into())?;
+        let zeroed = ZeroedFile::prepare(path, options, Zeros::FIRST, throttle, &false.into())?;
         let header = Header {
             identity: *identity,
             name: Name { sequence: 1, first_index: 1 },

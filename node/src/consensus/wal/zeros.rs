@@ -22,6 +22,12 @@ pub(super) enum Zeros {
     Allocated,
 }
 
+impl Zeros {
+    /// Those of a new log. Tests start a thousand members of a debug build, which hardly write.
+    pub(super) const FIRST: Self =
+        if cfg!(debug_assertions) { Self::Allocated } else { Self::Written };
+}
+
 /// The records since the last choice.
 #[derive(Debug, Default)]
 pub(super) struct RecentRecords {
