@@ -116,11 +116,21 @@ pub async fn save(
         if let Some(remote) = remote {
             remote.survey().await;
             let cluster = remote.cluster();
-            let kinds: Vec<_> =
-                cluster.sites.iter().filter_map(|it| Some(it.known().ok()?.kind())).collect();
-            let common = kinds.first().copied().filter(|first| kinds.iter().all(|it| it == first));
+            let kinds: Vec<_> = cluster
+                .sites
+                .iter()
+                .filter(|it| it.is_listed)
+                .map(|it| it.known().ok().map(hosts::Runs::kind))
+                .collect();
+            let common =
+                kinds.first().copied().filter(|first| kinds.iter().all(|it| it == first)).flatten();
             context.control.kind = context.control.kind.or(common);
             output::print(&super::ps::nodes_table(&cluster.view))?;
+            for site in cluster.sites.iter().filter(|it| it.is_listed) {
+                if let Err(why) = site.known() {
+                    output::print(&format!("how {} runs is unknown: {why}\n", site.name))?;
+                }
+            }
             if let Some(why) = cluster.unreachable() {
                 output::print(&format!("no member answers now: {why}\n"))?;
             }

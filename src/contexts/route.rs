@@ -114,6 +114,7 @@ impl Opening<'_> {
     /// the members, if anything does.
     pub async fn open(&self, client: &mut ClientArguments) -> anyhow::Result<Option<Arc<Fleet>>> {
         let Some(way) = self.context.way() else { return Ok(None) };
+        hosts::raise_timeout(client.command_timeout()?.unwrap_or_default());
         let memory =
             state_dir::open().ok().map(|home| Memory::new(home.path(), "hosts", self.title));
         let known: Vec<Site> = memory.as_ref().map(Memory::load).transpose()?.unwrap_or_default();
@@ -128,7 +129,17 @@ impl Opening<'_> {
             && !(client.names_members() && client.endpoints.iter().all(is_plain));
         if !client.names_members() || lacks_files && self.context.has_route() {
             let endpoints = if client.names_members() { client.urls().await? } else { Vec::new() };
-            match reach.discover(&endpoints, &known, lacks_files).await {
+            let mut discovery = Box::pin(reach.discover(&endpoints, &known, lacks_files));
+            let found = match tokio::time::timeout(hosts::SLOW_AFTER, &mut discovery).await {
+                Ok(found) => found,
+                Err(_) => {
+                    if self.may_ask {
+                        crate::output::print_error("! a host is slow: waiting for it");
+                    }
+                    discovery.await
+                }
+            };
+            match found {
                 Ok(access) => self.complete(client, &reach, access, &known).await?,
                 // The members may want no certificate.
                 Err(hosts::Error::Refused(_)) if client.names_members() => {}

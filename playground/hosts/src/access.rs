@@ -99,6 +99,21 @@ fn pairs(launch: &Launch) -> Vec<(String, String)> {
         .collect()
 }
 
+/// Drops the certificates that their host lacks. One script for all spares a slow host several.
+async fn retain_existing(pairs: &mut Vec<(Source, Source)>) -> Result<(), Error> {
+    let Some((Source::File { host, .. }, _)) = pairs.first() else { return Ok(()) };
+    let test = |(source, _): &(Source, Source)| match source {
+        Source::File { path, .. } => format!("[ -s {} ] && printf y || printf n\n", quote(path)),
+        _ => "printf y\n".to_owned(),
+    };
+    let mut found = Shell::at(host.as_ref())?
+        .run(&String::from_iter(pairs.iter().map(test)))
+        .await?
+        .into_iter();
+    pairs.retain(|_| found.next() != Some(b'n'));
+    Ok(())
+}
+
 impl Reach {
     /// The content of a file.
     pub async fn read(&self, source: &Source) -> Result<Vec<u8>, Error> {
@@ -175,8 +190,12 @@ impl Reach {
         endpoints: &[String],
         known: &[Site],
     ) -> Result<(Option<Destination>, Candidate), Error> {
-        let mut hosts: Vec<_> =
-            self.entries.iter().map(|it| (Some(Destination::named(it)), None)).collect();
+        let mut hosts: Vec<_> = self
+            .entries
+            .iter()
+            .map(|it| Some(Destination::named(it)))
+            .map(|at| (at.clone(), known.iter().find(|site| site.ssh == at)))
+            .collect();
         if hosts.is_empty() {
             hosts.push((None, None));
         }
@@ -191,9 +210,16 @@ impl Reach {
                 ssh::ways_to(&address, &self.entries).await.into_iter().map(|it| (Some(it), None)),
             );
         }
-        let (mut failure, mut has_hidden) = (None, false);
+        let (mut failure, mut has_hidden, mut stopped) = (None, false, None);
         for (at, before) in hosts {
-            let host = match inspect(at.as_ref(), &ControlSettings::default(), before).await {
+            let host = match inspect(
+                at.as_ref(),
+                &ControlSettings::default(),
+                before,
+                crate::inspect::Freshness::New,
+            )
+            .await
+            {
                 Ok(host) => host,
                 Err(error) => {
                     failure.get_or_insert(error);
@@ -212,7 +238,13 @@ impl Reach {
             };
             let found = host.candidates.into_iter().filter(is_member);
             if let Some(best) = found.min_by_key(|it| (!serves(it), it.process.is_none())) {
-                return Ok((at, best));
+                // systemd provides credentials only while the unit runs.
+                let is_credential = |path: String| path.starts_with("/run/credentials/");
+                if best.process.is_some() || !best.launch.get("key-file").is_some_and(is_credential)
+                {
+                    return Ok((at, best));
+                }
+                stopped.get_or_insert((at, best));
             }
         }
         let place = if self.entries.is_empty() {
@@ -220,7 +252,7 @@ impl Reach {
         } else {
             self.entries.join(", ")
         };
-        Err(failure.unwrap_or_else(|| {
+        stopped.ok_or(failure.unwrap_or_else(|| {
             Error::Refused(match has_hidden {
                 true => format!("the etcd on {place} cannot be looked into: that needs root, or sudo without a password"),
                 false => format!("no etcd was found on {place}: if it is a bastion, name a member with --endpoints URL"),
@@ -248,9 +280,10 @@ impl Reach {
             };
             access.authority = Some((file.clone(), self.read(&file).await.map_err(advise)?));
         }
-        for (certificate, key) in
-            pairs(launch).iter().filter_map(|(cert, key)| source(cert).zip(source(key)))
-        {
+        let mut pairs: Vec<_> =
+            pairs(launch).iter().filter_map(|(cert, key)| source(cert).zip(source(key))).collect();
+        retain_existing(&mut pairs).await?;
+        for (certificate, key) in pairs {
             if let Some(pem) =
                 self.read(&certificate).await.ok().filter(|pem| net::tls::is_for_clients(pem))
             {

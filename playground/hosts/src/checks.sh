@@ -88,9 +88,81 @@ has_no_v2_keys() {
 
 # Pulls the image $1 unless the host has it.
 has_image() {
-    if ! crictl version >/dev/null 2>&1; then
+    if ctr -n k8s.io images list -q 2>/dev/null | grep -qxF "$1"; then
+        return 0
+    elif ! crictl version >/dev/null 2>&1; then
         note "$1 is not checked, because crictl does not run: if it does not start, the old image is restored"
     elif ! crictl inspecti "$1" >/dev/null 2>&1 && ! said=$(crictl pull "$1" 2>&1); then
         fail "the image $1 cannot be pulled: $(printf '%s\n' "$said" | tail -n 1 | cut -c1-300)"
+    fi
+}
+
+# The programs that the scripts for moving data use.
+has_basics() {
+    has_programs cat chmod chown cp cut date df dirname du env grep head id ln mkdir mktemp mv readlink rm rmdir sed \
+        sleep stat sync tail timeout touch tr
+}
+
+# Checks that the unit $1 would start as it runs now.
+can_start_unit() {
+    [ "$(id -u)" = 0 ] || fail "$1 can be controlled only as root: allow sudo without a password"
+    shown=$(systemctl show "$1" -p NeedDaemonReload,EnvironmentFiles)
+    case $shown in *NeedDaemonReload=yes*)
+        fail "$1 has changed on disk: check it, and run systemctl daemon-reload"
+        ;;
+    esac
+    printf '%s\n' "$shown" | sed -n 's/^EnvironmentFiles*=\([^*]*\) (ignore_errors=no)$/\1/p' | while read -r file; do
+        [ -e "$file" ] || fail "$1 needs $file, which is missing: restore it"
+    done
+}
+
+# Checks that a drop-in for the unit $1 can be written, and would have the last word.
+can_add_drop_in() {
+    has_room /run/systemd/system 16384
+    [ -n "$(exec_start "$1")" ] || fail "systemctl cat $1 shows no ExecStart"
+    last=$({ systemctl show "$1" -p DropInPaths | tr ' ' '\n' | sed 's,.*[/=],,'; echo zz-etcd-tui-join.conf; } | LC_ALL=C sort | tail -n 1)
+    [ "$last" = zz-etcd-tui-join.conf ] || fail "the drop-in $last of $1 would override the flags of joining: rename it"
+}
+
+# Checks that the file $1 can be changed for a start, and that the unit $2 does not write it anew.
+can_edit() {
+    { true >>"$1"; } 2>/dev/null || fail "$1 must get the flags of joining, and is read-only: make it writable"
+    has_room "$(dirname "$1")" 1024
+    if [ -n "$2" ] && systemctl show "$2" -p ExecStartPre | grep -qF "$1"; then
+        fail "$2 may write $1 at each start, so the flags of joining cannot be passed: replace the member by hand"
+    fi
+}
+
+# Checks that process $1 has the directory $2 where the host has it.
+shares_directory() {
+    # shellcheck disable=SC3013 # dash and BusyBox have it.
+    [ ! -e "/proc/$1/root$2/member" ] || [ "/proc/$1/root$2/member" -ef "$2/member" ] ||
+        fail "its sandbox has another $2 than its host: replace the member by hand"
+}
+
+# Checks that the kubelet runs, and that the manifest $1 is its only one for etcd.
+has_kubelet() {
+    grep -qsx kubelet /proc/[0-9]*/comm || fail "the kubelet does not run, so nothing would stop or start the pod: start it"
+    for other in "${1%/*}"/*; do
+        if [ "$other" != "$1" ] && grep -qsx '  name: etcd' "$other"; then
+            fail "the kubelet would run $other in the place of $1: move it out of that directory"
+        fi
+    done
+}
+
+# Checks that the files after the engine $1 and the container $2 are in its image or on its volumes.
+are_shared_files() {
+    changed=$("$1" diff "$2") name=$2
+    shift 2
+    for file; do
+        if printf '%s\n' "$changed" | cut -c3- | grep -qxF "$file"; then
+            fail "only the container $name has $file: put it on a volume"
+        fi
+    done
+}
+
+note_package() {
+    if package=$(dpkg-query -S "$1" 2>/dev/null) || package=$(rpm -qf "$1" 2>/dev/null); then
+        note "$1 belongs to the package ${package%%:*}, whose next update overwrites it: hold that package"
     fi
 }

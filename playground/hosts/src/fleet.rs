@@ -13,10 +13,11 @@ use text::order::Order as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::inspect::{Candidate, host_of, inspect, is_loopback};
+use crate::inspect::{Candidate, Freshness, host_of, inspect, is_loopback};
 use crate::ssh::{self, Destination, Master};
 use crate::{
-    Claim, ControlSettings, Error, Launch, Member, Memory, Process, Ran, Reach, Runs, Site, Task,
+    Claim, ControlKind, ControlSettings, Error, Launch, Member, Memory, Process, Ran, Reach, Runs,
+    Site, Task,
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -58,6 +59,10 @@ pub struct Fleet {
     /// For each site that is being watched, when its latest look began.
     looked: Mutex<HashMap<String, Instant>>,
     look_now: watch::Sender<()>,
+    /// The owner of each member as the user knows it: the first one found, or the last one reported.
+    pub(crate) owners: Mutex<HashMap<String, String>>,
+    /// When a task has last changed each member, and whether it has started it.
+    changed: Mutex<HashMap<String, (Instant, bool)>>,
 }
 
 impl Fleet {
@@ -69,7 +74,8 @@ impl Fleet {
         known: Vec<Site>,
     ) -> Arc<Self> {
         let (sites, look_now) = (watch::Sender::new(known), watch::Sender::new(()));
-        Arc::new(Self { reach, settings, memory, sites, looked: Mutex::default(), look_now })
+        let (looked, owners, changed) = Default::default();
+        Arc::new(Self { reach, settings, memory, sites, looked, look_now, owners, changed })
     }
 
     /// Changes whenever a site does.
@@ -123,6 +129,7 @@ impl Fleet {
             tokio::spawn(async move {
                 let mut failures = 0;
                 while let Some(fleet) = fleet.upgrade() {
+                    let began = Instant::now();
                     // The site keeps the failure.
                     let is_lost = fleet
                         .look(&name, false)
@@ -133,7 +140,13 @@ impl Fleet {
                         let _ = fleet.look(&name, true).await;
                     }
                     drop(fleet);
-                    let _ = tokio::time::timeout(LOOK_EVERY, now.changed()).await;
+                    // A slow host gets time for its own work.
+                    let pause = if is_lost {
+                        LOOK_EVERY
+                    } else {
+                        (3 * began.elapsed()).clamp(LOOK_EVERY, 6 * LOOK_EVERY)
+                    };
+                    let _ = tokio::time::timeout(pause, now.changed()).await;
                 }
             });
         }
@@ -148,25 +161,69 @@ impl Fleet {
 
     /// Looks at the host of a member. `is_lost` searches for other ways to a host that was known.
     pub async fn look(&self, name: &str, is_lost: bool) -> Result<Site, Error> {
+        let is_first =
+            self.sites.borrow().iter().any(|site| site.name == name && site.seen.is_none());
+        self.look_with(
+            name,
+            is_lost,
+            if is_first { Freshness::Recent(None) } else { Freshness::New },
+        )
+        .await
+    }
+
+    /// The same before a task. On a slow host it takes the inspection on which the task was decided.
+    pub(crate) async fn look_before_task(&self, name: &str) -> Result<Site, Error> {
+        let changed = self.changed.lock().get(name).map(|it| it.0.into_std());
+        self.look_with(name, false, Freshness::Recent(changed)).await
+    }
+
+    /// Notes that a task has changed a member. Inspections that have begun earlier are outdated.
+    pub(crate) fn note_change(&self, name: &str, is_start: bool) {
+        self.changed.lock().insert(name.to_owned(), (Instant::now(), is_start));
+        self.looked.lock().entry(name.to_owned()).and_modify(|latest| *latest = Instant::now());
+    }
+
+    pub(crate) fn update_site(&self, name: &str, change: impl FnMut(&mut Site)) {
+        self.update(|sites| sites.iter_mut().filter(|site| site.name == name).for_each(change));
+    }
+
+    async fn look_with(
+        &self,
+        name: &str,
+        is_lost: bool,
+        freshness: Freshness,
+    ) -> Result<Site, Error> {
         let current = || {
             let site = self.sites.borrow().iter().find(|site| site.name == name).cloned();
             site.ok_or_else(|| Error::Refused(format!("there is no member {name}")))
         };
         let (began, before) = (Instant::now(), current()?);
-        let found =
-            self.find(&before, is_lost).await.and_then(|found| self.as_configured(name, found));
+        let mut finding = std::pin::pin!(self.find(&before, is_lost, freshness));
+        let found = match tokio::time::timeout(crate::SLOW_AFTER, &mut finding).await {
+            Ok(found) => found,
+            Err(_) => {
+                self.update_site(name, |site| site.is_slow = !is_lost);
+                finding.await
+            }
+        };
+        let found = found.and_then(|found| self.as_configured(name, found));
         if found.is_err() && is_lost {
-            return found.and(Ok(before));
+            return found.and(Ok(before.clone()));
+        }
+        let mut cause = None;
+        if let Ok((_, Candidate { runs, process, .. })) = &found {
+            self.owners.lock().entry(name.to_owned()).or_insert_with(|| runs.to_string());
+            if process.is_none() && self.changed.lock().get(name).is_some_and(|it| it.1) {
+                cause = self.cause(&before).await;
+            }
         }
         let mut looked = self.looked.lock();
         let is_latest = looked.get(name).is_none_or(|latest| *latest <= began);
         if is_latest {
             looked.entry(name.to_owned()).and_modify(|latest| *latest = began);
-            self.update(|sites| {
-                sites
-                    .iter_mut()
-                    .filter(|site| site.name == name)
-                    .for_each(|site| take(site, found.clone()));
+            self.update_site(name, |site| {
+                take(site, found.clone());
+                site.cause = cause.take();
             });
         }
         let mut site = current()?;
@@ -177,7 +234,14 @@ impl Fleet {
     }
 
     fn as_configured(&self, name: &str, found: Found) -> Result<Found, Error> {
-        match self.settings.kind.filter(|kind| *kind != found.1.runs.kind()) {
+        // Release 0.2.0 saved the kind of the container in a unit, and of the unit of supervisord.
+        let owner = &found.1.launch.owner;
+        let fits = |kind| match kind {
+            ControlKind::Container if owner.container.is_some() => true,
+            ControlKind::Systemd if owner.is_supervisord => true,
+            kind => kind == found.1.runs.kind(),
+        };
+        match self.settings.kind.filter(|kind| !fits(*kind)) {
             Some(kind) => Err(Error::Refused(format!(
                 "the context says {kind}, and {name} runs as {}: change its [control]",
                 found.1.runs
@@ -186,21 +250,21 @@ impl Fleet {
         }
     }
 
-    async fn find(&self, site: &Site, is_lost: bool) -> Result<Found, Error> {
+    async fn find(&self, site: &Site, is_lost: bool, freshness: Freshness) -> Result<Found, Error> {
         if let Some(kube) = &self.reach.kube {
             let pods = kube.pods_since(Instant::now()).await?;
             return in_pods(site, &kube.flags, &pods).map(|found| (None, found));
         }
         let entries = &self.reach.entries;
         if entries.is_empty() || (site.runs.is_some() && !is_lost) {
-            return self.on_host(site, site.ssh.clone(), site.runs.is_some()).await;
+            return self.on_host(site, site.ssh.clone(), site.runs.is_some(), freshness).await;
         }
         // While the whole route is down, or after a short break of it, no other way is better.
         self.reach.gateway().await?;
         if let Some(host) = site.ssh.as_ref().filter(|_| is_lost)
             && Master::of(host)?.open().await.is_ok()
         {
-            return self.on_host(site, site.ssh.clone(), true).await;
+            return self.on_host(site, site.ssh.clone(), true, freshness).await;
         }
         let mut named: Vec<Destination> = entries.iter().map(|it| Destination::named(it)).collect();
         if !entries.contains(&site.member.name) && ssh::is_configured(&site.member.name).await {
@@ -208,7 +272,7 @@ impl Fleet {
         }
         let mut failure = None;
         for host in named {
-            match self.on_host(site, Some(host), false).await {
+            match self.on_host(site, Some(host), false, freshness).await {
                 Err(error) => failure = Some(error),
                 found => return found,
             }
@@ -219,7 +283,7 @@ impl Fleet {
         for (at, host) in ways.into_iter().enumerate() {
             let opened = Master::of(&host)?.open().await;
             let found = match opened {
-                Ok(()) => self.on_host(site, Some(host), true).await,
+                Ok(()) => self.on_host(site, Some(host), true, freshness).await,
                 Err(why) => Err(why),
             };
             match found {
@@ -236,8 +300,9 @@ impl Fleet {
         site: &Site,
         at: Option<Destination>,
         is_its_host: bool,
+        freshness: Freshness,
     ) -> Result<Found, Error> {
-        let host = inspect(at.as_ref(), &self.settings, Some(site)).await?;
+        let host = inspect(at.as_ref(), &self.settings, Some(site), freshness).await?;
         let is_its_host = is_its_host || host.is_address_of(&site.member);
         let ControlSettings { start, stop, .. } = self.settings.clone();
         let place = at.as_ref().map_or_else(|| "this machine".to_owned(), ToString::to_string);
@@ -314,6 +379,8 @@ fn to_remember(site: &Site) -> Site {
 type Found = (Option<Destination>, Candidate);
 
 fn take(site: &mut Site, found: Result<Found, Error>) {
+    site.is_slow = false;
+    site.timeouts = if matches!(found, Err(Error::Late)) { site.timeouts + 1 } else { 0 };
     let (ssh, found) = match found {
         Ok(found) => found,
         Err(error) => {
@@ -368,7 +435,8 @@ impl Control for Fleet {
         Box::pin(async move {
             // The search for a host that was never found takes long, and goes on in the background.
             let is_wanted = |site: &Site| match site.seen {
-                Some(_) => site.runs.is_some(),
+                // A host that hangs must not delay each decision on the others.
+                Some(_) => site.runs.is_some() && site.timeouts < 2,
                 None => site.is_watched(),
             };
             let sites: Vec<Site> = self.sites().into_iter().filter(is_wanted).collect();

@@ -4,6 +4,8 @@ set -eu
 # A script that has begun goes on when its connection ends.
 trap '' PIPE HUP
 PATH=$PATH:/usr/sbin:/sbin:/usr/local/bin
+# The limit of a wait, in seconds. Each script sets it.
+patience=120
 
 fail() {
     printf '%s\n' "$*" >&2
@@ -29,7 +31,7 @@ has_ended() {
 }
 
 await_end() {
-    has_ended "$1" "$2" 90 || fail "process $1 still runs after 90 s"
+    has_ended "$1" "$2" "$patience" || fail "process $1 still runs after $patience s"
 }
 
 # SIGTERM, and SIGKILL after 30 s.
@@ -74,14 +76,16 @@ is_opened() {
 }
 
 await_use() {
-    is_opened "$1" 30 || fail "the member has not opened $1 within 30 s"
+    is_opened "$1" "$patience" || fail "the member has not opened $1 within $patience s"
 }
 
 # Creates the data directory $1 for the user $2, if it is gone.
 data_directory() {
     [ ! -d "$1" ] || return 0
-    mkdir -p "$1"
+    mkdir -p "$(readlink -m "$1" 2>/dev/null || printf %s "$1")"
     chmod 700 "$1"
+    # A dynamic user exists only while its unit runs, and systemd then gives it the directory.
+    case $2 in *[!0-9]*) id "$2" >/dev/null 2>&1 || return 0 ;; esac
     [ "$(id -u)" != 0 ] || chown "$2:$(id -g "$2" 2>/dev/null || echo "$2")" "$1"
 }
 
@@ -234,7 +238,7 @@ until_ready() {
         [ "$(started "$pid")" = "$start" ] || fail "it has ended, see $1: $(last_error "$1")"
         if [ $((looks -= 1)) = 0 ]; then
             terminate "$pid" "$start"
-            fail "it is not ready after 20 minutes, see $1: $(tail -n 1 "$1")"
+            fail "it is not ready after 20 minutes, see $1: $(last_error "$1")"
         fi
         sleep 0.2
     done
@@ -246,11 +250,11 @@ until_ready() {
 quietly() {
     log=$1
     shift
-    "$@" >"$log" 2>&1 || fail "$(tail -n 1 "$log" | cut -c1-400)"
+    "$@" >"$log" 2>&1 || fail "$(last_error "$log")"
 }
 
 last_error() {
-    { grep -E '"(fatal|panic)"|^panic|^flag | C \| ' "$1" || tail -n 1 "$1"; } | head -n 1 | cut -c1-400
+    { grep -E '"(fatal|panic)"|^panic|^Error|^flag |Error response| C \| ' "$1" || tail -n 1 "$1"; } | head -n 1 | cut -c1-400
 }
 
 # Prints the tool that restores snapshots of the etcd $1.
@@ -295,36 +299,15 @@ install_over() {
     for name in etcdutl etcdctl ""; do
         new=$1 old=$2
         [ -z "$name" ] || new=$(dirname "$1")/$name old=$(dirname "$2")/$name
-        if [ -x "$new" ] && [ -e "$old" ] && ! cmp -s "$new" "$old"; then
-            cp -P "$old" "$old.before-upgrade.$$" && mv "$old.before-upgrade.$$" "$old.before-upgrade"
-            cp "$new" "$old.$$" && chmod 755 "$old.$$" && mv "$old.$$" "$old"
+        if [ ! -x "$new" ] || cmp -s "$new" "$old"; then continue; fi
+        if [ -e "$old" ]; then
+            cp -P "$old" "$old.before-upgrade.$$"
+            mv "$old.before-upgrade.$$" "$old.before-upgrade"
         fi
+        cp "$new" "$old.$$"
+        chmod 755 "$old.$$"
+        mv "$old.$$" "$old"
     done
-}
-
-# In the manifest $1, puts the line "- $3" in the place of the flag $2.
-set_flag() {
-    cp -p "$1" "$1.new"
-    while IFS= read -r line || [ -n "$line" ]; do
-        case $line in
-        *"- --$2="* | *"- \"--$2="*) ;;
-        *"- --name="*) printf '%s\n%s- %s\n' "$line" "${line%%-*}" "$3" ;;
-        *) printf '%s\n' "$line" ;;
-        esac
-    done <"$1" >"$1.new"
-    mv "$1.new" "$1"
-}
-
-# In the manifest $1, replaces the image $2 by $3.
-set_image() {
-    cp -p "$1" "$1.new"
-    while IFS= read -r line || [ -n "$line" ]; do
-        case $line in
-        *"image: "*"$2"*) printf '%s%s%s\n' "${line%%"$2"*}" "$3" "${line#*"$2"}" ;;
-        *) printf '%s\n' "$line" ;;
-        esac
-    done <"$1" >"$1.new"
-    mv "$1.new" "$1"
 }
 
 # Runs the command of etcd-tui after $1, also if the program $1 has the name etcd.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use yaml_rust2::{Yaml, YamlLoader};
 
 /// Settings that make a member found a cluster or find one. They contradict `--initial-cluster`.
-const FOUNDING: [&str; 6] = [
+pub const FOUNDING: [&str; 6] = [
     "force-new-cluster",
     "discovery",
     "discovery-srv",
@@ -32,6 +32,7 @@ pub struct Launch {
     pub log: Option<String>,
     /// In a container: each directory, and where it is on the host.
     pub mounts: Option<Vec<(String, String)>>,
+    pub owner: crate::Owner,
 }
 
 /// The first document of a YAML text. Aliases are not followed: they can grow without bounds.
@@ -54,7 +55,7 @@ fn scalar(value: &Yaml) -> Option<String> {
     }
 }
 
-fn variable_of(flag: &str) -> String {
+pub fn variable_of(flag: &str) -> String {
     format!("ETCD_{}", flag.to_uppercase().replace('-', "_"))
 }
 
@@ -126,6 +127,10 @@ impl Launch {
 
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.variables.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    }
+
+    pub(crate) fn has_flag(&self, flag: &str) -> bool {
+        self.flags().iter().any(|(name, ..)| *name == flag)
     }
 
     fn given(&self, flag: &str) -> Option<String> {

@@ -23,12 +23,14 @@ mod launch;
 mod lock;
 mod logs;
 mod memory;
+mod owner;
 mod perform;
 mod reach;
 mod shell;
 mod site;
 mod ssh;
 mod task;
+mod timeout;
 
 pub use access::{Access, Source};
 pub use claim::{Claim, Holder};
@@ -39,10 +41,12 @@ pub use launch::Launch;
 pub use lock::{LOCK_EXPIRES_AFTER, LOCK_RENEWED_EVERY, Marker};
 pub use logs::Mirror;
 pub use memory::Memory;
+pub use owner::Owner;
 pub use perform::{is_done, refusal, run};
 pub use reach::{Reach, Way, own_route};
 pub use site::{ControlKind, ControlSettings, Ids, Member, Process, Runs, Site};
 pub use task::{LogEnd, Need, Outcome, Ran, Task};
+pub use timeout::{SLOW_AFTER, host_timeout, raise_timeout};
 
 /// Why something could not be done on a host.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,6 +54,9 @@ pub enum Error {
     /// ssh or kubectl did not get through, in their own words. A script that had begun goes on.
     #[error("{0}")]
     Route(String),
+    /// An inspection has timed out.
+    #[error("its host has not responded in {} s: --command-timeout allows more time", host_timeout().as_secs())]
+    Late,
     /// A command has failed, in its own words.
     #[error("{0}")]
     Failed(String),

@@ -9,17 +9,16 @@
 
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncWriteExt as _;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::shell::Shell;
+use crate::shell::{Shell, await_zero};
 use crate::{Claim, Error, Site};
 
 /// A lock whose holder is silent for this long is free.
 pub const LOCK_EXPIRES_AFTER: Duration = Duration::from_secs(15);
 pub const LOCK_RENEWED_EVERY: Duration = Duration::from_secs(3);
-const STARTS_WITHIN: Duration = Duration::from_secs(30);
 
 /// A marker that is kept alive until it is dropped.
 #[derive(Debug)]
@@ -31,13 +30,9 @@ impl Marker {
         let shell = Shell::at(site.ssh.as_ref())?;
         let script = format!("hold_lock {}", LOCK_EXPIRES_AFTER.as_secs());
         let mut child = shell.spawn_marked(Some(&claim.label("operator")), &script).await?;
-        let is_ready = async {
-            let output = child.stdout.as_mut()?;
-            while output.read_u8().await.ok()? != 0 {}
-            Some(())
-        };
+        let is_ready = await_zero(&mut child);
         let late = |_| Error::Route(format!("{} does not respond in time", site.host()));
-        if timeout(STARTS_WITHIN, is_ready).await.map_err(late)?.is_none() {
+        if timeout(crate::host_timeout(), is_ready).await.map_err(late)?.is_none() {
             let exited = || Error::Failed("the lock's process has exited".to_owned());
             return Err(shell.finish(child).await.err().unwrap_or_else(exited));
         }
@@ -79,13 +74,13 @@ mod tests {
         assert!(Marker::start(&here, &claim(3, &["d"])).await.unwrap().is_alive());
         drop(first);
         let freed = async { while Marker::start(&here, &second).await.is_err() {} };
-        timeout(STARTS_WITHIN, freed).await.unwrap();
+        timeout(crate::host_timeout(), freed).await.unwrap();
     }
 
     #[tokio::test]
     async fn a_marker_without_heartbeats_exits() {
         let mut marker = Shell::Here.spawn("hold_lock 1").await.unwrap();
         let _open_but_silent = marker.stdin.take();
-        assert!(timeout(STARTS_WITHIN, marker.wait()).await.is_ok());
+        assert!(timeout(crate::host_timeout(), marker.wait()).await.is_ok());
     }
 }

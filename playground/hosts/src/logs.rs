@@ -40,7 +40,36 @@ fn bare(line: &str) -> &str {
     }
 }
 
+/// The line that says why a member has exited. Service managers and stack traces follow it.
+fn cause(log: &[String]) -> Option<&String> {
+    let last_run =
+        || log.iter().rev().take_while(|line| !line.contains("ready to serve client requests"));
+    let fatal = [
+        "\"fatal\"",
+        "\"panic\"",
+        "panic: ",
+        " C | ",
+        "flag provided",
+        "Failed at step",
+        "Error response",
+    ];
+    let other =
+        ["failed to verify flags", "error verifying flags", "\"level\":\"error\"", "Failed to "];
+    [&fatal[..], &other]
+        .iter()
+        .find_map(|signs| last_run().find(|line| signs.iter().any(|sign| line.contains(sign))))
+}
+
 impl Fleet {
+    pub(crate) async fn cause(&self, site: &Site) -> Option<String> {
+        let log = tokio::time::timeout(crate::host_timeout(), self.log(site)).await.ok()?.ok()?;
+        Some(
+            text::fit(&text::printable(&protocol::log_line::readable(cause(&log)?)), 400)
+                .trim_end()
+                .to_owned(),
+        )
+    }
+
     async fn open_log(&self, site: &Site, follows: bool) -> Result<Child, Error> {
         let script = log_script(site, self.settings.logs.as_deref(), LINES, follows);
         Shell::at(site.ssh.as_ref())?.spawn(&script.map_err(Error::Refused)?).await
@@ -142,5 +171,23 @@ impl Copy {
             self.recent.pop_front();
         }
         self.recent.push_back(line);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cause_is_the_fatal_line_of_the_last_run() {
+        let log = [
+            "panic: old",
+            "ready to serve client requests",
+            "docker: Error response from daemon: Conflict.",
+            "See 'docker run --help'.",
+            "Failed to start etcd.",
+        ]
+        .map(str::to_owned);
+        assert_eq!((cause(&log), cause(&log[..2])), (Some(&log[2]), None));
     }
 }

@@ -25,8 +25,15 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
         let seen = fleet.sites().into_iter().find(|it| it.name == name && it.known().is_ok());
         let site = match seen.filter(|_| matches!(task, Task::Check(_))) {
             Some(site) => site,
-            None => fleet.look(name, false).await?,
+            None => fleet.look_before_task(name).await?,
         };
+        let owner = site.runs.as_ref().map(Runs::to_string).unwrap_or_default();
+        let known = fleet.owners.lock().insert(name.to_owned(), owner.clone());
+        if let Some(known) = known.filter(|known| *known != owner) {
+            return Err(Error::Refused(format!(
+                "{name} now runs as {owner}, not as {known}: nothing was done; repeat it if that is right"
+            )));
+        }
         if is_done(&site, task) {
             return Ok(Outcome::Done);
         }
@@ -35,14 +42,37 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
         refusal(&site, task, &listed).map_or(Ok(()), |why| Err(Error::Refused(why)))?;
         commands = commands::commands(&site, task);
         let outcome = run(&site, task, claim).await;
-        if task.writes() {
-            // The site keeps the failure.
-            let _ = fleet.look(name, false).await;
-        }
-        outcome
+        if task.writes() { after_change(fleet, name, task, outcome).await } else { outcome }
     };
     let outcome = outcome.await;
     Ran { commands, outcome }
+}
+
+/// Brings the site up to date, and adds the cause from the member's log to a failed start.
+async fn after_change(
+    fleet: &Fleet,
+    name: &str,
+    task: &Task,
+    outcome: Result<Outcome, Error>,
+) -> Result<Outcome, Error> {
+    use NodeAction::{Kill, Restart, Start, Stop};
+    let is_start = matches!(
+        task,
+        Task::Act(Start | Restart) | Task::Join { .. } | Task::Upgrade(_) | Task::NewCluster { .. }
+    );
+    fleet.note_change(name, is_start);
+    if outcome.is_ok() && matches!(task, Task::Act(Kill | Stop)) {
+        // The script has seen the process exit.
+        fleet.update_site(name, |site| site.process = None);
+        return outcome;
+    }
+    // The site keeps the failure. A one-off process has its own log, which its script quotes.
+    let site = fleet.look(name, false).await.unwrap_or_default();
+    let is_one_off = site.first_start("") == Some(crate::owner::FirstStart::OneOff);
+    match (outcome, site.cause.filter(|_| !is_one_off)) {
+        (Err(Error::Failed(why)), Some(cause)) => Err(Error::Failed(format!("{why}: {cause}"))),
+        (outcome, _) => outcome,
+    }
 }
 
 /// Whose process it is, and whose data.
@@ -88,12 +118,14 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
             .or_else(not_its_own)
             .or_else(|| site.process.is_none().then(|| format!("{name} is not running"))),
         // After the loss of its disk, a member may have started under the id that it had first.
-        Task::Verify { cluster } => site.rebuild_refusal().or_else(|| {
-            foreign(&|ids| {
-                ids.member == site.member.id
-                    || ids.cluster == *cluster && !listed.contains(&ids.member)
+        Task::Verify { cluster } => {
+            site.rebuild_refusal().map(|why| why + &commands::replace_by_hand(site)).or_else(|| {
+                foreign(&|ids| {
+                    ids.member == site.member.id
+                        || ids.cluster == *cluster && !listed.contains(&ids.member)
+                })
             })
-        }),
+        }
         Task::MoveAside { cluster, member, .. } => site.rebuild_refusal().or_else(|| {
             foreign(&|ids| {
                 ids.member == *member || ids.cluster == *cluster && !listed.contains(&ids.member)

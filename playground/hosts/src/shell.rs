@@ -1,24 +1,22 @@
 //! Runs scripts on a host, or on this machine.
 //!
-//! The command line is always the same. The script comes as one line of base64 on standard input, so no
-//! login shell reads it, and one that is cut off does not run. A script that has begun runs to its end
-//! without us.
+//! The command line is always the same. The script comes on standard input, so no login shell reads it,
+//! and one that is cut off does not run. A script that has begun runs to its end without us.
 
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Child;
 
 use crate::ssh::{Destination, Master};
 use crate::{Claim, Error, Holder, child};
 
-const READ_AND_RUN: &str = r#"read -r s && eval "$(printf %s "$s" | base64 -d)""#;
+const READ_AND_RUN: &str = r#"read -r s && eval "$s""#;
 /// The functions that scripts use.
-const FUNCTIONS: &str = concat!(include_str!("functions.sh"), include_str!("checks.sh"));
+const FUNCTIONS: &str =
+    concat!(include_str!("functions.sh"), include_str!("owners.sh"), include_str!("checks.sh"));
 /// ssh's exit code for its own failures.
 const SSH_FAILED: i32 = 255;
 /// The exit codes of `sole_holder`: another operator holds the lock, or only a script of one.
@@ -37,7 +35,8 @@ impl Shell {
         destination.map_or(Ok(Self::Here), |it| Master::of(it).map(Self::Ssh))
     }
 
-    /// Starts a script. The rest of its standard input is the caller's.
+    /// Starts a script. The rest of its standard input is the caller's, once the script has printed
+    /// something: until then, `head` may read ahead.
     pub async fn spawn(&self, script: &str) -> Result<Child, Error> {
         self.spawn_marked(None, script).await
     }
@@ -58,14 +57,17 @@ impl Shell {
         };
         let started = command.stdin(Stdio::piped()).spawn();
         let mut child = started.map_err(|error| child::not_run("a shell", &error))?;
-        let encode = |script: String| STANDARD.encode(script) + "\n";
-        let line = match label.map(text::shell::quote) {
-            Some(label) => {
-                encode(format!("exec sh -c '{READ_AND_RUN}' {label}"))
-                    + &encode(format!("{FUNCTIONS}\nsole_holder\n{script}\n"))
-            }
-            None => encode(format!("{FUNCTIONS}\n{script}\n")),
-        };
+        let marker =
+            label.map(|it| format!("exec sh -c '{READ_AND_RUN}' {}\n", text::shell::quote(it)));
+        let (check, patience) =
+            (label.map_or("", |_| "sole_holder"), crate::host_timeout().as_secs());
+        // Without its last brace it is a syntax error. `read` would make a system call for each byte.
+        let script = format!("{{\n{FUNCTIONS}\npatience={patience}\n{check}\n{script}\n}}");
+        let line = format!(
+            "{}s=$(head -c {}) && eval \"$s\"\n{script}",
+            marker.unwrap_or_default(),
+            script.len()
+        );
         if let Some(input) = &mut child.stdin {
             // If it has ended already, its exit code says why.
             let _ = input.write_all(line.as_bytes()).await;
@@ -94,10 +96,14 @@ impl Shell {
             None => None,
         };
         let label = claim.map(|claim| claim.label("script"));
-        // What a login script prints comes before the zero.
+        // What a login script prints comes before a zero. A file waits for one of its own.
+        let zeros = "\\0".repeat(1 + usize::from(file.is_some()));
         let mut child =
-            self.spawn_marked(label.as_deref(), &format!("printf '\\0'\n{script}")).await?;
+            self.spawn_marked(label.as_deref(), &format!("printf '{zeros}'\n{script}")).await?;
         let input = child.stdin.take();
+        if file.is_some() {
+            await_zero(&mut child).await;
+        }
         let feed = async {
             if let (Some(mut file), Some(mut input)) = (file, input) {
                 // The script checks what has arrived.
@@ -127,6 +133,13 @@ impl Shell {
             _ => Err(Error::Failed(child::last_words(&output))),
         }
     }
+}
+
+/// Reads a script's output up to a zero; `None` if it has exited before.
+pub async fn await_zero(child: &mut Child) -> Option<()> {
+    let output = child.stdout.as_mut()?;
+    while output.read_u8().await.ok()? != 0 {}
+    Some(())
 }
 
 #[cfg(test)]

@@ -157,6 +157,11 @@ impl fmt::Display for Runs {
             Self::Pod { name, .. } => write!(f, "pod {name}"),
             Self::K3s => f.write_str("part of k3s"),
             Self::Rke2 => f.write_str("static pod of RKE2"),
+            Self::Commands { start: Some(start), .. }
+                if start.starts_with("supervisorctl ") && start.contains(" -s ") =>
+            {
+                f.write_str("program of supervisord")
+            }
             Self::Commands { start: Some(_), .. } => f.write_str("your commands"),
             Self::Commands { .. } => f.write_str("plain process"),
             Self::Supervised { .. } => f.write_str("local node"),
@@ -189,6 +194,14 @@ pub struct Site {
     /// How the last look at its host has ended; `None` before the first.
     #[serde(skip)]
     pub seen: Option<Result<(), String>>,
+    /// Whether an inspection is overdue, and how many in a row have timed out.
+    #[serde(skip)]
+    pub is_slow: bool,
+    #[serde(skip)]
+    pub(crate) timeouts: u32,
+    /// From its log, why it has exited after this session started it.
+    #[serde(skip)]
+    pub cause: Option<String>,
 }
 
 /// Where the manifest of a stopped static pod is kept. The kubelet reads every file in its directory.
@@ -237,6 +250,17 @@ impl Site {
             Ok(runs) => runs,
             Err(why) => return Some(why),
         };
+        if let Some(why) = self
+            .launch
+            .owner
+            .obstacle
+            .as_ref()
+            .filter(|_| !matches!(action, NodeAction::Pause | NodeAction::Resume))
+        {
+            return Some(format!(
+                "{why}: stop and start it by hand, or name the commands with --stop-command and --start-command"
+            ));
+        }
         let why = match (runs, action) {
             (_, Start | Restart) if self.launch.is_set("force-new-cluster") => {
                 "it has the setting force-new-cluster, so it would leave the others: remove that"
@@ -285,11 +309,6 @@ impl Site {
         })
     }
 
-    /// Whether a chart, an operator or a distribution manages the membership.
-    pub fn is_managed(&self) -> bool {
-        matches!(self.runs, Some(Runs::Pod { .. } | Runs::K3s | Runs::Rke2))
-    }
-
     /// Why it cannot be given other data: in a replacement, or in a recovery.
     pub fn rebuild_refusal(&self) -> Option<String> {
         let why = match self.known() {
@@ -305,7 +324,9 @@ impl Site {
                 "its manifest does not have a line for each flag"
             }
 
-            Ok(Runs::Container { network, .. }) if network != "host" => {
+            Ok(Runs::Container { network, .. })
+                if network != "host" && self.first_start("").is_none() =>
+            {
                 "its container has a network of its own, in which no other can take its place"
             }
             Ok(_) if self.launch.program.is_empty() => {
@@ -313,6 +334,9 @@ impl Site {
             }
             Ok(_) if self.launch.config_file().is_some() && self.launch.config.is_none() => {
                 "its configuration file cannot be read"
+            }
+            Ok(_) if self.launch.owner.obstacle.is_none() && self.first_start("").is_none() => {
+                "the flags of joining cannot be passed through what starts it"
             }
             Ok(_) => return self.refusal(NodeAction::Wipe).or(self.refusal(NodeAction::Start)),
         };
@@ -326,6 +350,9 @@ impl Site {
             Ok(Runs::K3s | Runs::Rke2) => "its etcd comes with the distribution: upgrade that",
             Ok(Runs::Pod { .. }) => "its chart or operator would undo this: change the image there",
             Ok(Runs::Container { .. }) => "a container keeps its image: create it anew",
+            Ok(runs) if self.launch.mounts.is_some() && !matches!(runs, Runs::StaticPod { .. }) => {
+                "its image is named by what starts its container: change it there"
+            }
             Ok(_) if self.launch.program.is_empty() => "its program is not known",
             Ok(_) => return self.refusal(NodeAction::Restart),
         };

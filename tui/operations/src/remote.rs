@@ -30,9 +30,7 @@ use crate::time::Clock;
 
 /// How long the first look at the members may take.
 const SURVEY_WITHIN: Duration = Duration::from_secs(12);
-/// A host that is gone fails sooner. A busy one that was not waited for would count as gone.
-const HOSTS_WITHIN: Duration = Duration::from_secs(60);
-const READY_WITHIN: Duration = Duration::from_secs(120);
+
 /// How long a started member is given to find a quorum, or to show that it ends again.
 const SETTLES_WITHIN: Duration = Duration::from_secs(6);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -148,7 +146,10 @@ impl Remote {
         let are_seen = |it: &Cluster| it.sites.iter().all(is_seen);
         let is_done = |it: &Cluster| it.is_surveyed() && are_seen(it);
         let _ = timeout(SURVEY_WITHIN, async { drop(cluster.wait_for(is_done).await) }).await;
-        let _ = timeout(HOSTS_WITHIN, async { drop(cluster.wait_for(are_seen).await) }).await;
+        // A host that is gone fails sooner. A busy one that was not waited for would count as gone.
+        let _ =
+            timeout(2 * hosts::host_timeout(), async { drop(cluster.wait_for(are_seen).await) })
+                .await;
         self.context.remember(&self.cluster.borrow(), false);
     }
 
@@ -317,7 +318,7 @@ impl Remote {
     async fn await_ready(&self, name: &str) -> Result<String, Refusal> {
         let (began, mut changes) = (Instant::now(), self.cluster.clone());
         let first_round = self.cluster.borrow().rounds + 1;
-        while began.elapsed() < READY_WITHIN {
+        while began.elapsed() < hosts::host_timeout() {
             let site = self.fleet.look(name, false).await.map_err(|why| refuse(why.to_string()))?;
             let cluster = self.cluster();
             let row = cluster
@@ -336,21 +337,9 @@ impl Remote {
                 (Some(_), true) if running < cluster.voters().quorum() => {
                     return Ok(format!("{name} runs, and waits for a quorum"));
                 }
-                (None, true) if !is_slow_to_appear => {
-                    let log = self.fleet.log(&site).await.unwrap_or_default();
-                    let last = log
-                        .iter()
-                        .rev()
-                        .take(60)
-                        .find(|it| it.contains("\"fatal\"") || it.starts_with("panic"))
-                        .or(log.last());
-                    let last = last
-                        .map(|line| format!(": {}", protocol::log_line::readable(line)))
-                        .unwrap_or_default();
-                    return Err(refuse(format!(
-                        "{name} has ended after its start{}",
-                        text::fit(&last, 400).trim_end()
-                    )));
+                (None, true) if !is_slow_to_appear && !site.launch.owner.is_starting => {
+                    let cause = site.cause.as_deref().unwrap_or("see its log");
+                    return Err(refuse(format!("{name} has ended after its start: {cause}")));
                 }
                 _ => drop(
                     timeout(LOOK_EVERY, async {
@@ -361,8 +350,9 @@ impl Remote {
             }
         }
         Err(refuse(format!(
-            "{name} does not serve {} s after its start: its log says why",
-            READY_WITHIN.as_secs()
+            "{name} does not serve {} s after its start: {}",
+            hosts::host_timeout().as_secs(),
+            self.cluster().site(name).and_then(|it| it.cause.as_deref()).unwrap_or("see its log")
         )))
     }
 

@@ -5,7 +5,9 @@
 use text::shell::quote;
 
 use super::data::{etcd, is_ours, paths};
-use crate::{Need, Runs, Site};
+use super::{join, words};
+use crate::owner::FirstStart;
+use crate::{Launch, Need, Runs, Site};
 
 /// `snapshot_bytes` is the size of the snapshot, if `need` has one.
 pub fn check(site: &Site, runs: &Runs, need: &Need, snapshot_bytes: u64) -> Vec<String> {
@@ -13,7 +15,7 @@ pub fn check(site: &Site, runs: &Runs, need: &Need, snapshot_bytes: u64) -> Vec<
     let kib = |bytes: u64| bytes / 1024 * 11 / 10;
     let mut lines = vec![paths(site)];
     match need {
-        Need::Start => return can_start(site, runs, false),
+        Need::Start => return can_start(site, runs),
         Need::Defragment { bytes } => {
             lines.push(format!(
                 r#"[ ! -w "$data" ] || has_room "$data/member/snap" {}"#,
@@ -21,17 +23,20 @@ pub fn check(site: &Site, runs: &Runs, need: &Need, snapshot_bytes: u64) -> Vec<
             ));
         }
         Need::Rebuild { bytes } => {
-            lines.extend(can_start(site, runs, true));
+            lines.extend(
+                [can_move_data(site), can_start(site, runs), can_join(site, runs)].concat(),
+            );
             lines.push(format!(r#"can_rebuild "$data" "$wal" {}"#, kib(*bytes)));
         }
         Need::Upgrade { program, drops_v2 } => {
+            lines.extend(has_owner(site, runs));
             lines.extend(can_upgrade(site, runs, program));
             lines.extend(
                 drops_v2.then(|| format!(r#"has_no_v2_keys {} "$data" "$wal""#, etcd(site))),
             );
         }
         Need::NewCluster { snapshot } => {
-            lines.extend(can_start(site, runs, false));
+            lines.extend([can_move_data(site), can_start(site, runs)].concat());
             // The copy or the snapshot, and the database that is restored from it.
             let size = match snapshot {
                 Some(_) => (2 * kib(snapshot_bytes)).to_string(),
@@ -47,22 +52,76 @@ pub fn check(site: &Site, runs: &Runs, need: &Need, snapshot_bytes: u64) -> Vec<
     lines
 }
 
-/// A first start runs the program itself, whatever starts the member otherwise.
-fn can_start(site: &Site, runs: &Runs, is_first: bool) -> Vec<String> {
-    let (program, user) = (&site.launch.program, &site.launch.user);
-    if program.is_empty() || site.launch.mounts.is_some() {
-        return Vec::new();
-    }
-    let mut lines = vec![format!("has_programs {}", quote(program))];
+fn can_move_data(site: &Site) -> Vec<String> {
+    let pid = site.process.as_ref().and_then(|it| it.pid).filter(|_| site.launch.mounts.is_none());
+    let shared = pid.map(|pid| format!("shares_directory {pid} \"$data\""));
+    ["has_basics".to_owned()].into_iter().chain(shared).collect()
+}
+
+/// Whether the owner can be told to stop and start it.
+fn has_owner(site: &Site, runs: &Runs) -> Option<String> {
     match runs {
-        Runs::Commands { start: Some(_), .. } if !is_first => return Vec::new(),
-        Runs::Systemd { .. } if !is_first => {}
-        Runs::Systemd { .. } | Runs::Commands { .. } => {
-            lines.push("has_programs setsid".to_owned());
-            if !["0", "root"].contains(&user.as_str()) {
-                lines.push(r#"[ "$(id -u)" != 0 ] || has_programs setpriv"#.to_owned());
-            }
+        Runs::Systemd { unit } => Some(format!("can_start_unit {}", quote(unit))),
+        Runs::StaticPod { manifest, .. } => Some(format!("has_kubelet {}", quote(manifest))),
+        Runs::Commands { .. } if site.launch.owner.is_supervisord => {
+            Some("has_programs setsid supervisorctl".into())
         }
+        Runs::Commands { start: None, .. } => Some(can_detach(&site.launch)),
+        Runs::Commands { .. } => Some("has_programs setsid".into()),
+        _ => None,
+    }
+}
+
+fn can_detach(launch: &Launch) -> String {
+    match ["0", "root"].contains(&launch.user.as_str()) {
+        true => "has_programs setsid".into(),
+        false => r#"has_programs setsid; [ "$(id -u)" != 0 ] || has_programs setpriv"#.into(),
+    }
+}
+
+/// The certificates and keys that it reads at its start.
+fn files(launch: &Launch) -> Vec<String> {
+    let names = ["cert-file", "key-file", "trusted-ca-file"].into_iter();
+    names
+        .flat_map(|name| [launch.get(name), launch.get(&format!("peer-{name}"))])
+        .flatten()
+        .collect()
+}
+
+fn can_start(site: &Site, runs: &Runs) -> Vec<String> {
+    let launch = &site.launch;
+    let is_on_host = !launch.program.is_empty() && launch.mounts.is_none();
+    let program = (is_on_host && !matches!(runs, Runs::Commands { start: Some(_), .. }))
+        .then(|| format!("has_programs {}", quote(&launch.program)));
+    program.into_iter().chain(has_owner(site, runs)).collect()
+}
+
+fn can_join(site: &Site, runs: &Runs) -> Vec<String> {
+    let unit = quote(site.unit().unwrap_or_default());
+    let can_edit = |path: &str| format!("can_edit {} {unit}", quote(path));
+    let mut lines = Vec::from_iter(site.unit().map(|_| format!("can_add_drop_in {unit}")));
+    match (site.first_start(""), runs) {
+        (Some(FirstStart::ConfigFile(path)), _) => lines.push(can_edit(&path)),
+        (Some(FirstStart::DropIn { env_file, .. }), _) => lines.extend(env_file.map(can_edit)),
+        (Some(FirstStart::Manifest(path)), _) => {
+            lines.push(format!("has_room {} 1024", quote(path)))
+        }
+        (Some(FirstStart::OneOff), Runs::Container { engine, name, .. }) => {
+            let mut own = files(&site.launch);
+            own.retain(|path| site.launch.on_host(path).is_none());
+            lines.push(format!(
+                "has_programs setsid; are_shared_files {}",
+                words([engine, name].into_iter().chain(&own))
+            ));
+            let variables = vec![(crate::inspect::ONE_OFF.into(), "1".into())];
+            let trial =
+                Launch { arguments: vec!["--version".into()], variables, ..site.launch.clone() };
+            lines.extend(join::sibling(&trial, runs).map(|it| format!(r#"said=$({it} 2>&1) || fail "no second container of its image starts: $(echo "$said" | head -n 1)""#)));
+        }
+        (_, Runs::Commands { start: Some(_), .. }) => lines.extend([
+            format!("has_programs {}", quote(&site.launch.program)),
+            can_detach(&site.launch),
+        ]),
         _ => {}
     }
     lines
@@ -75,7 +134,7 @@ fn can_upgrade(site: &Site, runs: &Runs, program: &str) -> Option<String> {
         Runs::Supervised { .. } | Runs::Commands { start: None, .. } => None,
         // The old etcd and its two tools are kept.
         _ => Some(format!(
-            r#"cmp -s {new} {old} || has_room "$(dirname {old})" $((4 * $(size_of {new})))"#
+            r#"has_programs cmp; note_package {old}; cmp -s {new} {old} || has_room "$(dirname {old})" $((4 * $(size_of {new})))"#
         )),
     }
 }

@@ -1,8 +1,5 @@
 //! The commands that give a member other data: none, as a new member, or that of a new cluster.
 //!
-//! A member needs special flags only for its first start. So it runs once with them, by itself, and is
-//! then started in its usual way, whose unit or script stays as it is.
-//!
 //! ```text
 //! DATA/member             what the member uses
 //! DATA/etcd-tui-TIME/     the directory of a plan
@@ -14,10 +11,10 @@
 
 use text::shell::{printf, quote};
 
-use super::{command_line, hold, start, words};
+use super::{start, words};
 use crate::inspect::ONE_OFF;
-use crate::site::parked;
-use crate::{Launch, Runs, Site};
+
+use crate::{Runs, Site};
 
 /// A margin for the revisions that the old cluster has handed out unseen.
 const BUMP: i64 = 1_000_000_000;
@@ -36,7 +33,7 @@ pub fn paths(site: &Site) -> String {
 }
 
 /// Sets `$data`, `$wal` and `$work`.
-fn enter(site: &Site, work: &str) -> Vec<String> {
+pub fn enter(site: &Site, work: &str) -> Vec<String> {
     vec![
         format!("{}; work=\"$data\"/{}", paths(site), quote(work)),
         format!("data_directory \"$data\" {}", quote(&site.launch.user)),
@@ -55,64 +52,16 @@ pub fn block(condition: &str, lines: Vec<String>) -> Vec<String> {
 }
 
 /// The lines, unless the file `mark` says that they have run.
-fn once(mark: &str, mut lines: Vec<String>) -> Vec<String> {
+pub fn once(mark: &str, mut lines: Vec<String>) -> Vec<String> {
     lines.push(format!("touch \"$work/{mark}\""));
     block(&format!("[ ! -e \"$work/{mark}\" ]"), lines)
 }
 
 /// Starts the member, unless an earlier attempt has. A service manager sees to that by itself.
-fn start_once(site: &Site, runs: &Runs) -> Vec<String> {
+pub fn start_once(site: &Site, runs: &Runs) -> Vec<String> {
     let Runs::Commands { .. } = runs else { return start(site, runs) };
     let lines = start(site, runs).into_iter().chain([r#"await_use "$data/member""#.to_owned()]);
     block(r#"! is_used "$data/member""#, lines.collect())
-}
-
-pub fn join(site: &Site, runs: &Runs, work: &str, initial_cluster: &str) -> Vec<String> {
-    let mut settings = vec![
-        ("initial-cluster", initial_cluster.to_owned()),
-        ("initial-cluster-state", "existing".to_owned()),
-    ];
-    // A reboot may have started its service since the data was moved.
-    let mut lines = hold(runs);
-    lines.push(r#"unblock_start "$data""#.to_owned());
-    if let Runs::StaticPod { manifest, .. } = runs {
-        // As after `kubeadm join`, the flags stay in the manifest.
-        let manifest = quote(&parked(manifest));
-        lines.push(format!("[ -e \"$work/etcd.yaml\" ] || cp -p {manifest} \"$work/etcd.yaml\""));
-        lines.extend(settings.iter().map(|(name, value)| {
-            let flag = format!("--{name}={value}");
-            let is_plain = flag.chars().all(|c| c.is_ascii_alphanumeric() || "-_=.:/,".contains(c));
-            let item = if is_plain { flag } else { serde_json::Value::from(flag).to_string() };
-            format!("set_flag {manifest} {name} {}", quote(&item))
-        }));
-    } else {
-        settings.push(("log-outputs", "stderr".to_owned()));
-        settings.extend(site.launch.get("log-level").map(|_| ("log-level", "info".to_owned())));
-        let mut launch = site.launch.with(&settings);
-        launch.variables.push((ONE_OFF.to_owned(), "1".to_owned()));
-        if let Some(config) = launch.config.clone() {
-            lines.push(format!("{} >\"$work/config\"", printf(config.as_bytes())));
-            let inside = launch.get("data-dir").unwrap_or_else(|| data_dir(site));
-            launch
-                .set_flags(&["config-file"], &[("config-file", format!("{inside}/{work}/config"))]);
-            lines.push(r#"own_as "$data" "$work""#.to_owned());
-        }
-        lines.push(format!(
-            r#"(until_ready "$work/join.log" {}) || fail_to_join "$data" "$wal" "$work""#,
-            one_off(&launch, runs)
-        ));
-    }
-    let again = vec![r#"has_log "$wal" || rm -f "$work/joined""#.to_owned()];
-    [enter(site, work), again, once("joined", lines), start_once(site, runs)].concat()
-}
-
-fn one_off(launch: &Launch, runs: &Runs) -> String {
-    let Runs::Container { engine, name, image, .. } = runs else { return command_line(launch) };
-    let mut all = vec!["0", "/", engine, "run", "--rm", "--network=host", "--volumes-from", name];
-    all.extend(["--user", &launch.user, "--entrypoint", &launch.program]);
-    let mut all: Vec<String> = all.into_iter().map(str::to_owned).collect();
-    all.extend(launch.variables.iter().map(|(name, value)| format!("--env={name}={value}")));
-    words(all.iter().chain([image]).chain(&launch.arguments))
 }
 
 pub fn is_ours(site: &Site) -> bool {

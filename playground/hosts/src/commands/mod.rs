@@ -1,11 +1,14 @@
 //! The commands that carry out a task, for each way in which a member runs.
 //!
-//! Pure. Each is a line of shell with the functions of `functions.sh`.
+//! Pure. Each is a line of shell with the functions of `functions.sh` and `owners.sh`.
 //!
 //! Invariant: whatever comes from a cluster, a host or a user is quoted as one word.
 
 pub mod checks;
 mod data;
+#[cfg(test)]
+mod golden_tests;
+mod join;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +18,7 @@ use text::shell::quote;
 use crate::site::parked;
 use crate::{Launch, Process, Runs, Site, Task};
 pub use data::{copied_wal, new_cluster};
+pub use join::replace_by_hand;
 
 const MASK: &str = "(hidden)";
 
@@ -64,7 +68,7 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
             let block = vec![r#"block_start "$data" "$work""#.to_owned()];
             [stop(site, runs), data::move_aside(site, work), block].concat()
         }
-        Task::Join { work, initial_cluster, .. } => data::join(site, runs, work, initial_cluster),
+        Task::Join { work, initial_cluster, .. } => join::join(site, runs, work, initial_cluster),
         Task::Upgrade(program) => upgrade(site, runs, program),
         Task::Prepare { work, snapshot, revision } => {
             data::prepare(site, work, snapshot.is_some(), *revision)
@@ -123,45 +127,96 @@ fn act(site: &Site, runs: &Runs, action: NodeAction) -> Vec<String> {
             let verb = if action == Resume { "unpause" } else { action.as_str() };
             vec![format!("{} {verb} {}", quote(engine), quote(name))]
         }
-        // `hold` keeps the service manager from starting it again.
-        (_, Kill) => [signal(site, "KILL"), hold(runs), await_end(site)].concat(),
+        (_, Kill) => kill(site, runs),
         (_, Pause) => signal(site, "STOP"),
         (_, Resume) => signal(site, "CONT"),
         (_, Stop) => stop(site, runs),
-        (_, Start) => start(site, runs),
-        (_, Restart) => [stop(site, runs), start(site, runs)].concat(),
-        (_, Wipe) => [hold(runs), data::move_aside(site, "etcd-tui-wiped")].concat(),
+        (_, Start) => [has_data(site), start(site, runs)].concat(),
+        (_, Restart) => [has_data(site), stop(site, runs), start(site, runs)].concat(),
+        (_, Wipe) => [hold(site, runs), data::move_aside(site, "etcd-tui-wiped")].concat(),
     }
 }
 
-/// Tells what runs the member to stop it, and not to start it again.
-fn hold(runs: &Runs) -> Vec<String> {
-    vec![match runs {
-        Runs::Systemd { unit } => format!("systemctl stop {}", quote(unit)),
-        Runs::StaticPod { manifest, .. } => {
-            format!("[ ! -e {0} ] || mv {0} {1}", quote(manifest), quote(&parked(manifest)))
+/// On a slow host, the data may have gone since the inspection.
+fn has_data(site: &Site) -> Vec<String> {
+    let wal = site.launch.wal_dir().filter(|_| site.data.is_some());
+    Vec::from_iter(
+        wal.map(|wal| format!("has_log {} || fail its data is gone: replace it", quote(&wal))),
+    )
+}
+
+fn kill(site: &Site, runs: &Runs) -> Vec<String> {
+    let Some((pid, process)) = identity(site) else { return Vec::new() };
+    let mut lines = vec![format!("same_process {process}")];
+    lines.extend(match (runs, &site.launch.owner.container) {
+        // The engine's own kill suspends its restart policy.
+        (Runs::Systemd { unit }, Some((engine, name))) => vec![
+            format!("kill -STOP {pid}"),
+            format!("stop_unit {} --no-block || true", quote(unit)),
+            format!(
+                "{} kill {} >/dev/null || kill -KILL {pid} || true",
+                quote(engine),
+                quote(name)
+            ),
+            format!("stop_unit {}", quote(unit)),
+        ],
+        (Runs::Systemd { unit }, None) => vec![
+            format!("kill_held {pid} stop_unit {} --no-block", quote(unit)),
+            format!("stop_unit {}", quote(unit)),
+        ],
+        (Runs::StaticPod { manifest, .. }, _) => {
+            vec![format!("kill_held {pid} park {}", words([manifest, &parked(manifest)]))]
         }
-        Runs::Container { engine, name, .. } => format!("{} stop {}", quote(engine), quote(name)),
-        _ => return Vec::new(),
-    }]
+        (Runs::Commands { stop: Some(stop), .. }, _) => {
+            let (name, command) = own(site, stop);
+            vec![name, format!("kill_held {pid} run_own_stop {command}")]
+        }
+        _ => vec![format!("kill -KILL {pid}")],
+    });
+    [lines, await_end(site)].concat()
+}
+
+/// Tells the owner to stop the member, and not to start it again.
+fn hold(site: &Site, runs: &Runs) -> Vec<String> {
+    let stop = |engine: &str, name: &str| format!("{} stop {}", quote(engine), quote(name));
+    match runs {
+        Runs::Systemd { unit } => {
+            // A unit without `ExecStop` leaves its container running. One with `--rm` leaves none.
+            let container = site
+                .launch
+                .owner
+                .container
+                .iter()
+                .map(|it| stop(&it.0, &it.1) + " >/dev/null 2>&1 || true");
+            [format!("stop_unit {}", quote(unit))].into_iter().chain(container).collect()
+        }
+        Runs::StaticPod { manifest, .. } => {
+            let wait = site.launch.wal_dir().map(|wal| format!("await_unused {}", quote(&wal)));
+            [format!("park {}", words([manifest, &parked(manifest)]))]
+                .into_iter()
+                .chain(wait)
+                .collect()
+        }
+        Runs::Container { engine, name, .. } => vec![stop(engine, name)],
+        // The command may fail for lack of a process.
+        Runs::Commands { stop: Some(stop), .. } => {
+            let (name, command) = own(site, stop);
+            vec![name, format!("run_own_stop {command} 2>/dev/null || true")]
+        }
+        _ => Vec::new(),
+    }
 }
 
 fn stop(site: &Site, runs: &Runs) -> Vec<String> {
     let is_paused = site.process.as_ref().is_some_and(|process| process.is_paused);
     let resume = if is_paused { act(site, runs, NodeAction::Resume) } else { Vec::new() };
     match (runs, identity(site)) {
-        (Runs::Commands { stop: None, .. }, None) => Vec::new(),
-        // Its supervisor may be about to start it again. The command may fail for lack of a process.
-        (Runs::Commands { stop: Some(own), .. }, None) => {
-            let (name, command) = self::own(site, own);
-            vec![name, format!("run_own_stop {command} 2>/dev/null || true")]
-        }
         (Runs::Commands { stop: None, .. }, Some((_, it))) => vec![format!("terminate {it}")],
-        (Runs::Commands { stop: Some(own), .. }, _) => {
+        (Runs::Commands { stop: Some(own), .. }, Some(_)) => {
             let (name, command) = self::own(site, own);
             [resume, vec![name, format!("run_own_stop {command}")], await_end(site)].concat()
         }
-        _ => [resume, hold(runs), await_end(site)].concat(),
+        _ => [resume, hold(site, runs), await_end(site)].concat(),
     }
 }
 
@@ -230,7 +285,7 @@ fn upgrade(site: &Site, runs: &Runs, program: &str) -> Vec<String> {
             };
             let why = format!("{program} has not started in 3 minutes, so {image} is restored");
             let undo = [
-                hold(runs),
+                hold(site, runs),
                 set(program, image),
                 start(site, runs),
                 vec![format!("fail {}", quote(&why))],
@@ -281,6 +336,12 @@ pub fn log_script(
         }
         (Runs::StaticPod { .. } | Runs::Rke2, _) => {
             tail("\"$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)\"")
+        }
+        (Runs::Commands { stop: Some(stop), .. }, _)
+            if site.launch.owner.is_supervisord && log_output(&site.launch).is_none() =>
+        {
+            stop.replacen(" stop ", if follows { " tail -f " } else { " tail -200000 " }, 1)
+                + " stderr"
         }
         (Runs::K3s, _) => journal("k3s.service"),
         (runs, _) => match (log_output(&site.launch), runs) {

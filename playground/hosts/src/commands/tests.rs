@@ -7,7 +7,7 @@ use crate::{Ids, Member};
 
 const HOSTILE: &str = "a'\"; touch {mark}; $(touch {mark}) `touch {mark}`\n#";
 
-fn site(runs: Runs) -> Site {
+pub fn site(runs: Runs) -> Site {
     let arguments = ["--name=a", "--data-dir=/data"].map(str::to_owned).into();
     let launch =
         Launch { program: "/bin/etcd".into(), arguments, user: "0".into(), ..Launch::default() };
@@ -19,19 +19,40 @@ fn systemd() -> Runs {
     Runs::Systemd { unit: "etcd.service".into() }
 }
 
-#[test]
-fn a_killed_member_is_not_started_again() {
-    let kill = |runs| script(&site(runs), &Task::Act(NodeAction::Kill));
-    assert_eq!(
-        kill(systemd()),
-        ["same_process 7 900", "kill -KILL 7", "systemctl stop etcd.service", "await_end 7 900"]
-    );
-    let pod = Runs::StaticPod {
-        manifest: "/k/manifests/etcd.yaml".into(),
-        image: String::new(),
-        is_editable: true,
-    };
-    assert!(kill(pod)[2].ends_with("mv /k/manifests/etcd.yaml /k/etcd.yaml.stopped"));
+#[tokio::test]
+async fn a_member_is_frozen_while_its_owner_is_told_and_killed_even_if_that_fails() {
+    let script = r#"sleep 600 & member=$!
+        owner() { until grep -q '^State:.T' "/proc/$member/status"; do :; done; echo frozen; false; }
+        kill_held "$member" owner || echo failed; wait "$member" || echo $?"#;
+    assert_eq!(Shell::Here.run(script).await.unwrap(), b"frozen\nfailed\n137\n");
+}
+
+#[tokio::test]
+async fn the_last_command_of_a_unit_is_read_as_it_is_written() {
+    let unit = "ExecStart=/old\n# /a.conf\nExecStart=\nExecStart=/etcd \"a b\" \\\n# --no \\\n --key=%d/k $A \\\n\nUser=a\n";
+    let script =
+        format!("systemctl() {{ {}; }}; exec_start a", text::shell::printf(unit.as_bytes()));
+    let said = String::from_utf8(Shell::Here.run(&script).await.unwrap()).unwrap();
+    assert_eq!(said.trim(), "/etcd \"a b\"   --key=%d/k $A");
+}
+
+#[tokio::test]
+async fn a_first_start_that_fails_restores_the_configuration_and_blocks_further_starts() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path().display();
+    let config = format!("name: a\ndata-dir: {root}\ninitial-cluster-state: new\n");
+    std::fs::write(directory.path().join("config"), &config).unwrap();
+    let start = Some(format!("cp {root}/config {root}/seen"));
+    let mut site = Site { process: None, ..site(Runs::Commands { start, stop: None }) };
+    site.launch.arguments = vec![format!("--config-file={root}/config")];
+    (site.launch.config, site.launch.log) = (Some(config.clone()), Some(format!("{root}/log")));
+    let join =
+        script(&site, &Task::Join { work: "w".into(), member: 2, initial_cluster: "a=x".into() });
+    let failed = Shell::Here.run(&format!("patience=0\n{}", join.join("\n"))).await;
+    assert_eq!(failed, Err(crate::Error::Failed("it has not joined".into())));
+    let read = |name| std::fs::read_to_string(directory.path().join(name)).ok();
+    assert!(read("seen").unwrap().contains("existing") && read("member").is_some());
+    assert_eq!((read("config"), read("config.etcd-tui-original")), (Some(config), None));
 }
 
 #[test]
@@ -154,7 +175,7 @@ async fn a_swap_keeps_the_old_data_of_any_layout_wherever_it_is_interrupted() {
 #[tokio::test]
 async fn the_preflight_names_what_a_host_lacks() {
     let directory = tempfile::tempdir().unwrap();
-    let mut site = site(systemd());
+    let mut site = site(Runs::Commands { start: None, stop: None });
     site.launch.arguments[1] = format!("--data-dir={}/gone", directory.path().display());
     for (program, wal, bytes, cause) in [
         ("/bin/sh", "", 1 << 60, "MiB are needed"),

@@ -2,10 +2,12 @@
 //!
 //! Invariant: what a process shows of itself beats its definition.
 
+mod candidates;
 mod definitions;
 mod report;
 #[cfg(test)]
 mod tests;
+mod wrappers;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, LazyLock};
@@ -15,19 +17,20 @@ use parking_lot::Mutex;
 use text::shell::quote;
 
 use crate::shell::Shell;
-use crate::site::parked;
+
 use crate::ssh::Destination;
-use crate::{ControlKind, ControlSettings, Error, Ids, Launch, Member, Process, Runs, Site};
-use definitions::Definition;
-pub use report::ONE_OFF;
-use report::{Report, Running, Wanted};
+use crate::{ControlSettings, Error, Ids, Launch, Member, Process, Runs, Site};
+use candidates::read;
+pub use report::{ONE_OFF, Wanted};
+use report::{Report, Running};
 
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 const K3S_CONFIG: &str = "/var/lib/rancher/k3s/server/db/etcd/config";
 const RKE2_CONFIG: &str = "/var/lib/rancher/rke2/server/db/etcd/config";
 /// A unit names a file, which names a configuration file, which names the data directory.
 const ROUNDS_MAX: usize = 5;
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+/// The limit of a container engine, as long as no member depends on it.
+const ENGINE_SECONDS: u64 = 5;
 
 /// For so long, the flags and variables of a process that has opened its log are not read again.
 const DETAILS_KEPT_FOR: Duration = Duration::from_secs(20);
@@ -36,6 +39,16 @@ type SharedInspector = Arc<tokio::sync::Mutex<Inspector>>;
 
 static INSPECTORS: LazyLock<Mutex<HashMap<Option<Destination>, SharedInspector>>> =
     LazyLock::new(Mutex::default);
+
+/// Which report an inspection accepts.
+#[derive(Clone, Copy)]
+pub enum Freshness {
+    /// One that begins after the request.
+    New,
+    /// Also the last one, if less time has passed since it ended than another would take, and it began
+    /// after this change of the host.
+    Recent(Option<Instant>),
+}
 
 /// Runs the reports of one host, one at a time. All looks that wait share the next one.
 #[derive(Default)]
@@ -47,12 +60,24 @@ struct Inspector {
     last: Option<(Instant, Result<Report, Error>)>,
     /// When all processes were last read in full.
     read_in_full: Option<Instant>,
+    /// How long the last report took.
+    took: Duration,
+    needs_engine: bool,
 }
 
 impl Inspector {
-    /// A report that began after `since`.
-    async fn report(&mut self, shell: &Shell, since: Instant) -> Result<Report, Error> {
-        if let Some((_, report)) = self.last.as_ref().filter(|(began, _)| *began > since) {
+    async fn report(
+        &mut self,
+        shell: &Shell,
+        since: Instant,
+        freshness: Freshness,
+    ) -> Result<Report, Error> {
+        let is_recent = |began: Instant| matches!(freshness, Freshness::Recent(changed) if Some(began) > changed && since < began + 2 * self.took);
+        if let Some((_, report)) = self
+            .last
+            .as_ref()
+            .filter(|(began, report)| *began > since || report.is_ok() && is_recent(*began))
+        {
             return report.clone();
         }
         let (began, mut known) = (Instant::now(), Vec::new());
@@ -63,13 +88,23 @@ impl Inspector {
             _ => self.read_in_full = Some(began),
         }
         let keys = quote(&known.iter().map(Running::key).collect::<Vec<_>>().join(" "));
-        let units: Vec<String> = self.units.iter().map(quote).collect();
-        let mut script =
-            format!("{}\nknown={keys}\nreport {}\n", include_str!("report.sh"), units.join(" "));
+        let of_known = known
+            .iter()
+            .map(|it| &it.lineage.unit)
+            .filter(|unit| unit.ends_with(".service") && !unit.starts_with("user:"));
+        let units: Vec<String> = self.units.iter().chain(of_known).map(quote).collect();
+        let seconds =
+            if self.needs_engine { crate::host_timeout().as_secs() } else { ENGINE_SECONDS };
+        let mut script = format!(
+            "{}\nknown={keys} engine_seconds={seconds}\nreport {}\n",
+            include_str!("report.sh"),
+            units.join(" ")
+        );
         script.extend(self.paths.iter().map(Wanted::command));
-        let late = |_| Err(Error::Failed("its host does not answer in time".to_owned()));
-        let output =
-            tokio::time::timeout(ANSWER_WITHIN, shell.run(&script)).await.unwrap_or_else(late);
+        let output = tokio::time::timeout(crate::host_timeout(), shell.run(&script))
+            .await
+            .unwrap_or(Err(Error::Late));
+        self.took = began.elapsed();
         self.last.insert((began, output.map(|it| Report::parse(&it, &known)))).1.clone()
     }
 }
@@ -90,6 +125,8 @@ pub struct Host {
     pub candidates: Vec<Candidate>,
     /// Whether an etcd runs there that this user may not look into, or in an unknown container.
     pub has_hidden: bool,
+    /// Whether a process or a unit hints at a member in a container.
+    may_have_containers: bool,
 }
 
 /// Looks at a host. `before` is how a member ran there when it was last seen.
@@ -97,113 +134,60 @@ pub async fn inspect(
     at: Option<&Destination>,
     settings: &ControlSettings,
     before: Option<&Site>,
+    freshness: Freshness,
 ) -> Result<Host, Error> {
     let (shell, since) = (Shell::at(at)?, Instant::now());
     // Looks that begin together then share one report.
     tokio::task::yield_now().await;
     let inspector = INSPECTORS.lock().entry(at.cloned()).or_default().clone();
     let mut inspector = inspector.lock().await;
-    if let Some(Runs::Systemd { unit }) = before.and_then(|site| site.runs.as_ref())
-        && inspector.units.insert(unit.clone())
+    if let Some(unit) = before.and_then(Site::unit).filter(|unit| *unit != "etcd.service")
+        && inspector.units.insert(unit.to_owned())
     {
         inspector.last = None;
     }
-    let mut host = Host::default();
-    for _ in 0..ROUNDS_MAX {
-        let report = inspector.report(&shell, since).await?;
-        host = read(&report, settings, before);
-        let wanted = report.wanted.into_inner();
-        if wanted.is_subset(&inspector.paths) {
-            break;
+    // What any report is asked for, and what this member needed before.
+    let empty = Report::default();
+    read(&empty, settings, before);
+    let mut wanted = empty.wanted.into_inner();
+    wanted.extend(before.iter().flat_map(|site| site.launch.owner.sources.clone()));
+    let mut needs_engine =
+        before.is_some_and(|site| is_in_engine(site.runs.as_ref(), &site.launch));
+    let (mut found, mut rounds) = (Ok(Host::default()), 0);
+    loop {
+        if !wanted.is_subset(&inspector.paths) || needs_engine && !inspector.needs_engine {
+            inspector.paths.extend(wanted);
+            inspector.needs_engine |= needs_engine;
+            inspector.last = None;
         }
-        inspector.paths.extend(wanted);
-        inspector.last = None;
-    }
-    Ok(host)
-}
-
-fn definitions(report: &Report) -> Vec<Definition> {
-    let units = report.units.iter().filter_map(|shown| definitions::unit(shown, report));
-    let containers = report.containers.iter().filter_map(|it| definitions::container(&it.0, &it.1));
-    let manifest = report.file(MANIFEST).or(report.file(&parked(MANIFEST)));
-    let manifest = manifest.and_then(|text| definitions::manifest(MANIFEST, &text));
-    let embedded = [(Runs::K3s, K3S_CONFIG), (Runs::Rke2, RKE2_CONFIG)].map(|(runs, path)| {
-        report.file(path)?;
-        let launch =
-            Launch { arguments: vec![format!("--config-file={path}")], ..Launch::default() };
-        Some(Definition { runs, launch, pid: None, is_paused: false })
-    });
-    embedded.into_iter().flatten().chain(manifest).chain(units).chain(containers).collect()
-}
-
-fn has_started(definition: &Definition, running: &Running) -> bool {
-    match (&definition.runs, &running.launch) {
-        (Runs::K3s, launch) => launch.is_none(),
-        (Runs::Rke2, Some(launch)) => launch.config_file() == definition.launch.config_file(),
-        (Runs::StaticPod { .. }, Some(launch)) => {
-            running.has_host_network && launch.name() == definition.launch.name()
+        if rounds == ROUNDS_MAX || rounds > 0 && inspector.last.is_some() {
+            return found;
         }
-        (_, Some(_)) => definition
-            .pid
-            .is_some_and(|pid| Some(pid) == running.process.pid || pid == running.parent),
-        (_, None) => false,
+        let report = inspector.report(&shell, since, freshness).await?;
+        let host = read(&report, settings, before);
+        let failed = unanswered(&report, &host, before);
+        needs_engine = failed.is_some();
+        found = failed.map_or(Ok(host), |it| {
+            Err(Error::Failed(format!(
+                "{it} fails on its host, so what runs the member is unknown: try {it} there"
+            )))
+        });
+        (wanted, rounds) = (report.wanted.into_inner(), rounds + 1);
     }
 }
 
-fn candidate(
-    report: &Report,
-    runs: Runs,
-    mut launch: Launch,
-    process: Option<Process>,
-) -> Candidate {
-    launch.config = launch.config_file().and_then(|path| report.file(&launch.on_host(&path)?));
-    let is_known = !launch.program.is_empty() || launch.config.is_some();
-    let data = launch.wal_dir().filter(|_| is_known).and_then(|wal_dir| report.ids_in(&wal_dir));
-    Candidate { runs, launch, process, data }
+fn is_in_engine(runs: Option<&Runs>, launch: &Launch) -> bool {
+    matches!(runs, Some(Runs::Container { .. })) || launch.owner.container.is_some()
 }
 
-fn read(report: &Report, settings: &ControlSettings, before: Option<&Site>) -> Host {
-    let commands = Runs::Commands { start: settings.start.clone(), stop: settings.stop.clone() };
-    let has_commands = settings.start.is_some() || settings.kind == Some(ControlKind::Commands);
-    let mut host = Host { addresses: report.addresses.clone(), ..Host::default() };
-    let mut loose = report.processes.clone();
-    let mut add =
-        |runs, launch, process| host.candidates.push(candidate(report, runs, launch, process));
-    for definition in definitions(report) {
-        let running =
-            loose.iter().position(|it| has_started(&definition, it)).map(|at| loose.remove(at));
-        let Definition { runs, launch: defined, is_paused, .. } = definition;
-        let remembered = before.filter(|site| site.runs.as_ref() == Some(&runs));
-        let is_embedded = matches!(runs, Runs::K3s | Runs::Rke2);
-        let launch = match running.as_ref().and_then(|it| it.launch.clone()) {
-            Some(shown) if !is_embedded && !shown.directory.is_empty() => {
-                Launch { mounts: defined.mounts, ..shown }
-            }
-            _ if !defined.program.is_empty() || is_embedded => defined,
-            _ => match remembered {
-                Some(site) => site.launch.clone(),
-                None => continue,
-            },
-        };
-        let process = running
-            .map(|it| Process { is_paused: is_paused || it.process.is_paused, ..it.process });
-        add(if has_commands { commands.clone() } else { runs }, launch, process);
-    }
-    let mut has_hidden = false;
-    for running in loose.into_iter().filter(|it| it.has_host_network) {
-        match running.launch {
-            Some(launch) if running.has_host_files => {
-                add(commands.clone(), launch, Some(running.process))
-            }
-            launch => has_hidden |= launch.is_some(),
-        }
-    }
-    if let Some(site) =
-        before.filter(|it| matches!(it.runs, Some(Runs::Commands { .. })) && !has_hidden)
-    {
-        add(commands, site.launch.clone(), None);
-    }
-    Host { has_hidden, ..host }
+/// The program that has failed, if it may own a member. Many hosts have a client without its daemon.
+fn unanswered<'a>(report: &'a Report, host: &Host, before: Option<&Site>) -> Option<&'a str> {
+    let is_needed = |program: &&str| match (*program, before.filter(|site| site.runs.is_some())) {
+        ("systemctl", site) => report.has_systemd || site.is_some_and(|it| it.unit().is_some()),
+        (_, Some(site)) => is_in_engine(site.runs.as_ref(), &site.launch),
+        (_, None) => host.may_have_containers,
+    };
+    report.failed.iter().map(String::as_str).find(is_needed)
 }
 
 /// The host of a URL.

@@ -25,31 +25,46 @@ const NOT_INHERITED: [&str; 7] = [
 ];
 
 /// A path that the next report is to include.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Wanted {
+    Script(String),
     File(String),
     Wal(String),
 }
 
 #[derive(Clone, Debug)]
 pub struct Running {
-    pub parent: u32,
     /// Whether it shares the network of the host, and its files.
     pub has_host_network: bool,
     pub has_host_files: bool,
     pub process: Process,
+    pub lineage: Lineage,
     /// `None` for k3s.
     pub launch: Option<Launch>,
 }
 
+/// Where a member or a client of a container engine comes from.
+#[derive(Clone, Debug, Default)]
+pub struct Lineage {
+    /// From its control group; `-` without one. A unit of a user's own systemd begins with `user:`.
+    pub unit: String,
+    /// Pid and command of the process, of the shells that wrap it, and of the ancestor above those.
+    pub chain: Vec<(u32, Vec<String>)>,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Report {
+    /// Those of the clients of container engines.
+    pub lineages: BTreeMap<u32, Lineage>,
+    /// The programs that could not be asked: `systemctl`, or a container engine.
+    pub failed: Vec<String>,
+    pub has_systemd: bool,
     pub addresses: Vec<String>,
     pub processes: Vec<Running>,
     /// The output of `systemctl show`.
     pub units: Vec<String>,
-    /// The engine, and the output of its `inspect`.
-    pub containers: Vec<(String, String)>,
+    /// The engine, and what its `inspect` says of one container.
+    pub containers: Vec<(String, serde_json::Value)>,
     paths: BTreeMap<Wanted, Vec<u8>>,
     /// All paths that were looked up.
     pub wanted: RefCell<BTreeSet<Wanted>>,
@@ -68,6 +83,7 @@ impl Wanted {
     pub fn command(&self) -> String {
         let (function, path) = match self {
             Self::File(path) => ("file", path),
+            Self::Script(path) => ("script", path),
             Self::Wal(path) => ("wal", path),
         };
         format!("{function} {} {}\n", text::shell::quote(path), STANDARD.encode(path))
@@ -92,7 +108,7 @@ pub fn ids(head: &[u8]) -> Option<Ids> {
 }
 
 fn running(fields: &[&str]) -> Option<Running> {
-    let [pid, state, parent, started, network, files, texts @ ..] = fields else {
+    let [pid, state, _parent, started, network, files, texts @ ..] = fields else {
         return None;
     };
     let [status, command, variables, directory, program, log, head] = texts else { return None };
@@ -122,11 +138,11 @@ fn running(fields: &[&str]) -> Option<Running> {
         program: exe,
     };
     (is_wanted || named.contains("k3s")).then(|| Running {
-        parent: parent.parse().unwrap_or(0),
         // Without root, neither is known.
         has_host_network: *network == "y" || launch.directory.is_empty(),
         has_host_files: *files == "y",
         process,
+        lineage: Lineage::default(),
         launch: is_wanted.then_some(launch),
     })
 }
@@ -147,18 +163,45 @@ impl Report {
                 ["addresses", all] => {
                     report.addresses = text(all).split_whitespace().map(str::to_owned).collect();
                 }
-                ["process", ref fields @ ..] => report.processes.extend(running(fields)),
-                ["known", key, state, parent] => {
+                ["process", ref fields @ ..] => {
+                    let lineage = fields
+                        .first()
+                        .and_then(|pid| report.lineages.remove(&pid.parse().ok()?))
+                        .unwrap_or_default();
+                    report.processes.extend(running(fields).map(|it| Running { lineage, ..it }));
+                }
+                ["known", key, state, _parent] => {
                     let before = known.iter().find(|it| it.key() == key).cloned();
                     report.processes.extend(before.map(|it| Running {
-                        parent: parent.parse().unwrap_or(0),
                         process: Process { is_paused: state == "T", ..it.process },
                         ..it
                     }));
                 }
                 ["ended", pid] => report.processes.retain(|it| it.process.pid != pid.parse().ok()),
-                ["unit", shown] => report.units.push(text(shown)),
-                ["container", engine, json] => report.containers.push((engine.into(), text(json))),
+                ["unit", shown] => {
+                    report.units.extend(text(shown).split("\n\n").map(str::to_owned))
+                }
+                ["container", engine, json] => {
+                    let json = text(json);
+                    let lists = serde_json::Deserializer::from_str(&json).into_iter::<Vec<_>>();
+                    report.containers.extend(
+                        lists.map_while(Result::ok).flatten().map(|it| (engine.into(), it)),
+                    );
+                }
+                ["lineage", pid, unit, ref chain @ ..] => {
+                    let command =
+                        |field| text(field).split_terminator('\0').map(str::to_owned).collect();
+                    let chain = chain
+                        .chunks_exact(2)
+                        .map(|it| (it[0].parse().unwrap_or(0), command(it[1])))
+                        .collect();
+                    report
+                        .lineages
+                        .insert(pid.parse().unwrap_or(0), Lineage { unit: unit.into(), chain });
+                }
+                ["init", init] => report.has_systemd = init == "systemd",
+                ["failed", "unit", _] => report.failed.push("systemctl".into()),
+                ["failed", "container", engine, _] => report.failed.push(engine.into()),
                 ["file", path, it] => {
                     drop(report.paths.insert(Wanted::File(text(path)), bytes(it)))
                 }
@@ -176,6 +219,14 @@ impl Report {
 
     pub fn file(&self, path: &str) -> Option<String> {
         self.get(Wanted::File(path.to_owned())).map(|it| String::from_utf8_lossy(it).into_owned())
+    }
+
+    /// The text of a program, if it is a script.
+    pub fn script(&self, path: &str) -> Option<String> {
+        self.wanted.borrow_mut().insert(Wanted::Script(path.to_owned()));
+        self.paths
+            .get(&Wanted::File(path.to_owned()))
+            .map(|it| String::from_utf8_lossy(it).into_owned())
     }
 
     pub fn ids_in(&self, wal_dir: &str) -> Option<Ids> {

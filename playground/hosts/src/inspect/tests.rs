@@ -62,6 +62,79 @@ fn a_container_has_its_process_and_its_data_on_the_host() {
     assert!(found.process.unwrap().is_paused);
 }
 
+fn site_of(lines: &[String]) -> Site {
+    let (host, member) = (host(lines), member(1, "http://h:1"));
+    let Candidate { runs, launch, process, .. } = host.find(&member, true).unwrap().clone();
+    Site::new(member, runs, launch, process)
+}
+
+fn unit(name: &str, command: &str, more: &str) -> String {
+    let shown = format!(
+        "Id={name}\nLoadState=loaded\nActiveState=active\nMainPID=5\nExecStart=argv[]={command}\n{more}"
+    );
+    format!("unit {}\n", field(&shown))
+}
+
+/// A container of `--rm` and its process.
+fn container(volume: &str) -> String {
+    let json = serde_json::json!([{"Name": "/db", "Path": "etcd", "State": {"Pid": 7}, "Config": {"Image": "etcd"},
+        "HostConfig": {"NetworkMode": "host", "AutoRemove": true}, "Mounts": [{"Source": volume, "Destination": "/data"}]}]);
+    format!("container docker {}\n", field(&json.to_string()))
+        + &process(7, "y n", "etcd --data-dir /data", "", 1)
+}
+
+#[test]
+fn a_unit_owns_the_container_that_its_script_runs() {
+    let script = file("/bin/etcd", "#!/bin/sh\ndocker run --rm --env-file /e --name db etcd");
+    let backup = unit("etcd-backup.service", "/bin/docker exec db start", "");
+    let site = site_of(&[backup, unit("kv.service", "/bin/etcd", ""), script, container("/srv")]);
+    assert_eq!((site.unit(), site.rebuild_refusal()), (Some("kv.service"), None));
+    assert_eq!(site.launch.data_dir().unwrap(), "/srv");
+    assert!(site.process.is_some() && site.upgrade_refusal().is_some());
+}
+
+#[test]
+fn a_member_that_would_not_return_or_not_stay_down_is_not_stopped() {
+    let below = |parent: &str| {
+        format!("lineage 7 kv.service 7 : 5 {}\n", field(parent))
+            + &process(7, "y y", "etcd", "", 1)
+    };
+    for (report, cause) in [
+        (container("/srv"), "--rm"),
+        (
+            container(&format!("/volumes/{}/_data", "a".repeat(64)))
+                + &unit("kv.service", "docker run --name=db etcd", ""),
+            "no named volume",
+        ),
+        (below("runsv\0etcd") + &unit("kv.service", "runsv", ""), "runsv runs it"),
+        (below("sh\0-c\0while :; do etcd; done"), "a shell loop"),
+        (
+            process(5, "y y", "etcd", "", 1) + &unit("kv.service", "etcd", "Transient=yes"),
+            "transient",
+        ),
+    ] {
+        let site = site_of(&[report]);
+        for refusal in [site.refusal(protocol::NodeAction::Restart), site.rebuild_refusal()] {
+            assert!(refusal.as_ref().is_some_and(|it| it.contains(cause)), "{cause}: {refusal:?}");
+        }
+    }
+}
+
+#[test]
+fn a_failure_of_what_may_own_the_member_makes_it_unknown() {
+    let (engine, systemctl) = ("failed container docker :\n", "failed unit :\n");
+    let was_container = site_of(&[container("/srv")]);
+    for (lines, before, failed) in [
+        (process(7, "y n", "etcd", "", 1) + engine, None, Some("docker")),
+        (engine.into(), Some(&was_container), Some("docker")),
+        (format!("init systemd\n{systemctl}"), None, Some("systemctl")),
+        (process(7, "y y", "etcd", "", 1) + engine + systemctl, None, None),
+    ] {
+        let report = Report::parse(lines.as_bytes(), &[]);
+        assert_eq!(unanswered(&report, &host(&[lines]), before), failed);
+    }
+}
+
 #[test]
 fn k3s_is_read_from_the_file_that_it_writes() {
     let config = "name: a\nclient-transport-security:\n  trusted-ca-file: /tls/server-ca.crt\n";

@@ -19,18 +19,13 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Destination, mux};
 use crate::{Error, child};
 
-/// A route that swallows packets is given up after 8 s.
-const OPTIONS: [&str; 8] = [
+const OPTIONS: [&str; 5] = [
     "ControlMaster=yes",
     "ControlPersist=no",
     "ClearAllForwardings=yes",
     "RemoteCommand=none",
-    "ConnectTimeout=8",
-    "ServerAliveInterval=2",
-    "ServerAliveCountMax=3",
     "LogLevel=INFO",
 ];
-const OPEN_WITHIN: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
@@ -121,7 +116,7 @@ impl Master {
     /// Runs ssh until it ends.
     async fn run(self: Arc<Self>, may_ask: bool) {
         let why = match self.spawn(may_ask).await {
-            Ok(ssh) => self.follow(ssh, may_ask).await,
+            Ok((ssh, open_within)) => self.follow(ssh, open_within, may_ask).await,
             Err(error) => error,
         };
         // A socket that is left would be taken for the next connection.
@@ -129,9 +124,12 @@ impl Master {
         self.state.send_replace(State::Down(Some((why, Instant::now()))));
     }
 
-    async fn spawn(&self, may_ask: bool) -> Result<Child, Error> {
+    async fn spawn(&self, may_ask: bool) -> Result<(Child, Duration), Error> {
         let mut ssh = if may_ask { Command::new("ssh") } else { child::command("ssh")? };
         ssh.arg("-NT").arg("-S").arg(&self.socket).args(OPTIONS.map(|it| format!("-o{it}")));
+        let (timeouts, open_within) =
+            super::timeouts(&super::settings(&self.destination.host).await);
+        ssh.args(timeouts);
         if !may_ask {
             // The ssh of a jump host does not inherit options, and would ask on the terminal.
             ssh.arg("-oBatchMode=yes").env("SSH_ASKPASS", "false");
@@ -147,18 +145,23 @@ impl Master {
         }
         ssh.args(self.destination.arguments()).kill_on_drop(false);
         let ssh = ssh.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
-        ssh.map_err(|error| child::not_run("ssh", &error))
+        ssh.map(|ssh| (ssh, open_within)).map_err(|error| child::not_run("ssh", &error))
     }
 
-    async fn follow(self: &Arc<Self>, mut ssh: Child, may_ask: bool) -> Error {
+    async fn follow(
+        self: &Arc<Self>,
+        mut ssh: Child,
+        open_within: Duration,
+        may_ask: bool,
+    ) -> Error {
         let outside = ssh.id().filter(|_| may_ask);
         let _ = outside.map(|pid| child::set_outside(pid, true));
         self.said.lock().0.clear();
         let listening = ssh.stderr.take().map(|pipe| tokio::spawn(self.clone().listen(pipe)));
         let began = Instant::now();
         while matches!(ssh.try_wait(), Ok(None)) && !self.socket.exists() {
-            if !may_ask && began.elapsed() > OPEN_WITHIN {
-                self.said.lock().0 = format!("no connection within {} s", OPEN_WITHIN.as_secs());
+            if !may_ask && began.elapsed() > open_within {
+                self.said.lock().0 = format!("no connection within {} s", open_within.as_secs());
                 let _ = ssh.start_kill();
             }
             sleep(LOOK_EVERY).await;

@@ -7,10 +7,12 @@ mod mux;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::child;
+use crate::timeout::{host_timeout, seconds_or};
 pub use master::{Master, NoTunnel};
 
 /// How ssh reaches a host.
@@ -61,6 +63,19 @@ async fn settings(host: &str) -> BTreeMap<String, String> {
     settings
 }
 
+/// Options for the timeouts that the user has not configured, and the limit of a whole login. Without
+/// any, ssh would wait for minutes on a route that drops packets.
+fn timeouts(settings: &BTreeMap<String, String>) -> (Vec<String>, Duration) {
+    let own =
+        |name: &str| settings.get(name)?.parse::<u32>().ok().filter(|it| *it > 0).map(u64::from);
+    let connect = own("connecttimeout").unwrap_or(seconds_or(15));
+    let mut options = vec![format!("-oConnectTimeout={connect}")];
+    if own("serveraliveinterval").is_none() {
+        options.push(format!("-oServerAliveInterval={}", seconds_or(30) / 3));
+    }
+    (options, Duration::from_secs(connect) + host_timeout())
+}
+
 /// Whether the user's configuration has a section that tells how to reach `host`.
 pub async fn is_configured(host: &str) -> bool {
     if !is_plain_host(host) {
@@ -100,6 +115,24 @@ pub async fn ways_to(address: &str, entries: &[String]) -> Vec<Destination> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_users_timeouts_win() {
+        let of = |connect: &str, alive: &str| {
+            timeouts(
+                &[
+                    ("connecttimeout".into(), connect.into()),
+                    ("serveraliveinterval".into(), alive.into()),
+                ]
+                .into(),
+            )
+        };
+        assert_eq!(of("none", "0").0, ["-oConnectTimeout=15", "-oServerAliveInterval=10"]);
+        assert_eq!(
+            of("300", "60"),
+            (vec!["-oConnectTimeout=300".into()], Duration::from_secs(420))
+        );
+    }
 
     #[test]
     fn an_address_from_the_cluster_is_no_option_and_no_command() {

@@ -35,6 +35,7 @@ fn failure(error: hosts::Error) -> Failure {
         hosts::Error::Route(why) => {
             Failure::new(FailureKind::Route, format!("the route is down: {why}"))
         }
+        hosts::Error::Late => Failure::new(FailureKind::Timeout, hosts::Error::Late.to_string()),
         hosts::Error::Locked(holder) => Failure::new(FailureKind::Busy, holder.to_string()),
         other => Failure::local(other.to_string()),
     }

@@ -10,6 +10,8 @@ use crate::time::Now;
 
 /// How long a task is tried again while the route is down.
 const ROUTE_PATIENCE_MS: u64 = 120_000;
+/// How long a slow host is waited for: its inspections time out, or its owner still works on a start.
+const SLOW_HOST_MS: u64 = 10 * 60_000;
 /// How long a member may be without a process after its start. A kubelet looks every 20 s.
 const APPEARS_WITHIN_MS: u64 = 60_000;
 /// The same where the start itself makes the process.
@@ -52,7 +54,8 @@ pub fn ask(
         Event::Answered(Ok(Answer::Host(outcome))) => Ok(outcome),
         Event::Answered(Err(failure)) => {
             let is_passing = matches!(failure.kind, FailureKind::Route | FailureKind::Busy)
-                && context.running_ms < ROUTE_PATIENCE_MS;
+                && context.running_ms < ROUTE_PATIENCE_MS
+                || failure.kind == FailureKind::Timeout && context.running_ms < SLOW_HOST_MS;
             Err(if is_passing { Next::Wait(failure.text) } else { Next::Failed(failure.text) })
         }
         Event::Polled if context.awaiting => Err(Next::Wait(doing.to_owned())),
@@ -76,13 +79,15 @@ pub fn answered_since(seen: &Situation<'_>, id: u64, since: Now) -> Option<Membe
 pub fn has_ended(seen: &Situation<'_>, name: &str, since: Now) -> Option<Next> {
     let site = seen.cluster.site(name).filter(|site| site.process.is_none())?;
     let limit = match site.known().ok()?.kind() {
+        _ if site.is_slow || site.launch.owner.is_starting => SLOW_HOST_MS,
         hosts::ControlKind::Pod | hosts::ControlKind::StaticPod => APPEARS_WITHIN_MS,
         _ if site.is_local() => STAYS_FOR_MS / 4,
         _ => STAYS_FOR_MS,
     };
     (seen.now.since(since) > limit).then(|| {
+        let cause = site.cause.as_deref().unwrap_or("see its log");
         Next::Failed(format!(
-            "{name} does not keep running: see its log, and `replace` it if its data is damaged"
+            "{name} does not keep running: {cause}; `replace` it if its data is damaged"
         ))
     })
 }

@@ -400,6 +400,13 @@ impl Runner {
     }
 
     pub fn polled(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>) {
+        for site in seen.cluster.sites.iter().filter(|site| site.is_slow && self.run.is_some()) {
+            self.gate.report(
+                Rule::Evidence,
+                Status::Warning,
+                format!("the host of {} is slow: waiting for it", site.name),
+            );
+        }
         self.event(seen, out, Event::Polled);
     }
 

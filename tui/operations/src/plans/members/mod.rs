@@ -111,8 +111,16 @@ fn replacement(seen: &Situation<'_>, id: u64) -> Option<Replacement> {
         _ => None,
     });
     saved.or_else(|| {
-        // The first step refuses a managed member, with the reason.
-        let site = site.filter(|site| site.rebuild_refusal().is_none() || site.is_managed())?;
+        // The first step refuses what cannot be done. The user starts the new member only if the old
+        // one was never found, or is gone with its host or its flags.
+        let is_healthy = cluster.rows().iter().any(|row| row.id == Some(id) && row.healthy());
+        let lacks_flags = |site: &hosts::Site| {
+            site.launch.program.is_empty()
+                && matches!(site.runs, Some(hosts::Runs::Commands { .. }))
+        };
+        let site = site.filter(|site| {
+            site.runs.is_some() && !lacks_flags(site) && (site.known().is_ok() || is_healthy)
+        })?;
         let (name, old, work) = (site.name.clone(), site.member.clone(), work_directory(seen.now));
         // A learner that has never started is what a failed replacement leaves.
         let stays_learner =
@@ -136,7 +144,7 @@ pub(super) fn rebuild(replacement: &Replacement, is_controlled: bool) -> Vec<Box
     let new = || Newcomer::instead_of(as_listed(&replacement.old));
     let mut steps: Vec<Box<dyn Step>> = match is_controlled {
         true => vec![
-            Box::new(MoveAside(replacement.clone(), new())),
+            Box::new(MoveAside::new(replacement.clone(), new())),
             Box::new(AddLearner(new(), Asked::Open)),
             Box::new(Join::new(replacement.clone(), new())),
         ],

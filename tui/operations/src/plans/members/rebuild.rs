@@ -55,37 +55,45 @@ impl Step for Verify {
 
 /// Stops the old member, and moves its data aside.
 #[derive(Debug)]
-pub struct MoveAside(pub Replacement, pub Newcomer);
+pub struct MoveAside {
+    replacement: Replacement,
+    new: Newcomer,
+    had_data: bool,
+}
 
 impl MoveAside {
+    pub fn new(replacement: Replacement, new: Newcomer) -> Self {
+        Self { replacement, new, had_data: false }
+    }
+
     fn task(&self) -> Task {
-        let Replacement { work, cluster, old, .. } = self.0.clone();
+        let Replacement { work, cluster, old, .. } = self.replacement.clone();
         Task::MoveAside { work, cluster, member: old.id }
     }
 
     fn place(&self, seen: &Situation<'_>) -> String {
-        let site = seen.cluster.site(&self.0.name);
+        let site = seen.cluster.site(&self.replacement.name);
         let data = site.and_then(|site| site.launch.data_dir()).unwrap_or_default();
         match site.is_some_and(hosts::Site::is_local) {
             true => format!("{data}.trash-TIME"),
-            false => format!("{data}/{}", self.0.work),
+            false => format!("{data}/{}", self.replacement.work),
         }
     }
 }
 
 impl Step for MoveAside {
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
-        vec![Intent::MoveAside(self.0.clone())]
+        vec![Intent::MoveAside(self.replacement.clone())]
     }
 
     fn title(&self, _seen: &Situation<'_>) -> String {
-        format!("stop {} and move its data aside", self.0.name)
+        format!("stop {} and move its data aside", self.replacement.name)
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
-        match self.1.find(seen) {
+        match self.new.find(seen) {
             Some(_) => Check::Done("the new member has its place".to_owned()),
-            None if seen.cluster.members.iter().any(|it| it.id == self.0.old.id) => {
+            None if seen.cluster.members.iter().any(|it| it.id == self.replacement.old.id) => {
                 Check::Blocked("it is to be removed first".to_owned())
             }
             None => harmless(format!("its data is kept in {}", self.place(seen))),
@@ -93,12 +101,20 @@ impl Step for MoveAside {
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
-        on_host::commands(seen, &self.0.name, &self.task())
+        on_host::commands(seen, &self.replacement.name, &self.task())
     }
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
-        let done = Next::Done(format!("what it had is in {}", self.place(context.seen)));
-        on_host::ask(context, event, &self.0.name, self.task(), "stopping it")
+        self.had_data |= context
+            .seen
+            .cluster
+            .site(&self.replacement.name)
+            .is_some_and(|site| site.data.is_some());
+        let done = Next::Done(match self.had_data {
+            true => format!("what it had is in {}", self.place(context.seen)),
+            false => "it had no usable data".to_owned(),
+        });
+        on_host::ask(context, event, &self.replacement.name, self.task(), "stopping it")
             .map_or_else(|next| next, |_| done)
     }
 }

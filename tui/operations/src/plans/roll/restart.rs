@@ -40,6 +40,8 @@ impl Subject {
         let refusal = |site: &Site| match &program {
             Some(program) if is_version(program) => Some("only a version is named".to_owned()),
             Some(_) => site.upgrade_refusal(),
+            // The preflight refuses it, before any member is restarted.
+            None if site.launch.owner.obstacle.is_some() => None,
             None => site.refusal(NodeAction::Restart),
         };
         let by_hand = on_host::by_hand(seen, &self.name, refusal);
