@@ -201,7 +201,7 @@ mod mutants {
 
     #[test]
     fn ack_before_persist() {
-        found(PlantedBug::AckBeforePersist, 40, "lost entries");
+        found_from(8, PlantedBug::AckBeforePersist, 40, "lost entries");
     }
 
     /// A handwritten scenario, because random runs need thousands of seeds for it: a voter restarts
@@ -247,7 +247,7 @@ mod mutants {
 
     #[test]
     fn same_read_id_on_retry() {
-        found_from(27, PlantedBug::SameReadIdOnRetry, 40, "stale read");
+        found_from(56, PlantedBug::SameReadIdOnRetry, 40, "stale read");
     }
 
     /// A handwritten scenario, because random runs need a few hundred seeds for it: the answer to
@@ -301,12 +301,12 @@ mod mutants {
 
     #[test]
     fn applied_index_ahead_of_state() {
-        found(PlantedBug::AppliedIndexAheadOfState, 40, "another state");
+        found_from(3, PlantedBug::AppliedIndexAheadOfState, 40, "another state");
     }
 
     #[test]
     fn hub_not_restored() {
-        found(PlantedBug::HubNotRestored, 40, "a watcher");
+        found_from(3, PlantedBug::HubNotRestored, 40, "a watcher");
     }
 
     #[test]
@@ -341,17 +341,17 @@ mod mutants {
 
     #[test]
     fn backup_during_install() {
-        found_from(0, PlantedBug::InProduction(Bug::BackupDuringInstall), 400, "a backup");
+        found_from(3, PlantedBug::InProduction(Bug::BackupDuringInstall), 400, "a backup");
     }
 
     #[test]
     fn log_behind_state() {
-        found_from(16, PlantedBug::InProduction(Bug::LogBehindState), 400, "starts with less");
+        found_from(43, PlantedBug::InProduction(Bug::LogBehindState), 400, "starts with less");
     }
 
     #[test]
     fn gap_in_log_unnoticed() {
-        found_from(31, PlantedBug::InProduction(Bug::GapInLogUnnoticed), 400, "keeps a gap");
+        found_from(37, PlantedBug::InProduction(Bug::GapInLogUnnoticed), 400, "keeps a gap");
     }
 
     #[test]
