@@ -1,4 +1,4 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2016 # A user's command is expanded by its own shell.
 # Rendered by src/commands/golden_tests.rs. Each section is a script of its own.
 ## kill a
 same_process 7 900
@@ -83,7 +83,7 @@ take_programs "$work" 'ln -s' /bin/etcd
 if [ ! -e "$work/restored" ]; then
   cat >"$work/snapshot.db"
   rm -rf "$work/new"
-  quietly "$work/restore.log" env -i ETCDCTL_API=3 "$work/etcdutl" snapshot restore "$work/snapshot.db" --data-dir="$work/new" --name=a --initial-cluster=a=https://a:2380 --initial-advertise-peer-urls=https://a:2380 --initial-cluster-token=etcd-tui-1 $(raising "$work/etcdutl" 1000000005)
+  quietly "$work/restore.log" restore_with "$work/etcdutl" 1000000005 "$work/snapshot.db" --data-dir="$work/new" --name=a --initial-cluster=a=https://a:2380 --initial-advertise-peer-urls=https://a:2380 --initial-cluster-token=etcd-tui-1
   touch "$work/restored"
 fi
 rm -f "$work/snapshot.db"
@@ -102,7 +102,7 @@ work_in "$work"
 if [ ! -e "$work/restored" ]; then
   until_ready "$work/force.log" 0 "$work" env -i ONE_OFF_OF_ETCD_TUI=1 "$work/etcd" --force-new-cluster --data-dir="$work/copy" --name=a --initial-cluster=a=https://a:2380 --initial-advertise-peer-urls=https://a:2380 --listen-peer-urls=unix://localhost:1 --listen-client-urls=unix://localhost:2 --advertise-client-urls=unix://localhost:2 
   rm -rf "$work/new"
-  quietly "$work/restore.log" env -i ETCDCTL_API=3 "$work/etcdutl" snapshot restore "$work/copy/member/snap/db" --skip-hash-check --data-dir="$work/new" --name=a --initial-cluster=a=https://a:2380 --initial-advertise-peer-urls=https://a:2380 --initial-cluster-token=etcd-tui-1 $(raising "$work/etcdutl" 1000000000)
+  quietly "$work/restore.log" restore_with "$work/etcdutl" 1000000000 "$work/copy/member/snap/db" --skip-hash-check --data-dir="$work/new" --name=a --initial-cluster=a=https://a:2380 --initial-advertise-peer-urls=https://a:2380 --initial-cluster-token=etcd-tui-1
   touch "$work/restored"
 fi
 swap_data "$data" "$wal" "$work"
@@ -150,6 +150,6 @@ data=/data; wal=/data/member/wal
 tool=$(tool_of /bin/etcd)
 examine "$tool" "$data"
 ## check the new version
-[ -f /new/etcd ] && [ -x /new/etcd ] || fail there is no program /new/etcd
+{ [ -f /new/etcd ] && [ -x /new/etcd ]; } || fail there is no program /new/etcd
 env -i /new/etcd --version
 removed_flags /proc/7/exe /new/etcd --name=a --data-dir=/data

@@ -1,4 +1,4 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2016 # A user's command is expanded by its own shell.
 # Rendered by src/commands/golden_tests.rs. Each section is a script of its own.
 ## kill a
 kubectl --context=c delete pod/etcd --now

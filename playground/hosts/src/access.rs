@@ -185,11 +185,12 @@ impl Reach {
         self.with_certificates(access, launch, with_files, source).await
     }
 
-    async fn any_member(
+    /// Where a member may be, with what is known of it there.
+    async fn hosts<'a>(
         &self,
         endpoints: &[String],
-        known: &[Site],
-    ) -> Result<(Option<Destination>, Candidate), Error> {
+        known: &'a [Site],
+    ) -> Vec<(Option<Destination>, Option<&'a Site>)> {
         let mut hosts: Vec<_> = self
             .entries
             .iter()
@@ -210,8 +211,16 @@ impl Reach {
                 ssh::ways_to(&address, &self.entries).await.into_iter().map(|it| (Some(it), None)),
             );
         }
+        hosts
+    }
+
+    async fn any_member(
+        &self,
+        endpoints: &[String],
+        known: &[Site],
+    ) -> Result<(Option<Destination>, Candidate), Error> {
         let (mut failure, mut has_hidden, mut stopped) = (None, false, None);
-        for (at, before) in hosts {
+        for (at, before) in self.hosts(endpoints, known).await {
             let host = match inspect(
                 at.as_ref(),
                 &ControlSettings::default(),

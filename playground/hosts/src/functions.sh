@@ -294,6 +294,14 @@ raising() {
     fi
 }
 
+# Restores a snapshot with the tool $1 and the arguments after $2, and raises the revision by $2.
+restore_with() {
+    tool=$1 flags=$(raising "$1" "$2")
+    shift 2
+    # shellcheck disable=SC2086 # Two flags, or none.
+    env -i ETCDCTL_API=3 "$tool" snapshot restore "$@" $flags
+}
+
 # Puts the program $1 in the place of $2, which is kept beside it. Its tools go with it.
 install_over() {
     for name in etcdutl etcdctl ""; do

@@ -28,6 +28,12 @@ park() {
     [ ! -e "$1" ] || mv "$1" "$2"
 }
 
+# The log of the static pod's latest container.
+pod_log() {
+    # shellcheck disable=SC2012 # The kubelet's names are plain.
+    ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1
+}
+
 # Waits until no member uses $1. A kubelet may just have started its container again.
 await_unused() {
     limit=$(($(date +%s) + ${patience:?}))
@@ -41,14 +47,15 @@ exec_start() {
         sed -n 's/^[[:space:]]*ExecStart[[:space:]]*=//p' | tail -n 1
 }
 
-# Gives the unit $1 the further flags $2 and the variables after them, until the next reboot at most.
+# Gives the unit $1 the further flags $2 and the variables after them, until the next reboot at most. A failure
+# must show, and the usual timeout of a start is too short to receive a large database.
 add_drop_in() {
     start=$(exec_start "$1") drop_in=/run/systemd/system/$1.d/zz-etcd-tui-join
     mkdir -p "${drop_in%/*}"
     (shift 2 && printf '%s\n' "$@") >"$drop_in.env"
     (
         umask 077
-        printf '[Service]\nRestart=no\nEnvironmentFile=%s\n' "$drop_in.env" >"$drop_in.conf"
+        printf '[Service]\nRestart=no\nTimeoutStartSec=20min\nEnvironmentFile=%s\n' "$drop_in.env" >"$drop_in.conf"
         [ -z "$2" ] || printf 'ExecStart=\nExecStart=%s %s\n' "$start" "$2" >>"$drop_in.conf"
     )
     systemctl daemon-reload
@@ -84,13 +91,14 @@ is_stopped() {
 }
 
 # Waits until the member has made the log $1. From then on etcd ignores the flags of joining.
-# $2 is its unit, or empty.
+# $2 is its unit, which must also have finished its start, or empty.
 has_joined() {
     limit=$(($(date +%s) + ${patience:?}))
     until has_log "$1"; do
         if [ "$(date +%s)" -ge "$limit" ] || { [ -n "$2" ] && is_stopped "$2"; }; then return 1; fi
         sleep 0.5
     done
+    while [ -n "$2" ] && [ "$(systemctl show "$2" -p ActiveState)" = ActiveState=activating ]; do sleep 1; done
 }
 
 # In the manifest $1, puts the line "- $3" in the place of the flag $2.

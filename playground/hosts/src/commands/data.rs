@@ -132,8 +132,8 @@ fn restore(site: &Site, work: &str, file: &str, bump: i64) -> Vec<String> {
     vec![
         r#"rm -rf "$work/new""#.to_owned(),
         format!(
-            "quietly \"$work/restore.log\" env -i ETCDCTL_API=3 \"$work/etcdutl\" snapshot restore {file} \
-             --data-dir=\"$work/new\" {} --initial-cluster-token={} $(raising \"$work/etcdutl\" {bump})",
+            "quietly \"$work/restore.log\" restore_with \"$work/etcdutl\" {bump} {file} \
+             --data-dir=\"$work/new\" {} --initial-cluster-token={}",
             alone(site),
             quote(work)
         ),

@@ -125,7 +125,7 @@ fn scripts(site: &Site) -> Vec<(String, Vec<String>)> {
 #[test]
 fn the_scripts_are_those_in_the_golden_files() {
     for (name, site) in sites() {
-        let mut text = "# shellcheck shell=sh\n# Rendered by src/commands/golden_tests.rs. Each section is a script of its own.\n".to_owned();
+        let mut text = "# shellcheck shell=sh disable=SC2016 # A user's command is expanded by its own shell.\n# Rendered by src/commands/golden_tests.rs. Each section is a script of its own.\n".to_owned();
         for (title, lines) in scripts(&site).into_iter().filter(|it| !it.1.is_empty()) {
             text += &format!("## {title}\n{}\n", lines.join("\n"));
         }

@@ -334,9 +334,7 @@ pub fn log_script(
         (Runs::Container { engine, name, .. }, _) => {
             format!("{} logs --tail {lines}{flag} {}", quote(engine), quote(name))
         }
-        (Runs::StaticPod { .. } | Runs::Rke2, _) => {
-            tail("\"$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)\"")
-        }
+        (Runs::StaticPod { .. } | Runs::Rke2, _) => tail("\"$(pod_log)\""),
         (Runs::Commands { stop: Some(stop), .. }, _)
             if site.launch.owner.is_supervisord && log_output(&site.launch).is_none() =>
         {
@@ -372,7 +370,7 @@ pub fn check_script(site: &Site, program: &str) -> String {
     let old = running.map_or_else(|| site.launch.program.clone(), |pid| format!("/proc/{pid}/exe"));
     let (old, new) = (quote(&old), quote(program));
     format!(
-        "[ -f {new} ] && [ -x {new} ] || fail there is no program {new}\nenv -i {new} --version\nremoved_flags {old} {new} {}",
+        "{{ [ -f {new} ] && [ -x {new} ]; }} || fail there is no program {new}\nenv -i {new} --version\nremoved_flags {old} {new} {}",
         words(&site.launch.settings())
     )
 }

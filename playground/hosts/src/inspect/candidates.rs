@@ -40,16 +40,17 @@ fn has_started(definition: &Definition, running: &Running) -> bool {
         (runs, Some(_)) => {
             let lineage = &running.lineage;
             let is_own = |pid| Some(pid) == running.process.pid || lineage.is_run_by(pid);
-            match runs {
-                // An init script leaves no main process, and a wrapper may be any program.
-                Runs::Systemd { unit } if *unit == lineage.unit && unit.contains("etcd") => true,
-                Runs::Container { .. }
-                    if lineage.chain.last().is_some_and(|it| Some(it.0) == definition.pid) =>
-                {
-                    true
+            let is_child = lineage.chain.last().is_some_and(|it| Some(it.0) == definition.pid);
+            definition.pid.is_some_and(is_own)
+                || match runs {
+                    // An init script leaves no main process, and a wrapper may be any program.
+                    Runs::Systemd { unit } => {
+                        *unit == lineage.unit
+                            && unit.starts_with("etcd")
+                            && (is_child || definition.pid.is_none())
+                    }
+                    _ => is_child,
                 }
-                _ => definition.pid.is_some_and(is_own),
-            }
         }
         (_, None) => false,
     }
@@ -117,10 +118,11 @@ pub fn read(report: &Report, settings: &ControlSettings, before: Option<&Site>) 
     let commands = Runs::Commands { start: settings.start.clone(), stop: settings.stop.clone() };
     let mut host = Host { addresses: report.addresses.clone(), ..Host::default() };
     let mut loose = report.processes.clone();
-    for definition in definitions(report, before) {
-        let owned: Vec<_> = loose.extract_if(.., |it| has_started(&definition, it)).collect();
+    let definitions = definitions(report, before);
+    for definition in &definitions {
+        let owned: Vec<_> = loose.extract_if(.., |it| has_started(definition, it)).collect();
         for running in owned.iter().map(Some).chain(owned.is_empty().then_some(None)) {
-            let Some(launch) = launch_of(&definition, running, before) else { continue };
+            let Some(launch) = launch_of(definition, running, before) else { continue };
             host.may_have_containers |= !definition.engine_calls.is_empty();
             let process = running.map(|it| Process {
                 is_paused: definition.is_paused || it.process.is_paused,
@@ -131,7 +133,7 @@ pub fn read(report: &Report, settings: &ControlSettings, before: Option<&Site>) 
                 && matches!(found.runs, Runs::Systemd { .. } | Runs::Container { .. });
             let shared = is_shared.then(|| format!("the {} runs several members", found.runs));
             found.launch.owner.obstacle =
-                shared.or(loses_data(&definition, &found.launch)).or(found.launch.owner.obstacle);
+                shared.or(loses_data(definition, &found.launch)).or(found.launch.owner.obstacle);
             host.candidates.push(found);
         }
     }
@@ -145,8 +147,12 @@ pub fn read(report: &Report, settings: &ControlSettings, before: Option<&Site>) 
             let lineage = &running.lineage;
             let supervisord = lineage.supervisord(&launch);
             launch.owner.is_supervisord = supervisord.is_some();
+            let parent = definitions
+                .iter()
+                .find(|it| lineage.chain.last().is_some_and(|top| Some(top.0) == it.pid));
             launch.owner.obstacle = lineage
                 .supervisor()
+                .or(parent.map(|it| format!("the program of the {}", it.runs)))
                 .filter(|_| supervisord.is_none())
                 .map(|it| format!("{it} runs it, and would start it again"));
             let runs = supervisord.unwrap_or(commands.clone());

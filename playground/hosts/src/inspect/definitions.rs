@@ -255,11 +255,12 @@ impl Definition {
         let Runs::Container { engine, name, .. } = &container.runs else { return false };
         let identity = Some((engine.clone(), name.clone()));
         let ran_as = |runs: &Runs| before.filter(|site| site.runs.as_ref() == Some(runs));
-        let is_named = self.engine_calls.iter().any(|call| starts(call, name))
-            || ran_as(&self.runs).is_some_and(|site| site.launch.owner.container == identity);
+        let is_named = self.engine_calls.iter().any(|call| starts(call, name));
+        let was_its_own =
+            ran_as(&self.runs).is_some_and(|site| site.launch.owner.container == identity);
         let runs_without_it =
             !self.is_active && (container.pid.is_some() || ran_as(&container.runs).is_some());
-        if !is_named || runs_without_it {
+        if !was_its_own && (!is_named || runs_without_it) {
             return false;
         }
         let mut owner = Owner { container: identity, ..self.launch.owner.clone() };

@@ -107,6 +107,7 @@ fn a_member_that_would_not_return_or_not_stay_down_is_not_stopped() {
             "no named volume",
         ),
         (below("runsv\0etcd") + &unit("kv.service", "runsv", ""), "runsv runs it"),
+        (below("python3") + &unit("kv.service", "python3", ""), "unit kv.service runs it"),
         (below("sh\0-c\0while :; do etcd; done"), "a shell loop"),
         (
             process(5, "y y", "etcd", "", 1) + &unit("kv.service", "etcd", "Transient=yes"),
