@@ -2,7 +2,8 @@
 
 mod here;
 mod kube;
-
+mod lab;
+mod real;
 mod ssh;
 
 use crate::support::staging::column;

@@ -1,144 +1,11 @@
-//! Real sshd and etcd with mutual TLS on three hosts behind a bastion: see the script `lab`.
+//! Control over ssh, with mocks of systemd and the kubelet.
 
-use std::io::{BufRead as _, BufReader};
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use crate::hosts::{column, processes_with};
-use crate::support::tools::{self, Engine};
-use crate::support::{eventually, machine::Machine};
+use super::lab::Lab;
+use crate::support::eventually;
 
 const MEMBERS: [&str; 3] = ["cp1", "cp2", "cp3"];
-
-struct Lab {
-    machine: Machine,
-    directory: tempfile::TempDir,
-    script: Child,
-}
-
-impl Lab {
-    fn start(kind: &str) -> Option<Self> {
-        let sshd = PathBuf::from("/usr/sbin/sshd");
-        let sshd = sshd
-            .exists()
-            .then_some(sshd)
-            .ok_or("sshd is missing: apt-get install openssh-server".to_owned());
-        let unshare = Command::new("unshare").args(["--net", "--mount", "true"]).output();
-        let unshare = unshare
-            .is_ok_and(|it| it.status.success())
-            .then(PathBuf::new)
-            .ok_or("network namespaces need root".to_owned());
-        if !tools::are_there([
-            unshare,
-            sshd,
-            tools::openssl(),
-            Engine::Etcd37.program(),
-            tools::etcdutl37(),
-        ]) {
-            return None;
-        }
-        let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts/lab"));
-        script
-            .arg(directory.path())
-            .arg(kind)
-            .arg(Engine::Etcd37.program().unwrap().parent().unwrap());
-        let script =
-            script.arg("--quota-backend-bytes=777000000").stdin(Stdio::null()).spawn().unwrap();
-        let mut lab = Self { machine: Machine::new(), directory, script };
-        eventually("the hosts", || {
-            assert!(lab.script.try_wait().unwrap().is_none(), "the script has ended");
-            lab.directory.path().join("ready").exists().then_some(()).ok_or("not ready".to_owned())
-        });
-        lab.machine.program = lab.directory.path().join("laptop");
-        Some(lab)
-    }
-
-    fn command(&self, words: &str) -> Command {
-        let words: Vec<&str> =
-            [env!("CARGO_BIN_EXE_etcd-tui")].into_iter().chain(words.split(' ')).collect();
-        self.machine.command(&words)
-    }
-
-    fn says(&self, status: i32, words: &str, text: &str) -> String {
-        let output = self.command(words).output().unwrap();
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(
-            output.status.code() == Some(status) && said.contains(text),
-            "{words}: {}: {said}",
-            output.status
-        );
-        said
-    }
-
-    /// Runs a command, and kills it with SIGKILL when it has printed this.
-    fn crash(&self, words: &str, text: &str) {
-        let mut plan = self.command(words).stdout(Stdio::piped()).spawn().unwrap();
-        let mut lines = BufReader::new(plan.stdout.take().unwrap()).lines().map(Result::unwrap);
-        let mut said = Vec::new();
-        assert!(
-            lines.any(|line| {
-                said.push(line.clone());
-                line.contains(text)
-            }),
-            "{words}: {said:?}"
-        );
-        plan.kill().unwrap();
-        plan.wait().unwrap();
-        let home = format!("ETCD_TUI_HOME={}", self.machine.home.path().display());
-        eventually("the end of its children", || match processes_with(&home) {
-            left if left.is_empty() => Ok(()),
-            left => Err(left.join("\n")),
-        });
-    }
-
-    fn output(&self, program: &str, words: &[&str]) -> String {
-        let output = Command::new(self.directory.path().join(program))
-            .args(words)
-            .stdin(Stdio::null())
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{words:?}: {output:?}");
-        String::from_utf8_lossy(&output.stdout).into_owned()
-    }
-
-    fn on(&self, host: u8, command: &str) -> String {
-        self.output("laptop", &["ssh", &format!("-oHostName=10.7.0.{host}"), "cp1", command])
-    }
-
-    /// etcdctl on a host, for its own member.
-    fn etcdctl(&self, host: u8, words: &str) -> String {
-        let lab = self.directory.path().display();
-        let files = format!("--cacert {lab}/ca.crt --cert {lab}/client.crt --key {lab}/client.key");
-        let etcdctl = tools::Ctl::V35.program().unwrap();
-        self.on(
-            host,
-            &format!(
-                "{} {files} --endpoints https://10.7.0.{host}:2379 {words}",
-                etcdctl.display()
-            ),
-        )
-    }
-
-    /// Ends the processes of a host, and takes it off the network.
-    fn lose(&self, host: u8) {
-        let script = format!(
-            "ip netns pids h{host} | xargs kill -KILL; ip -n bastion route add unreachable 10.7.0.{host}"
-        );
-        self.output("inside", &["sh", "-c", &script]);
-    }
-
-    fn column(&self, field: &str) -> Vec<String> {
-        column(&self.says(0, "ps prod --json", ""), field)
-    }
-}
-
-impl Drop for Lab {
-    fn drop(&mut self) {
-        let _ = self.script.kill();
-        let _ = self.script.wait();
-    }
-}
 
 #[test]
 fn units_behind_a_bastion_are_seen_killed_and_replaced() {
@@ -152,7 +19,7 @@ fn units_behind_a_bastion_are_seen_killed_and_replaced() {
     );
     assert_eq!(table.matches("systemd unit etcd.service").count(), 3, "{table}");
     lab.says(0, "logs prod cp3", "ready to serve client requests");
-    lab.says(0, "kill leader --context prod --dry-run", "kill -KILL");
+    lab.says(0, "kill leader --context prod --dry-run", "kill_held");
     lab.says(0, "kill leader --context prod --write", "is killed (it was the leader)");
     lab.says(0, "start all --context prod --write", "is ready");
 
@@ -167,11 +34,11 @@ fn units_behind_a_bastion_are_seen_killed_and_replaced() {
     );
     assert_ne!(lab.column("member_id")[2], before[2]);
     assert_eq!(lab.etcdctl(3, "get key --print-value-only"), "value\n");
-    lab.on(3, "grep -q 777000000 /var/lib/lab/etcd-tui-*/join.log && test $(stat -c %U /var/lib/lab/member) = nobody");
+    lab.on(3, "grep -q 777000000 /proc/$(cat /var/tmp/unit/pid)/environ && test ! -e /run/systemd/system/etcd.service.d && test $(stat -c %U /var/lib/lab/member) = nobody");
     let home = lab.machine.home.path().display().to_string();
     assert!(
         Command::new("grep")
-            .args(["-rq", "until_ready", &format!("{home}/journal")])
+            .args(["-rq", "add_drop_in", &format!("{home}/journal")])
             .status()
             .unwrap()
             .success()

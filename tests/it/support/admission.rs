@@ -32,8 +32,8 @@ pub fn wait(is_timed: bool) -> Admitted {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     // Above `least` tests, this share of the processors must have been idle for a whole `period`.
     let (least, most, idle_min, period) = match is_timed {
-        true => (1, 2 * cores, 0.4, Duration::from_millis(2000)),
-        false => (2, 6 * cores, 0.2, Duration::from_millis(200)),
+        true => (1, 2 * cores, 0.25, Duration::from_millis(1000)),
+        false => (2, 6 * cores, 0.1, Duration::from_millis(150)),
     };
     let [own, others] = [is_timed, !is_timed].map(|it| &RUNNING[usize::from(it)]);
     let (mut began, mut before) = (Instant::now(), processor_times());

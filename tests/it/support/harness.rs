@@ -26,6 +26,8 @@ pub enum Kind {
     Timed,
     /// A drill of the catalogue, which is timed too.
     Drill,
+    /// It boots a real machine: `just hosts`.
+    Hosts,
     /// It prints figures, and takes minutes.
     Measurement,
 }
@@ -36,6 +38,7 @@ impl Kind {
         match self {
             Self::Product | Self::Timed => "product",
             Self::Reference => "reference",
+            Self::Hosts => "hosts",
             Self::Drill => "drills",
             Self::Measurement => "measurements",
         }
@@ -66,8 +69,18 @@ macro_rules! register {
 pub(crate) use register;
 
 /// Modules with long tests start first, so that short tests fill their waits.
-const LONG: &[&str] =
-    &["hosts", "plans", "clients::patroni", "links", "faults", "scripts", "terminal"];
+const LONG: &[&str] = &[
+    "hosts",
+    "plans",
+    "clients::patroni",
+    "drills::a_recovery",
+    "programs::drills::the_correct",
+    "links",
+    "faults",
+    "scripts",
+    "terminal",
+    "tls::peers",
+];
 
 thread_local! {
     /// Why the test on this thread is skipped. `None` on a thread that [`run`] has not started.
@@ -117,7 +130,8 @@ fn trial(kind: Kind, name: String, function: impl FnOnce() + Send + 'static) -> 
         (Instant::now(), File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/times.txt")).unwrap())
     });
     let trial = Trial::ignorable_test(name.clone(), move || {
-        let _admitted = admission::wait(kind >= Kind::Timed);
+        // A real machine takes one processor, so the number of threads limits those.
+        let _admitted = (kind != Kind::Hosts).then(|| admission::wait(kind >= Kind::Timed));
         let seconds = || TIMES.0.elapsed().as_secs_f32();
         let (began, completion) = (seconds(), run(&name, function));
         (&TIMES.1).write_all(

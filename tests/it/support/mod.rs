@@ -34,8 +34,12 @@ use std::time::{Duration, Instant};
 pub const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Repeats `probe` until it succeeds; panics with its last error at the time limit.
-pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
+pub fn eventually<T>(what: &str, attempt: impl FnMut() -> Result<T, String>) -> T {
+    within(TIMEOUT, what, attempt)
+}
+
+pub fn within<T>(limit: Duration, what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + limit;
     loop {
         match attempt() {
             Ok(value) => return value,
