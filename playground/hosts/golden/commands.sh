@@ -122,11 +122,13 @@ export MEMBER=a
 run_own "${HOME:-.}"/etcd-a.log 'up "$MEMBER"'
 ## preflight: Start
 has_programs setsid
+has_file /etc/etcd.yaml /proc/7/root//etc/etcd.yaml
 ## preflight: Rebuild { bytes: 1048576 }
 data=/data; wal=/data/member/wal
 has_basics
 shares_directory 7 "$data"
 has_programs setsid
+has_file /etc/etcd.yaml /proc/7/root//etc/etcd.yaml
 can_edit /etc/etcd.yaml ''
 can_rebuild "$data" "$wal" 1126
 ## preflight: Defragment { bytes: 1048576 }
@@ -137,12 +139,14 @@ data=/data; wal=/data/member/wal
 has_basics
 shares_directory 7 "$data"
 has_programs setsid
+has_file /etc/etcd.yaml /proc/7/root//etc/etcd.yaml
 has_programs setsid gzip dd; can_rebuild "$data" "$wal" $((2 * $(size_of "$data/member" "$wal") - $(size_of "$wal")))
 tool=$(tool_of /bin/etcd)
 [ -z "$(raising "$tool" 1)" ] || echo raises
 ## preflight: Upgrade { program: "/new/etcd", drops_v2: true }
 data=/data; wal=/data/member/wal
 has_programs setsid
+has_file /etc/etcd.yaml /proc/7/root//etc/etcd.yaml
 has_programs cmp; note_package /bin/etcd; cmp -s /new/etcd /bin/etcd || has_room "$(dirname /bin/etcd)" $((4 * $(size_of /new/etcd)))
 has_no_v2_keys /bin/etcd "$data" "$wal"
 ## examine

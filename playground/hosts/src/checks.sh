@@ -140,6 +140,11 @@ shares_directory() {
         fail "its sandbox has another $2 than its host: replace the member by hand"
 }
 
+# Checks that the file $1, which is $2 for the running member, is still there for its next start.
+has_file() {
+    [ -e "$1" ] || [ -e "$2" ] || fail "$1 is gone, so it would not start again: restore that file"
+}
+
 # Checks that the kubelet runs, and that the manifest $1 is its only one for etcd.
 has_kubelet() {
     grep -qsx kubelet /proc/[0-9]*/comm || fail "the kubelet does not run, so nothing would stop or start the pod: start it"

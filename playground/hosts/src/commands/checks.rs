@@ -30,6 +30,7 @@ pub fn check(site: &Site, runs: &Runs, need: &Need, snapshot_bytes: u64) -> Vec<
         }
         Need::Upgrade { program, drops_v2 } => {
             lines.extend(has_owner(site, runs));
+            lines.extend(has_files(site));
             lines.extend(can_upgrade(site, runs, program));
             lines.extend(
                 drops_v2.then(|| format!(r#"has_no_v2_keys {} "$data" "$wal""#, etcd(site))),
@@ -93,7 +94,22 @@ fn can_start(site: &Site, runs: &Runs) -> Vec<String> {
     let is_on_host = !launch.program.is_empty() && launch.mounts.is_none();
     let program = (is_on_host && !matches!(runs, Runs::Commands { start: Some(_), .. }))
         .then(|| format!("has_programs {}", quote(&launch.program)));
-    program.into_iter().chain(has_owner(site, runs)).collect()
+    program.into_iter().chain(has_owner(site, runs)).chain(has_files(site)).collect()
+}
+
+fn has_files(site: &Site) -> Vec<String> {
+    let mut lines = Vec::new();
+    for path in files(&site.launch).into_iter().chain(site.launch.config_file()) {
+        let inside =
+            site.process.as_ref().and_then(|it| Some(format!("/proc/{}/root/{path}", it.pid?)));
+        let line = site
+            .launch
+            .on_host(&path)
+            .zip(inside)
+            .map(|it| format!("has_file {}", words([&it.0, &it.1])));
+        lines.extend(line.filter(|line| !lines.contains(line)));
+    }
+    lines
 }
 
 fn can_join(site: &Site, runs: &Runs) -> Vec<String> {

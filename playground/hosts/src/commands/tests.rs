@@ -189,6 +189,9 @@ async fn the_preflight_names_what_a_host_lacks() {
             .unwrap_err();
         assert!(error.to_string().contains(cause), "{error}");
     }
+    site.launch.arguments.push("--peer-key-file=/no/key".into());
+    let error = crate::run(&site, &Task::Check(crate::Need::Start), None).await.unwrap_err();
+    assert!(error.to_string().contains("/no/key is gone"), "{error}");
     assert_eq!(directory.path().read_dir().unwrap().count(), 0);
 }
 
