@@ -59,5 +59,7 @@ fn processor_times() -> (f64, f64) {
     let stat = std::fs::read_to_string("/proc/stat").unwrap();
     let times: Vec<f64> =
         stat.split_whitespace().skip(1).take(8).map(|it| it.parse().unwrap()).collect();
-    (times[3], times.iter().sum())
+    // Work of a low priority gives way, unless the tests have one too.
+    let gives_way = rustix::process::getpriority_process(None).is_ok_and(|nice| nice <= 0);
+    (times[3] + if gives_way { times[1] } else { 0.0 }, times.iter().sum())
 }
