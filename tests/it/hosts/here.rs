@@ -134,7 +134,7 @@ fn an_upgrade_is_checked_first_and_loses_no_write() {
 
     let staging = Staging::start(Machine::new(), Engine::Etcd34, &[("GOGC", "77")]);
     staging.says(1, &to(2), "upgrade to 3.5 first");
-    let load = Load::start(&staging.cluster.endpoints(), 1);
+    let load = Load::steady(&staging.cluster.endpoints());
     let said = staging.says(0, &to(1), "verified");
     load::assert_kept(&staging.cluster.client(0), &load.stop());
     assert_eq!(staging.column("version"), ["3.5.1"; 3], "{said}");

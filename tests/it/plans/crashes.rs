@@ -60,7 +60,7 @@ fn a_replacement_survives_a_kill_after_each_step() {
         return;
     }
     let staging = Staging::start(Machine::new(), Engine::Etcd37, &[]);
-    let (leader, load) = (staging.cluster.leader(), Load::start(&staging.cluster.endpoints(), 1));
+    let (leader, load) = (staging.cluster.leader(), Load::steady(&staging.cluster.endpoints()));
     assert_eq!(
         step_by_step(&staging, &format!("replace n{} --write", leader + 1), || load.wait_for(3)),
         8
@@ -75,7 +75,7 @@ fn an_upgrade_survives_a_kill_after_each_step() {
         return;
     }
     let staging = Staging::start(Machine::new(), Engine::Etcd34, &[]);
-    let load = Load::start(&staging.cluster.endpoints(), 1);
+    let load = Load::steady(&staging.cluster.endpoints());
     let upgrade = format!("upgrade --write --to {}", Engine::Etcd35.program().unwrap().display());
     assert_eq!(step_by_step(&staging, &upgrade, || load.wait_for(3)), 5);
     assert_eq!(staging.column("version"), ["3.5.1"; 3]);
@@ -89,7 +89,7 @@ fn a_recovery_survives_a_kill_after_each_step() {
     }
     let mut staging = Staging::start(Machine::new(), Engine::Etcd37, &[]);
     // What the survivor acknowledges is in its log.
-    let load = Load::start(&staging.cluster.endpoints()[2..], 1);
+    let load = Load::steady(&staging.cluster.endpoints()[2..]);
     load.wait_for(20);
     staging.lose_two();
     assert_eq!(step_by_step(&staging, "recover --write --force", || {}), 9);
@@ -103,7 +103,7 @@ fn plans_that_the_previous_release_has_begun_are_finished() {
     let mut machine = Machine::new();
     let today = std::mem::replace(&mut machine.program, previous.clone());
     let mut staging = Staging::start(machine, Engine::Etcd37, &[]);
-    let load = Load::start(&staging.cluster.endpoints()[2..], 1);
+    let load = Load::steady(&staging.cluster.endpoints()[2..]);
     load.wait_for(20);
     staging.lose_two();
     for (words, step) in

@@ -2,7 +2,7 @@
 //! processor can run. But an overloaded cluster loses its leader, so the measured load decides.
 //!
 //! # Invariant
-//! Tests start in the order in which they ask. Timed tests run only beside each other. On a machine
+//! Tests start in the order in which they ask. Only tests of one [`Group`] overlap. On a machine
 //! that is busy with other work, two tests run at a time, or one timed test.
 
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
@@ -13,8 +13,16 @@ use parking_lot::FairMutex;
 /// Ports and file descriptors suffice for this many tests.
 pub const TESTS_MAX: usize = 12;
 
-/// The tests that run: untimed, timed.
-static RUNNING: [AtomicUsize; 2] = [const { AtomicUsize::new(0) }; 2];
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Group {
+    /// The product inspects this machine, which takes time for each member of every other test.
+    Inspecting,
+    Ordinary,
+    Timed,
+}
+
+/// The tests of each group that run.
+static RUNNING: [AtomicUsize; 3] = [const { AtomicUsize::new(0) }; 3];
 
 /// A test runs until this is dropped.
 pub struct Admitted(&'static AtomicUsize);
@@ -26,16 +34,17 @@ impl Drop for Admitted {
 }
 
 /// Waits until a test may start.
-pub fn wait(is_timed: bool) -> Admitted {
+pub fn wait(group: Group) -> Admitted {
     static QUEUE: FairMutex<()> = FairMutex::new(());
     let _first = QUEUE.lock();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     // Above `least` tests, this share of the processors must have been idle for a whole `period`.
-    let (least, most, idle_min, period) = match is_timed {
-        true => (1, 2 * cores, 0.25, Duration::from_millis(1000)),
-        false => (2, 6 * cores, 0.1, Duration::from_millis(150)),
+    let (least, most, idle_min, period) = match group {
+        Group::Inspecting => (2, 3, 0.2, Duration::from_millis(1000)),
+        Group::Ordinary => (2, 4 * cores, 0.1, Duration::from_millis(150)),
+        Group::Timed => (1, cores + 1, 0.3, Duration::from_millis(1000)),
     };
-    let [own, others] = [is_timed, !is_timed].map(|it| &RUNNING[usize::from(it)]);
+    let own = &RUNNING[group as usize];
     let (mut began, mut before) = (Instant::now(), processor_times());
     loop {
         let mut limit = least;
@@ -46,7 +55,8 @@ pub fn wait(is_timed: bool) -> Admitted {
             }
             (began, before) = (Instant::now(), now);
         }
-        if others.load(SeqCst) == 0 && own.load(SeqCst) < limit {
+        let all: usize = RUNNING.iter().map(|count| count.load(SeqCst)).sum();
+        if all == own.load(SeqCst) && all < limit {
             own.fetch_add(1, SeqCst);
             return Admitted(own);
         }

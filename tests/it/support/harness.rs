@@ -13,7 +13,7 @@ use std::time::Instant;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
-use super::admission;
+use super::admission::{self, Group};
 
 /// The argument of `#[test(…)]`. Kinds run in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,7 +71,6 @@ pub(crate) use register;
 /// Modules with long tests start first, so that short tests fill their waits.
 const LONG: &[&str] = &[
     "hosts",
-    "plans",
     "clients::patroni",
     "drills::a_recovery",
     "programs::drills::the_correct",
@@ -120,9 +119,17 @@ pub fn main() -> ExitCode {
     trials.retain(|(kind, _)| suites.split(',').any(|suite| suite == kind.suite()));
     trials.sort_by_cached_key(|(kind, trial)| {
         let rank = LONG.iter().position(|module| trial.name().starts_with(module));
-        (*kind, rank.unwrap_or(LONG.len()), trial.name().to_owned())
+        (group(*kind, trial.name()), *kind, rank.unwrap_or(LONG.len()), trial.name().to_owned())
     });
     libtest_mimic::run(&arguments, trials.into_iter().map(|(_, trial)| trial).collect()).exit_code()
+}
+
+fn group(kind: Kind, name: &str) -> Group {
+    match name.split("::").next() {
+        _ if kind >= Kind::Timed => Group::Timed,
+        Some("hosts" | "plans") => Group::Inspecting,
+        _ => Group::Ordinary,
+    }
 }
 
 fn trial(kind: Kind, name: String, function: impl FnOnce() + Send + 'static) -> (Kind, Trial) {
@@ -131,7 +138,7 @@ fn trial(kind: Kind, name: String, function: impl FnOnce() + Send + 'static) -> 
     });
     let trial = Trial::ignorable_test(name.clone(), move || {
         // A real machine takes one processor, so the number of threads limits those.
-        let _admitted = (kind != Kind::Hosts).then(|| admission::wait(kind >= Kind::Timed));
+        let _admitted = (kind != Kind::Hosts).then(|| admission::wait(group(kind, &name)));
         let seconds = || TIMES.0.elapsed().as_secs_f32();
         let (began, completion) = (seconds(), run(&name, function));
         (&TIMES.1).write_all(

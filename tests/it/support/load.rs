@@ -34,6 +34,7 @@ struct Shared {
     acks: Mutex<Vec<Ack>>,
     grown: Condvar,
     stop: AtomicBool,
+    pause: Option<Duration>,
 }
 
 /// Running writers.
@@ -46,10 +47,19 @@ impl Load {
     /// Starts `writers` writers. Each begins at another endpoint and tries the next one after a
     /// failure.
     pub fn start(endpoints: &[String], writers: usize) -> Load {
+        Load::with_pause(endpoints, writers, None)
+    }
+
+    /// One writer that leaves the processors to a plan of some minutes.
+    pub fn steady(endpoints: &[String]) -> Load {
+        Load::with_pause(endpoints, 1, Some(Duration::from_millis(20)))
+    }
+
+    fn with_pause(endpoints: &[String], writers: usize, pause: Option<Duration>) -> Load {
         // A later workload of the same test must not overwrite keys of an earlier one.
         static LOADS: AtomicUsize = AtomicUsize::new(0);
         let number = LOADS.fetch_add(1, Ordering::Relaxed);
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(Shared { pause, ..Shared::default() });
         let spawn = |writer: usize| {
             let (shared, endpoints) = (shared.clone(), endpoints.to_vec());
             std::thread::spawn(move || {
@@ -112,6 +122,9 @@ async fn write(load: usize, writer: usize, endpoints: &[String], shared: &Shared
                 let revision = answer.into_inner().header.expect("a header").revision;
                 shared.acks.lock().expect("acks").push(Ack { key, value, revision });
                 shared.grown.notify_all();
+                if let Some(pause) = shared.pause {
+                    tokio::time::sleep(pause).await;
+                }
             }
             Err(_) => {
                 // A dead endpoint refuses at once; the pause prevents a busy loop.
