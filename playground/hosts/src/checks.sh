@@ -120,7 +120,8 @@ can_start_unit() {
 can_add_drop_in() {
     has_room /run/systemd/system 16384
     [ -n "$(exec_start "$1")" ] || fail "systemctl cat $1 shows no ExecStart"
-    last=$({ systemctl show "$1" -p DropInPaths | tr ' ' '\n' | sed 's,.*[/=],,'; echo zz-etcd-tui-join.conf; } | LC_ALL=C sort | tail -n 1)
+    last=$({ systemctl show "$1" -p DropInPaths | sed -n 's/^DropInPaths=//p' | tr ' ' '\n' | sed 's,.*/,,'
+        echo zz-etcd-tui-join.conf; } | LC_ALL=C sort | tail -n 1)
     [ "$last" = zz-etcd-tui-join.conf ] || fail "the drop-in $last of $1 would override the flags of joining: rename it"
 }
 
