@@ -25,6 +25,11 @@ test-drills:
 test-reference *FILTER:
     ETCD_TUI_SUITES=reference cargo test --workspace --locked --test it -- {{FILTER}}
 
+# Remote control on real systemd, docker, supervisord and a kubelet, as root: all, or `just hosts kubelet`.
+hosts *FILTER:
+    .ci/install install_hosts
+    CI=true RUST_TEST_THREADS=$(nproc) ETCD_TUI_SUITES=hosts cargo test --workspace --locked --test it -- {{FILTER}}
+
 # The consensus simulation with one seed.
 sim SEED:
     SIM_SEED={{SEED}} cargo test -p etcd-tui-node --lib simulation::a_cluster_keeps_its_guarantees_under_faults
