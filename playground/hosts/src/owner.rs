@@ -50,7 +50,7 @@ pub struct Wrapper {
 pub enum FirstStart<'a> {
     /// As after `kubeadm join`, the flags stay in the manifest.
     Manifest(&'a str),
-    /// This configuration file has other settings meanwhile.
+    /// This configuration file is edited for the start, and then restored.
     ConfigFile(String),
     /// A drop-in adds flags. The variables go to `env_file`, or else to the drop-in too.
     DropIn { flags: Vec<String>, variables: Vec<String>, env_file: Option<&'a str> },

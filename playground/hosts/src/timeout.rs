@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// After this time without a response, the user is told that a host is slow.
+/// A host that has not responded for this long is reported as slow.
 pub const SLOW_AFTER: Duration = Duration::from_secs(5);
 const DEFAULT_SECONDS: u64 = 120;
 const SECONDS_MAX: u64 = 24 * 3600;
