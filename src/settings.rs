@@ -197,11 +197,13 @@ fn read(file: &Path) -> anyhow::Result<BTreeMap<String, (String, Source)>> {
         let name = name.into_inner();
         let Some(definition) = DEFINITIONS.iter().find(|known| known.name == name) else {
             let known: Vec<&str> = DEFINITIONS.iter().map(|known| known.name).collect();
-            return Err(anyhow!("{source}: there is no setting {name}, but {}", known.join(", ")));
+            return Err(anyhow!("{source}: unknown setting {name} (known: {})", known.join(", ")));
         };
         let toml::Value::String(value) = value else {
             let example = definition.example;
-            return Err(anyhow!("{source}: {name} is text: write it as in {name} = {example:?}"));
+            return Err(anyhow!(
+                "{source}: {name} is a string: write it as in {name} = {example:?}"
+            ));
         };
         found.insert(name, (value, source));
     }
@@ -275,11 +277,11 @@ mod tests {
     #[test]
     fn mistakes_are_named_with_their_place() {
         for (text, part) in [
-            ("\ntheme = 'neon'", "config.toml:2: there is no theme `neon`"),
-            ("colour = 'red'", "config.toml:1: there is no setting colour, but theme"),
-            ("refresh = 5", "config.toml:1: refresh is text: write it as in refresh = \"5s\""),
-            ("\n[theme]\nname = 'dark'", "config.toml:2: theme is text"),
-            ("[ui]\ntheme = 'dark'", "config.toml:1: there is no setting ui"),
+            ("\ntheme = 'neon'", "config.toml:2: unknown theme `neon`"),
+            ("colour = 'red'", "config.toml:1: unknown setting colour (known: theme"),
+            ("refresh = 5", "config.toml:1: refresh is a string: write it as in refresh = \"5s\""),
+            ("\n[theme]\nname = 'dark'", "config.toml:2: theme is a string"),
+            ("[ui]\ntheme = 'dark'", "config.toml:1: unknown setting ui"),
             ("theme = ", "config.toml:1: "),
             ("separator = '//'", "not one ASCII character"),
             ("refresh = '0.1s'", "from 1s to 60s"),
@@ -290,7 +292,7 @@ mod tests {
         }
         let error = resolve("keymap = 'own.toml'", &Flags::default(), &[]).unwrap_err();
         let error = crate::output::sentence(&error);
-        assert!(error.contains("own.toml: line 2: there is no action `explode`"), "{error}");
+        assert!(error.contains("own.toml: line 2: unknown action `explode`"), "{error}");
         assert!(resolve("keymap = 'none.toml'", &Flags::default(), &[]).is_err());
     }
 }

@@ -90,8 +90,8 @@ impl Client {
         };
         let Some(version) = request::negotiate(&(oldest..=newest.unwrap_or(oldest))) else {
             return Err(PlaygroundError::Protocol(format!(
-                "it uses protocol version {oldest}, and this program version {VERSION}; use the \
-                 release that started it, or end it with {}, which keeps the data",
+                "it uses protocol version {oldest}, and this binary version {VERSION}; use the \
+                 release that started it, or stop it with {}, which keeps the data",
                 advice::down_now(name)
             )));
         };
@@ -128,7 +128,7 @@ impl Client {
         }
         let gone = || {
             PlaygroundError::Refused(format!(
-                "the supervisor of cluster {} has ended: {} starts it again",
+                "the supervisor of cluster {} has exited: {} starts it again",
                 self.cluster,
                 advice::up(&self.cluster)
             ))
@@ -187,7 +187,7 @@ impl Client {
     pub async fn perform(&self, request: Request) -> Result<Vec<String>, PlaygroundError> {
         match self.call(request).await? {
             Reply::Done(sentences) => Ok(sentences),
-            _ => Err(PlaygroundError::Protocol("a sentence was expected".to_owned())),
+            _ => Err(PlaygroundError::Protocol("a message was expected".to_owned())),
         }
     }
 

@@ -28,7 +28,7 @@ pub enum PlaygroundError {
     NotRunning(String),
     /// A supervisor holds the lock, but does not answer on the socket.
     #[error(
-        "the supervisor of cluster {0} does not answer: {down} ends it and keeps the data",
+        "the supervisor of cluster {0} does not respond: {down} stops it and keeps the data",
         down = advice::down_now(.0)
     )]
     Silent(String),
@@ -47,7 +47,7 @@ pub enum PlaygroundError {
     },
     /// Another user could change a file or directory that this program relies on.
     #[error(
-        "{} {why}, who could make this program run any command: set ETCD_TUI_HOME and \
+        "{} {why}, who could make etcd-tui run any command: set ETCD_TUI_HOME and \
          XDG_RUNTIME_DIR to directories that only you can change",
         path.display()
     )]

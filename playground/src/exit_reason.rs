@@ -63,13 +63,13 @@ const TEXTS: [(&str, &str); 14] = [
     ("wal: unexpected EOF", DAMAGED),
     (
         "flag provided but not defined",
-        "this program does not know one of its flags, which its log names: correct your own flag, or use \
-         another program with --etcd-bin",
+        "this binary does not know one of its flags, which its log names: correct your own flag, or use \
+         another binary with --etcd-bin",
     ),
     ("no space left on device", "the disk is full: free some space, then start it again"),
     (
         "address already in use",
-        "another process listens on its port: end that process, then start it again",
+        "another process listens on its port: stop that process, then start it again",
     ),
 ];
 
@@ -92,7 +92,7 @@ pub fn explain(exit: Exit, tail: &[String], on_request: bool, replace: &str) -> 
     let ended = match exit {
         Exit::Code(code) => format!("exited with status {code}"),
         Exit::Signal(9) => "killed from outside (SIGKILL)".to_owned(),
-        Exit::Signal(number) => format!("ended by signal {number}"),
+        Exit::Signal(number) => format!("killed by signal {number}"),
     };
     // The log of a process that was killed from outside does not show the reason.
     let why = match last_message(tail) {
@@ -195,7 +195,7 @@ mod tests {
         assert_eq!(explain(Exit::Signal(9), &[], true, "").why, "killed on request");
         assert_eq!(
             why(Exit::Signal(6), &["panicked at x"]).why,
-            "ended by signal 6: panicked at x"
+            "killed by signal 6: panicked at x"
         );
     }
 }

@@ -273,7 +273,7 @@ async fn start_supervisor(
         // If another launcher was faster, its supervisor answers.
         if (ended.is_some() && !dirs.is_locked()) || Instant::now() >= deadline {
             let tail = logs::tail(&log_path, log_start, 20).unwrap_or_default();
-            let said = last_message(&tail).unwrap_or_else(|| "it said nothing".to_owned());
+            let said = last_message(&tail).unwrap_or_else(|| "it printed nothing".to_owned());
             return Err(PlaygroundError::Refused(format!(
                 "the supervisor of cluster {name} did not start: {said} (see {})",
                 log_path.display()
@@ -405,7 +405,7 @@ pub async fn down(
         Err(PlaygroundError::NotRunning(_)) => vec![format!("cluster {name} was not running")],
         Err(PlaygroundError::Silent(_) | PlaygroundError::Protocol(_)) if now => {
             supervisor::end_by_force(&dirs);
-            vec![format!("the supervisor of cluster {name} did not answer and was killed")]
+            vec![format!("the supervisor of cluster {name} did not respond and was killed")]
         }
         Err(error) => return Err(error),
     };

@@ -91,7 +91,7 @@ pub fn busy(port: u16) -> Option<String> {
     match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
         Ok(_) => None,
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => Some(format!(
-            "{}; end that process, the ports of a cluster never change",
+            "{}; stop that process, the ports of a cluster never change",
             held_by(port)
         )),
         Err(error) => Some(format!("port {port} cannot be used: {error}")),

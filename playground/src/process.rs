@@ -69,7 +69,7 @@ impl Spawner {
     /// Starts a process.
     pub async fn spawn(&self, launch: Launch) -> io::Result<Child> {
         let (reply, answer) = oneshot::channel();
-        let gone = || io::Error::other("the spawning thread has ended");
+        let gone = || io::Error::other("the spawning thread has exited");
         self.jobs.send((launch, reply)).map_err(|_| gone())?;
         answer.await.map_err(|_| gone())?
     }

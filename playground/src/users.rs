@@ -64,9 +64,9 @@ pub fn check(users: &[NewUser]) -> Result<(), PlaygroundError> {
         } else if name.contains(char::is_control) || password.contains(char::is_control) {
             "has a control character in its name or password: remove it"
         } else if users[..at].iter().any(|other| other.name == *name) {
-            "is there twice: remove one"
+            "appears twice: remove one"
         } else if name == ROOT && read.len() + write.len() + readwrite.len() > 0 {
-            "may do everything: leave its rights out"
+            "may do everything: leave its permissions out"
         } else {
             continue;
         };

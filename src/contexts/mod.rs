@@ -267,7 +267,7 @@ impl Contexts {
             None => return Err(self.unknown(name).into()),
         };
         if !context.ssh.is_empty() && context.kube.is_some() {
-            let text = format!("{}: there is `ssh` and `kube`: remove one", file.display());
+            let text = format!("{}: both `ssh` and `kube` are set: remove one", file.display());
             return Err(PlaygroundError::Usage(text).into());
         }
         if context.endpoints.is_empty() && context.way().is_none() {
@@ -286,7 +286,7 @@ impl Contexts {
         PlaygroundError::Usage(match known.as_slice() {
             [] => format!("no context is saved yet: {} saves one", advice::context_add(name)),
             _ => format!(
-                "there is no context {name}, but {}; a URL has a port, like http://{name}:2379",
+                "unknown context {name} (known: {}); a URL has a port, like http://{name}:2379",
                 known.join(", ")
             ),
         })

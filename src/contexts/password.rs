@@ -207,7 +207,7 @@ fn ask(user: &str, cluster: &str) -> anyhow::Result<String> {
     let question = format!("Password of {user} on {cluster}: ");
     let answer = tui::ask_password(&output::visible(&question)).with_context(|| {
         format!(
-            "{user} needs a password, and there is no terminal to ask for it: \
+            "{user} needs a password, and there is no terminal to prompt for it: \
              set ETCDCTL_PASSWORD, or for a saved context its `password-from`"
         )
     })?;

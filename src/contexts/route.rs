@@ -29,7 +29,7 @@ pub struct RouteArguments {
     /// Labels of the pods, where a namespace has several etcds
     #[arg(long, value_name = "LABEL=VALUE", requires = "kube")]
     pub pods: Option<String>,
-    /// Read the client's private key or password from the host or the secret, without asking
+    /// Read the client's private key or password from the host or the secret, without a prompt
     #[arg(long)]
     pub read_key: bool,
     /// How the members run: systemd, static-pod, pod, container, commands or none [default: as

@@ -47,7 +47,7 @@ pub enum Request {
 /// A command line that cannot be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FlagError {
-    #[error("flag provided but not defined: -{flag}; --help lists the flags there are")]
+    #[error("flag provided but not defined: -{flag}; --help lists all flags")]
     Unknown { flag: String },
     #[error("flag needs an argument: -{flag}")]
     MissingValue { flag: String },

@@ -19,11 +19,11 @@ pub enum Kind {
 
 const ENCRYPTED: &str = "encrypted: decrypt it first";
 const OTHERS: [(&[u8], &str); 9] = [
-    (b"\xfd7zXZ\0", "packed with xz: unpack it with `xz -d`"),
-    (b"BZh", "packed with bzip2: unpack it with `bzip2 -d`"),
-    (b"\x04\x22\x4d\x18", "packed with lz4: unpack it with `lz4 -d`"),
-    (b"7z\xbc\xaf", "packed with 7-Zip: unpack it with `7z x`"),
-    (b"SQLite format 3\0", "a database of SQLite, as k3s has without etcd, and no snapshot"),
+    (b"\xfd7zXZ\0", "compressed with xz: extract it with `xz -d`"),
+    (b"BZh", "compressed with bzip2: extract it with `bzip2 -d`"),
+    (b"\x04\x22\x4d\x18", "compressed with lz4: extract it with `lz4 -d`"),
+    (b"7z\xbc\xaf", "compressed with 7-Zip: extract it with `7z x`"),
+    (b"SQLite format 3\0", "a SQLite database (k3s without etcd), not a snapshot"),
     (b"Salted__", ENCRYPTED),
     (b"age-encryption.org/", ENCRYPTED),
     (b"-----BEGIN AGE ENCRYPTED", ENCRYPTED),
@@ -47,7 +47,7 @@ impl Kind {
             _ if has(257, b"ustar") => Self::Tar,
             _ if has(4096 + 16, BBOLT) => Self::Database,
             _ if head.iter().all(is_text) => {
-                Self::Other("text and no database of etcd: `etcdctl snapshot save` makes one")
+                Self::Other("text, not an etcd database: `etcdctl snapshot save` makes one")
             }
             _ => Self::Unknown,
         }

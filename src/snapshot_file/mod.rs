@@ -36,19 +36,21 @@ pub enum Error {
     Read(io::Error),
     #[error("it is {0}")]
     Other(&'static str),
-    #[error("it is packed with {packing}, and is damaged or cut off ({cause}): copy it again")]
+    #[error(
+        "it is compressed with {packing}, and is damaged or truncated ({cause}): copy it again"
+    )]
     Damaged { packing: &'static str, cause: String },
-    #[error("it is a zip file that cannot be read here ({0}): unpack it with `unzip`")]
+    #[error("it is a zip file that cannot be read here ({0}): extract it with `unzip`")]
     Unsupported(String),
-    #[error("it is packed with {0}, and there is no snapshot of etcd in it")]
+    #[error("it is a {0} file that contains no etcd snapshot")]
     NoSnapshot(&'static str),
-    #[error("it contains several snapshots, {0} and {1}: unpack the one that you want")]
+    #[error("it contains several snapshots, {0} and {1}: extract the one that you want")]
     Several(String, String),
-    #[error("it is packed more than {DEPTH_MAX} times: unpack it first")]
+    #[error("it is compressed more than {DEPTH_MAX} times: extract it first")]
     TooDeep,
-    #[error("unpacked, it is larger than {} GiB: unpack it first", UNPACKED_BYTES_MAX >> 30)]
+    #[error("extracted, it is larger than {} GiB: extract it first", UNPACKED_BYTES_MAX >> 30)]
     TooLarge,
-    #[error("it cannot be unpacked in {} ({cause}): make room there, or unpack it first", directory.display())]
+    #[error("it cannot be extracted in {} ({cause}): free some space there, or extract it first", directory.display())]
     Write { directory: PathBuf, cause: io::Error },
     #[error("cancelled")]
     Cancelled,
@@ -84,7 +86,7 @@ impl SnapshotFile {
             _ => search.stream(&mut head.chain(file), "", 0)?,
         }
         let missing =
-            || search.outermost.map_or(Error::Other("no database of etcd"), Error::NoSnapshot);
+            || search.outermost.map_or(Error::Other("not an etcd database"), Error::NoSnapshot);
         let (_, file) = search.found.ok_or_else(missing)?;
         let path = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
         Ok(Self { path: path.into(), unpacked: Some(file) })

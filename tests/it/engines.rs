@@ -107,7 +107,7 @@ fn etcd_is_run_like_our_own_node(engine: Engine, version: &str) {
     machine.ok(&["fault", &full, "disk-full"]);
     etcdctl(&machine, &["put", "k", "w"]);
     await_exit(&machine, &full);
-    assert!(machine.ok(&["ps"]).contains("its disk is full by order"));
+    assert!(machine.ok(&["ps"]).contains("its disk is full on request"));
     machine.ok(&["start", &full]);
 
     let damaged = follower(&machine);

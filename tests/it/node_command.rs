@@ -60,7 +60,7 @@ fn a_configuration_file_may_be_a_pipe_and_have_a_byte_order_mark() {
         let mut command = node();
         command.current_dir(directory.path()).arg("--config-file=/dev/stdin").stdin(reader);
         let (code, _, log) = run(&mut command);
-        assert!(code == 1 && log.contains("has ended") && !log.starts_with('{'), "{log}");
+        assert!(code == 1 && log.contains("has exited") && !log.starts_with('{'), "{log}");
     }
     complains(node().arg("--config-file=/dev/zero"), 1, "larger than 1 MiB");
 }
@@ -97,6 +97,6 @@ fn a_node_whose_parent_is_gone_does_not_start() {
     assert_eq!(code, 1, "{log}");
     let line: serde_json::Value = serde_json::from_str(log.lines().last().unwrap()).unwrap();
     assert_eq!(line["level"], "fatal");
-    assert!(line["msg"].as_str().unwrap().contains("has ended"), "{line}");
+    assert!(line["msg"].as_str().unwrap().contains("has exited"), "{line}");
     assert!(!directory.path().join("d").exists(), "it must not touch the data");
 }

@@ -76,7 +76,7 @@ fn its_snapshot_is_shown(engine: Engine) {
     bytes[middle] ^= 1;
     std::fs::write(&file, &bytes[..bytes.len() - 7]).unwrap();
     let why = machine.fails(1, &["open", path, "--frame", "120x30", "keys"]);
-    assert!(why.contains("cut off"), "{why}");
+    assert!(why.contains("truncated"), "{why}");
 }
 
 #[test]

@@ -118,7 +118,7 @@ fn a_failure_after_the_end_of_the_cluster_is_explained() {
     let machine = Machine::new();
     let ran = run(&machine, &[], "etcd-tui down; exit 3").output().unwrap();
     let said = String::from_utf8_lossy(&ran.stderr);
-    assert!(ran.status.code() == Some(3) && said.contains("the cluster had ended"), "{ran:?}");
+    assert!(ran.status.code() == Some(3) && said.contains("the cluster had stopped"), "{ran:?}");
 }
 
 #[test]

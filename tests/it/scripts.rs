@@ -58,11 +58,11 @@ fn check_follows_the_failures_of_members(engine: Engine) {
     };
     assert_eq!(becomes(&site, 0)["status"], "ok");
     site.cluster.nodes[2].kill();
-    assert!(becomes(&site, 1).to_string().contains("n3 does not answer"));
+    assert!(becomes(&site, 1).to_string().contains("n3 does not respond"));
     site.cluster.nodes[1].kill();
     becomes(&site, 2);
     site.cluster.nodes[0].kill();
-    assert!(becomes(&site, 2).to_string().contains("no member answers"));
+    assert!(becomes(&site, 2).to_string().contains("no member responds"));
     let (code, said) = site.machine.run(&["check", "staging"]);
     assert!(code == 3 && said.starts_with("UNKNOWN staging"), "{said}");
     site.machine.fails(3, &["check", "--no-such-flag"]);
@@ -175,7 +175,7 @@ fn an_import_names_the_key_that_is_too_large(engine: Engine) {
     std::fs::write(site.file("k.yaml"), format!("a: 1\nhuge: {}", "x".repeat(5000))).unwrap();
     let said =
         site.machine.fails(1, &["import", &site.file("k.yaml"), "--write", "--context=prod"]);
-    assert!(said.contains("it ended early: huge: "), "{said}");
+    assert!(said.contains("it stopped early: huge: "), "{said}");
 }
 
 /// Not on etcd, which answers nothing after a start until it has a leader.
@@ -343,7 +343,7 @@ fn a_member_that_cannot_take_a_login_is_not_called_dead(engine: Engine) {
     }
     site.cluster.nodes[0].kill();
     let (code, document) = site.json(&["check", "--user=root:pw", "--command-timeout=2s"]);
-    assert!(code == 2 && !document.to_string().contains("no member answers"), "{document}");
+    assert!(code == 2 && !document.to_string().contains("no member responds"), "{document}");
 }
 
 #[test]

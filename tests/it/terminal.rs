@@ -184,7 +184,7 @@ fn a_full_cluster_accepts_writes_again(engine: Engine) {
     let name = cluster.endpoints()[0].replace("http://", "");
     terminal.press(&format!("\x15{name}\r"));
     terminal.shows("✓ 1  compact");
-    terminal.shows("it does not answer from here");
+    terminal.shows("it does not respond from here");
     // It is not healthy before the alarm is cleared.
     cluster.spawn(follower);
     terminal.press_until("a", "accept writes");
@@ -282,7 +282,7 @@ fn metrics_explain_slow_writes_and_a_dead_member(engine: Engine) {
     terminal.press(&format!("explain {name}"));
     terminal.shows(&format!("say what is wrong with {name}"));
     terminal.press("\r");
-    terminal.shows("It does not answer any more");
+    terminal.shows("It does not respond any more");
     terminal.shows("one more loss stops writes");
     terminal.press("q");
     assert_eq!(terminal.ends(), 0);

@@ -144,7 +144,7 @@ pub enum TuiError {
     Terminal(std::io::Error),
     #[error("cannot listen for signals: {0}")]
     Signal(std::io::Error),
-    #[error("there is no screen `{0}`: choose {1}")]
+    #[error("unknown screen `{0}`: choose {1}")]
     Screen(String, String),
     #[error("this session has no screen `{0}`: {1}")]
     Absent(String, String),
@@ -154,7 +154,7 @@ pub enum TuiError {
     NoEndpoints,
     #[error(transparent)]
     Theme(#[from] ThemeError),
-    #[error("the keymap has a mistake: {0}")]
+    #[error("the keymap is invalid: {0}")]
     Keymap(#[from] KeymapError),
 }
 

@@ -209,7 +209,7 @@ fn connect_error(url: &Url, cause: &std::io::Error) -> String {
 fn tls_error(host: &str, cause: &std::io::Error) -> String {
     match handshake_failure(cause) {
         Some(HandshakeFailure::UnknownAuthority) => {
-            "no trusted authority signed the member's certificate; name the authority's file with \
+            "no trusted CA signed the member's certificate; name the CA's file with \
              --cacert"
                 .into()
         }

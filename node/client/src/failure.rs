@@ -132,14 +132,14 @@ impl FailureKind {
             Self::Compacted => "revision compacted",
             Self::NoSpace => {
                 "the database is full (etcdserver: mvcc: database space exceeded): the command \
-                 free-space makes room"
+                 free-space reclaims space"
             }
             Self::Corrupt => {
                 "the data of a member differs (etcdserver: corrupt cluster): replace the member \
                  that has the alarm CORRUPT"
             }
             Self::NoLeader => "the cluster has no leader",
-            Self::Timeout => "the cluster did not answer in time",
+            Self::Timeout => "the cluster did not respond in time",
             Self::Denied => "this user may not do that (etcdserver: permission denied)",
             Self::Anonymous => "authentication is on: give a user with --user NAME:PASSWORD",
             _ => return None,
@@ -257,11 +257,11 @@ impl From<&Status> for Failure {
             // An error that the server sent has no source.
             _ if status.source().is_some() => Self::new(FailureKind::Broken, "connection closed"),
             Code::DeadlineExceeded | Code::Cancelled => {
-                Self::new(FailureKind::Timeout, "no answer in time")
+                Self::new(FailureKind::Timeout, "no response in time")
             }
             Code::Unimplemented => Self::new(
                 FailureKind::NotEtcd,
-                "something answers there, but not as an etcd v3 server",
+                "something responds there, but not as an etcd v3 server",
             ),
             // Also from a proxy that cannot reach a member.
             Code::Unavailable if message.is_empty() => {
@@ -302,7 +302,7 @@ fn of_source(error: &(dyn Error + 'static)) -> Option<Failure> {
     }
     let is_foreign = http2?.is_library()
         && matches!(http2?.reason()?, h2::Reason::FRAME_SIZE_ERROR | h2::Reason::PROTOCOL_ERROR);
-    let text = "something answers there, but not over gRPC; is it https, or a peer URL?";
+    let text = "something responds there, but not over gRPC; is it https, or a peer URL?";
     is_foreign.then(|| Failure::new(FailureKind::NotEtcd, text))
 }
 
@@ -343,7 +343,7 @@ pub async fn within<T>(
 }
 
 pub(crate) fn late(limit: Duration) -> Failure {
-    Failure::new(FailureKind::Timeout, format!("no answer within {:.1} s", limit.as_secs_f32()))
+    Failure::new(FailureKind::Timeout, format!("no response within {:.1} s", limit.as_secs_f32()))
 }
 
 /// Runs several calls, or a read of a stream, with one deadline.
@@ -351,7 +351,7 @@ pub async fn in_time<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let late = |_| Err(Failure::new(FailureKind::Timeout, format!("no answer within {limit:?}")));
+    let late = |_| Err(Failure::new(FailureKind::Timeout, format!("no response within {limit:?}")));
     tokio::time::timeout(limit, work).await.unwrap_or_else(late)
 }
 

@@ -42,7 +42,7 @@ impl Identity {
         if *self.id.get_or_init(|| id) == id {
             return Ok(());
         }
-        let text = format!("another cluster answers at this address, with the id {id:x}");
+        let text = format!("another cluster responds at this address, with the id {id:x}");
         Err(Failure::new(FailureKind::OtherCluster, text))
     }
 

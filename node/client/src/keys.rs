@@ -98,7 +98,7 @@ pub async fn read_all(pool: &Pool, reads: &[RangeRequest]) -> Result<Vec<RangeRe
             Ok(_) => {
                 return Err(Failure::new(
                     FailureKind::NotEtcd,
-                    "the answer to a transaction is incomplete",
+                    "the response to a transaction is incomplete",
                 ));
             }
             Err(failure) if pool.wants_fewer(&failure, part.len()) => most = part.len() / 2,
@@ -136,7 +136,7 @@ pub async fn first_current(members: Vec<Wire>) -> Option<usize> {
 /// The warning about a snapshot of a member that is not current.
 pub fn old_snapshot_warning(member: &str) -> String {
     format!(
-        "warning: the snapshot may lack recent writes, because {member} answers no linearizable \
+        "warning: the snapshot may lack recent writes, because {member} serves no linearizable \
          read; save another from a voter that has a leader"
     )
 }

@@ -136,7 +136,7 @@ where
         // On a slow link, the login has ended by now.
         Err(refusal) if refusal.kind.is_about_rights() => {
             pool.within(ANSWER_WITHIN, call(wire)).await.map_err(|it| {
-                let stuck = "a member answers, but a login needs a quorum, and gets none";
+                let stuck = "a member responds, but a login needs a quorum, and gets none";
                 if is_stuck(&it) { Failure::new(FailureKind::NoLeader, stuck) } else { it }
             })
         }
@@ -146,7 +146,7 @@ where
 
 pub fn member_status(answer: StatusResponse) -> Result<MemberStatus, Failure> {
     let Some(header) = answer.header else {
-        let text = "something answers there, but not as an etcd v3 server";
+        let text = "something responds there, but not as an etcd v3 server";
         return Err(Failure::new(FailureKind::NotEtcd, text));
     };
     Ok(MemberStatus {

@@ -52,7 +52,7 @@ pub fn handshake_failure(error: &io::Error) -> Option<HandshakeFailure> {
         Error::InvalidMessage(_) => HandshakeFailure::NotTls,
         Error::InvalidCertificate(why) => certificate_failure(why),
         Error::PeerIncompatible(_) => HandshakeFailure::Other(
-            "it has no TLS version, cipher suite or kind of key in common with this program",
+            "it has no TLS version, cipher suite or kind of key in common with etcd-tui",
         ),
         _ => HandshakeFailure::Other("it does not follow the TLS protocol"),
     })

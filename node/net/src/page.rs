@@ -20,9 +20,9 @@ use super::dial::{DialError, Dialer};
 pub enum PageError {
     #[error(transparent)]
     Dial(#[from] DialError),
-    #[error("no answer in time")]
+    #[error("no response in time")]
     Late,
-    #[error("no answer over HTTP/1.1: {0}")]
+    #[error("no response over HTTP/1.1: {0}")]
     Http(String),
     #[error("HTTP status {0}")]
     Status(StatusCode, Bytes),

@@ -146,7 +146,7 @@ async fn validated(
         match timeout(VALIDATION, tried).await {
             Ok(Ok(())) => good.push(endpoint),
             Ok(Err(error)) => failures.push(format!("{:?} failed to dial ({error})", endpoint.url)),
-            Err(_) => failures.push(format!("{:?} failed to dial (no answer)", endpoint.url)),
+            Err(_) => failures.push(format!("{:?} failed to dial (no response)", endpoint.url)),
         }
     }
     let endpoints: Vec<&str> = good.iter().map(|endpoint| &endpoint.url[..]).collect();

@@ -59,11 +59,11 @@ pub enum Error {
     Database(#[from] bbolt::Error),
     #[error("bucket {bucket:?} of the database file holds an entry that cannot be read: {why}")]
     Entry { bucket: &'static str, why: &'static str },
-    #[error("the history changed during a backup: try again, or ask another member")]
+    #[error("the history changed during a backup: try again, or query another member")]
     Changed,
     #[error("snapshot missing hash but --skip-hash-check=false")]
     NoHash,
-    #[error("the file is cut off: {0} bytes follow its last page, but its SHA-256 has 32")]
+    #[error("the file is truncated: {0} bytes follow its last page, but its SHA-256 has 32")]
     CutOff(u64),
     #[error("expected sha256 {expected}, got {found}: the snapshot file is damaged")]
     WrongHash { expected: String, found: String },

@@ -123,7 +123,7 @@ pub(super) async fn ask_members(
         };
         let answer = tokio::time::timeout(PROBE_TIMEOUT, answer)
             .await
-            .map_err(|_| format!("{url}: no answer"))??;
+            .map_err(|_| format!("{url}: no response"))??;
         if answer.cluster_id == 0 || answer.members.is_empty() {
             return Err(format!("{url}: it does not know its cluster yet"));
         }

@@ -38,7 +38,7 @@ pub(super) async fn fetch_snapshot(
     }
     tracing::warn!(?urls, "this member's data is damaged; it fetches a snapshot from the others");
     let (begin, timeout) = (Instant::now(), config.timing.peer_timeout());
-    let mut why = "none of them answers".to_owned();
+    let mut why = "none of them responds".to_owned();
     while begin.elapsed() < PATIENCE {
         let answers = ask_members(dialer, &urls, timeout).await.into_iter().flatten();
         let ours: Vec<_> = answers.filter(|it| it.cluster_id == log.identity.cluster_id).collect();

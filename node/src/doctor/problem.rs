@@ -32,7 +32,7 @@ pub enum Weight {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Problem {
-    #[error("this is no data directory: name the member's --data-dir, which holds member/wal")]
+    #[error("this is not a data directory: name the member's --data-dir, which holds member/wal")]
     NoMember,
     #[error("cannot read {}: {source}{}", path.display(), remedy(source))]
     Unreadable { path: PathBuf, source: io::Error },
@@ -59,7 +59,7 @@ pub enum Problem {
     #[error(transparent)]
     LaterFormat(WalError),
     #[error(
-        "the log begins at entry {0}, and no whole snapshot in member/snap leads up to it: {SALVAGE}"
+        "the log begins at entry {0}, and no intact snapshot in member/snap leads up to it: {SALVAGE}"
     )]
     NoSnapshot(u64),
     #[error("{0}: {REPLACE}")]
@@ -84,7 +84,7 @@ pub enum Problem {
         "the snapshot at entry {0} is missing or damaged; the member makes a new one when it starts"
     )]
     Snapshot(u64),
-    #[error("the member has no data yet; it founds or joins its cluster when it starts")]
+    #[error("the member has no data yet; it bootstraps or joins its cluster when it starts")]
     Empty,
     #[error(transparent)]
     Mode(DataDirError),

@@ -110,7 +110,7 @@ pub enum SnapshotError {
     #[error("snapshot: {} is corrupt at offset {offset}: {why}", file.display())]
     Corrupt { file: PathBuf, offset: u64, why: String },
     #[error(
-        "snapshot: {} has format version {found}, this program reads versions up to {supported}: start the release that wrote it, or a later one",
+        "snapshot: {} has format version {found}, this binary reads versions up to {supported}: start the release that wrote it, or a later one",
         file.display()
     )]
     UnsupportedVersion { file: PathBuf, found: u32, supported: u32 },

@@ -144,7 +144,7 @@ impl Client {
             found if found == count => Ok(()),
             _ => Err(Failure::new(
                 FailureKind::Unclear,
-                "a key that was written is missing in the answer",
+                "a key that was written is missing in the response",
             )),
         }
     }

@@ -185,7 +185,7 @@ impl Row {
         let [ours, other] = [0, 1].map(|at| disturbed(at).count());
         if ours + other > 0 {
             text += &format!(
-                " The host of this machine took processor time in {ours} / {other} seconds; \
+                " There was CPU steal in {ours} / {other} seconds; \
                  {engine} had the higher p99 in {} of its {ours}.",
                 disturbed(0).filter(|both| is_slower(both)).count()
             );
@@ -242,9 +242,7 @@ impl Row {
         let stolen = median(&mut self.pairs.iter().flatten().map(|it| Some(it.generator.stolen)));
         remarks.extend(stolen.filter(|share| *share >= STOLEN_MIN).map(|share| {
             let (title, percent) = (&self.title, share * 100.0);
-            format!(
-                "{title}: the host of this machine took {percent:.0} % of the processors' time."
-            )
+            format!("{title}: CPU steal was {percent:.0} %.")
         }));
         remarks
     }
@@ -347,10 +345,7 @@ mod tests {
         let mut pair = [report(&[9], 2), report(&[3], 4)];
         pair.iter_mut().for_each(|it| it.generator.stolen = 0.25);
         let row = Row::new("put".to_owned(), vec![pair]).unwrap();
-        assert_eq!(
-            row.remarks(&["a".to_owned(), "b".to_owned()]),
-            ["put: the host of this machine took 25 % of the processors' time."]
-        );
+        assert_eq!(row.remarks(&["a".to_owned(), "b".to_owned()]), ["put: CPU steal was 25 %."]);
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub enum Stream {
 }
 
 fn ended() -> Failure {
-    Failure::new(FailureKind::Broken, "the stream has ended")
+    Failure::new(FailureKind::Broken, "the stream was closed")
 }
 
 async fn ready(wire: &Wire) -> Result<Grpc<Wire>, Status> {

@@ -47,7 +47,7 @@ impl fmt::Display for Stage {
                 time(p99_us),
                 text::count_with_commas(errors, "error"),
             ),
-            Self::Ending => out.write_str("waiting for the last answers, deleting the keys"),
+            Self::Ending => out.write_str("waiting for the last responses, deleting the keys"),
         }
     }
 }

@@ -246,7 +246,7 @@ impl Report {
 
     fn figures(&self) -> String {
         if self.calls == 0 {
-            return "No call was answered.\n".to_owned();
+            return "No call was served.\n".to_owned();
         }
         let head = ["", "calls", "calls/s", "p50", "p90", "p99", "p99.9", "max"];
         let mut rows = vec![head.map(str::to_owned).to_vec()];
@@ -315,7 +315,7 @@ impl Report {
         remarks.extend(self.gaps().map(|gaps| format!("Writes: {gaps}.")));
         if self.unsent > 0 {
             remarks.push(format!(
-                "{}: the answers came too slowly for this rate. With more time the latencies would \
+                "{}: the responses came too slowly for this rate. With more time the latencies would \
                  be longer.",
                 self.not_sent(self.unsent)
             ));
@@ -418,7 +418,7 @@ CPU time per call: all members 2.50 ms, generator 1.00 ms.
         let nothing = Recorder::new(2);
         let report = Report::new(&options(), 1, &nothing, Duration::ZERO, Usage::default());
         let text = Report { interrupted: true, ..report.clone() }.text();
-        assert!(text.ends_with("after 0.00 s\n\nNo call was answered.\n\nNo errors.\n"), "{text}");
+        assert!(text.ends_with("after 0.00 s\n\nNo call was served.\n\nNo errors.\n"), "{text}");
         let json = serde_json::to_string(&report).unwrap();
         assert!(json.contains(r#""calls_per_second":0.0"#), "{json}");
     }

@@ -133,7 +133,7 @@ impl Proxies {
         rule.method.as_deref().map_or(Ok(()), check_method)?;
         let mut rules = self.hub.rules.lock();
         if rules.0.len() >= RULES_MAX {
-            let why = format!("{RULES_MAX} faults of calls are in force: heal removes them");
+            let why = format!("{RULES_MAX} call faults are active: heal removes them");
             return Err(PlaygroundError::Refused(why));
         }
         rules.0.push(rule.clone());

@@ -155,12 +155,12 @@ pub fn timed_out() -> Status {
 
 /// What is recorded for a call whose connection has ended, or that its client has cancelled.
 pub fn given_up() -> Status {
-    Status::cancelled("cancelled or disconnected before the answer")
+    Status::cancelled("cancelled or disconnected before the response")
 }
 
 /// What is recorded for a call whose member has gone.
 pub fn broken() -> Status {
-    Status::unavailable("the connection to the member has ended")
+    Status::unavailable("the connection to the member was closed")
 }
 
 impl Body for Relayed {

@@ -158,12 +158,12 @@ pub static RULES: [Rule; METRICS] = [
         M::RoundTrip,
         "Peer round trip p99",
         U::Seconds,
-        "the time until another member answers it",
+        "the time until another member responds",
     )
     .high(0.1)
     .alarm(0.15, "etcdMemberCommunicationSlow", 10)
     .say(
-        "another member answers it after {}",
+        "another member responds after {}",
         "writes wait for a majority: check the network between the members",
     ),
     shown(

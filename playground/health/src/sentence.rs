@@ -12,8 +12,8 @@ impl Facts {
         if total == 0 {
             return match state {
                 State::WritesRefused => return self.alarm(),
-                State::Working => "a quorum answers; the members are not shown to this user",
-                _ => "no member has answered yet",
+                State::Working => "a quorum responds; the members are not shown to this user",
+                _ => "no member has responded yet",
             }
             .to_owned();
         }
@@ -23,12 +23,12 @@ impl Facts {
             State::NoLeader if serving < needed => {
                 let unseen = total - serving;
                 return format!(
-                    "{serving} of {total} voters answer, without a leader: writes fail there; {unseen} cannot be seen from here"
+                    "{serving} of {total} voters respond, without a leader: writes fail there; {unseen} cannot be seen from here"
                 );
             }
             State::NoLeader => {
                 return format!(
-                    "{serving} of {total} voters answer; requests wait for an election"
+                    "{serving} of {total} voters respond; requests wait for an election"
                 );
             }
             State::NoQuorum => match needed - serving {
@@ -66,7 +66,7 @@ impl Facts {
         let unseen = |voter: &Voter| match &voter.seen {
             Seen::Unseen(why) => Some((voter.name.clone(), why.clone())),
             // A quorum is proven, so others must serve that seem to be lost.
-            Seen::Lost => Some((voter.name.clone(), "no answer".to_owned())),
+            Seen::Lost => Some((voter.name.clone(), "no response".to_owned())),
             Seen::Serves => None,
         };
         let unseen: Vec<(String, String)> = self.voters.iter().filter_map(unseen).collect();
@@ -80,10 +80,10 @@ impl Facts {
         };
         match state {
             State::Working => format!(
-                "a quorum answers; {names} cannot be seen from here ({why}), so how many \
+                "a quorum responds; {names} cannot be seen from here ({why}), so how many \
                  may fail is not known"
             ),
-            _ => format!("{names} cannot be seen from here ({why}), and no read was answered"),
+            _ => format!("{names} cannot be seen from here ({why}), and no read was served"),
         }
     }
 }

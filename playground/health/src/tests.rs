@@ -60,7 +60,7 @@ fn an_answered_read_proves_a_quorum_of_voters_that_cannot_be_seen() {
     assert_eq!(proven.state, State::Working);
     assert_eq!(
         proven.reason,
-        "a quorum answers; n2 and n3 cannot be seen from here (no such host), so how many \
+        "a quorum responds; n2 and n3 cannot be seen from here (no such host), so how many \
          may fail is not known"
     );
     let old = Facts { read: Some(Duration::from_secs(60)), ..seen };

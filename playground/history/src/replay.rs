@@ -131,7 +131,7 @@ fn wrong_answer(
     if answer == expected || revision < committed.start() {
         return None;
     }
-    let what = format!("the answer does not match the state at revision {revision}");
+    let what = format!("the response does not match the state at revision {revision}");
     let violation = Violation::new(Rule::WrongAnswer, what).shown_by([operation]);
     Some(violation.and(format!("expected: {expected:?}")))
 }

@@ -263,7 +263,7 @@ impl Reach {
         };
         stopped.ok_or(failure.unwrap_or_else(|| {
             Error::Refused(match has_hidden {
-                true => format!("the etcd on {place} cannot be looked into: that needs root, or sudo without a password"),
+                true => format!("the etcd on {place} cannot be inspected: that needs root, or sudo without a password"),
                 false => format!("no etcd was found on {place}: if it is a bastion, name a member with --endpoints URL"),
             })
         }))

@@ -85,5 +85,5 @@ pub fn not_run(program: &str, error: &io::Error) -> Error {
 pub fn last_words(output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr);
     let line = text.lines().map(str::trim).rfind(|line| !line.is_empty());
-    line.map_or_else(|| format!("it ended with {}", output.status), text::printable)
+    line.map_or_else(|| format!("it exited with {}", output.status), text::printable)
 }

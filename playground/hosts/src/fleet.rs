@@ -310,7 +310,7 @@ impl Fleet {
             Some(found) => found.clone(),
             None if host.has_hidden => {
                 return Err(Error::Refused(format!(
-                    "the etcd on {place} cannot be looked into: that needs root, or sudo without a password"
+                    "the etcd on {place} cannot be inspected: that needs root, or sudo without a password"
                 )));
             }
             None if is_its_host && start.is_some() => Candidate {

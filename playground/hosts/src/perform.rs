@@ -138,7 +138,7 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
             site.upgrade_refusal().or_else(not_its_own).or_else(|| site.start_refusal())
         }
         Task::Check(_) => None,
-        Task::Forget => Some(format!("{name} is no node of a local cluster")),
+        Task::Forget => Some(format!("{name} is not a node of a local cluster")),
         Task::ReadLog | Task::Examine if site.data.is_none() => Some("its data is gone".to_owned()),
         Task::ReadLog | Task::Examine => not_its_own(),
         Task::Prepare { .. } => site.rebuild_refusal().or_else(not_its_own),
@@ -218,7 +218,7 @@ async fn examine_ours(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
 async fn check_program(shell: &Shell, site: &Site, program: &str) -> Result<Outcome, Error> {
     if !program.starts_with('/') {
         return Err(Error::Refused(format!(
-            "{program} is not the full path of a program on {}",
+            "{program} is not the full path of a binary on {}",
             site.host()
         )));
     }
@@ -298,6 +298,6 @@ async fn read_our_log(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
         [Some(term), Some(index), Some(commit)] => {
             Ok(Outcome::Log(LogEnd { tip: etcd_log::Tip::new(term, index), commit }))
         }
-        _ => Err(Error::Failed("its program's `doctor` cannot read its log".to_owned())),
+        _ => Err(Error::Failed("its binary's `doctor` cannot read its log".to_owned())),
     }
 }

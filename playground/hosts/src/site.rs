@@ -239,7 +239,7 @@ impl Site {
         match (&self.seen, &self.runs) {
             (Some(Ok(())), Some(runs)) => Ok(runs),
             (Some(Err(why)), _) => Err(why.clone()),
-            _ => Err(format!("the host of {} has not answered yet", self.name)),
+            _ => Err(format!("the host of {} has not responded yet", self.name)),
         }
     }
 
@@ -303,7 +303,7 @@ impl Site {
             && self.launch.get("initial-cluster-state").is_some_and(|it| it == "existing");
         (self.has_known_data_dir() && self.data.is_none() && !joins).then(|| {
             format!(
-                "the data of {} is gone, and a start could found a second cluster: `replace` it",
+                "the data of {} is gone, and a start could bootstrap a second cluster: `replace` it",
                 self.name
             )
         })
@@ -336,7 +336,7 @@ impl Site {
                 "its configuration file cannot be read"
             }
             Ok(_) if self.launch.owner.obstacle.is_none() && self.first_start("").is_none() => {
-                "the flags of joining cannot be passed through what starts it"
+                "the flags for joining cannot be passed through its launcher"
             }
             Ok(_) => return self.refusal(NodeAction::Wipe).or(self.refusal(NodeAction::Start)),
         };
@@ -349,11 +349,11 @@ impl Site {
             Err(why) => return Some(why),
             Ok(Runs::K3s | Runs::Rke2) => "its etcd comes with the distribution: upgrade that",
             Ok(Runs::Pod { .. }) => "its chart or operator would undo this: change the image there",
-            Ok(Runs::Container { .. }) => "a container keeps its image: create it anew",
+            Ok(Runs::Container { .. }) => "a container keeps its image: recreate it",
             Ok(runs) if self.launch.mounts.is_some() && !matches!(runs, Runs::StaticPod { .. }) => {
                 "its image is named by what starts its container: change it there"
             }
-            Ok(_) if self.launch.program.is_empty() => "its program is not known",
+            Ok(_) if self.launch.program.is_empty() => "its binary is not known",
             Ok(_) => return self.refusal(NodeAction::Restart),
         };
         Some(why.to_owned())

@@ -94,7 +94,7 @@ impl FromStr for ApplicationKind {
     fn from_str(text: &str) -> Result<Self, String> {
         Self::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or_else(|| {
             let names = Self::ALL.map(Self::as_str).join(", ");
-            format!("there is no application {text:?}: use one of {names}")
+            format!("unknown application {text:?}: use one of {names}")
         })
     }
 }

@@ -320,7 +320,7 @@ impl Call {
         let result = match (&self.error, self.watch.map(|watch| watch.step), self.ttl) {
             (Some(error), ..) => text::printable(&error.text),
             (_, Some(WatchStep::Created), _) => "created".to_owned(),
-            (_, Some(WatchStep::Ended), _) => "ended by the client".to_owned(),
+            (_, Some(WatchStep::Ended), _) => "closed by the client".to_owned(),
             (_, Some(WatchStep::Events { count, last, .. }), _) => {
                 format!("{} up to revision {last}", text::count(count as usize, "event"))
             }

@@ -337,7 +337,7 @@ impl Nodes {
             node.state = if diagnosis.removed { NodeState::Removed } else { NodeState::Exited };
             // A kill was noted when it was ordered.
             if !node.killed && !asked {
-                effects.push(failure(name, format!("ended: {}", diagnosis.why)));
+                effects.push(failure(name, format!("exited: {}", diagnosis.why)));
             }
             node.why = Some(diagnosis.why);
         }

@@ -374,7 +374,7 @@ fn a_change_of_leader_is_noted_once() {
     assert!(notes(nodes.step("n2", 1, report(2, 1, 5, 3), at(5))).is_empty());
     assert_eq!(
         notes(nodes.step("n1", 1, died(), at(5))),
-        ["n1 ended: died", "n1 no longer leads (term 5)"]
+        ["n1 exited: died", "n1 no longer leads (term 5)"]
     );
     // The term is that of the election, although n2 has not reported it yet.
     assert_eq!(notes(nodes.step("n3", 1, report(3, 2, 6, 3), at(6))), ["n2 is leader in term 6"]);

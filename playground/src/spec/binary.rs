@@ -54,7 +54,7 @@ impl Binary {
         })?;
         if let Err(PlaygroundError::Unsafe { path: place, why }) = ownership::check(&path) {
             return Err(refused(format!(
-                "{} {why}, who could replace the program: choose an etcd that only you or root \
+                "{} {why}, who could replace the binary: choose an etcd that only you or root \
                  can change with --etcd-bin",
                 place.display()
             )));

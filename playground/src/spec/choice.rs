@@ -74,8 +74,8 @@ impl EngineChoice {
         });
         match engine {
             Engine::Builtin if self.names_a_program() => Err(PlaygroundError::Usage(
-                "--etcd-bin and --node-bin need --engine etcd: the builtin engine is part of this \
-                 program"
+                "--etcd-bin and --node-bin need --engine etcd: the builtin engine is part of \
+                 etcd-tui"
                     .to_owned(),
             )),
             Engine::Builtin => Ok(spec),
@@ -135,7 +135,7 @@ impl EngineChoice {
         let mut remarks: Vec<String> = self.mismatch(spec).into_iter().collect();
         if remarks.is_empty() && self.names_a_program() {
             remarks.push(format!(
-                "cluster {} is running and keeps its programs: run {} first",
+                "cluster {} is running and keeps its binaries: run {} first",
                 spec.name,
                 advice::down(&spec.name)
             ));

@@ -121,14 +121,14 @@ async fn inject(
             let compacted = compact(leader).await;
             let ended = proxies.release_watches(rule, *compacted.as_ref().unwrap_or(&0));
             Ok(format!(
-                "compacted at revision {}, which ends {}",
+                "compacted at revision {}, which cancels {}",
                 compacted.map_err(failed)?,
                 watches(ended)
             ))
         }
         CallFault::ExpireLeases => {
             let count = revoke(leader()?, proxies.leases(rule)).await.map_err(failed)?;
-            Ok(format!("ended {}", text::count(some(count, "lease")?, "lease")))
+            Ok(format!("expired {}", text::count(some(count, "lease")?, "lease")))
         }
         CallFault::ExpireTokens => {
             let (mut client, mut names) = (AuthClient::new(leader()?), Vec::new());
@@ -140,7 +140,7 @@ async fn inject(
                 within(TIMEOUT, client.user_change_password(request)).await.map_err(failed)?;
             }
             some(names.len(), "login")?;
-            Ok(format!("ended the tokens of user {}", names.join(", ")))
+            Ok(format!("expired the tokens of user {}", names.join(", ")))
         }
         CallFault::Disconnect => Ok(format!(
             "closed {}",
@@ -151,7 +151,7 @@ async fn inject(
             let is_new = rule.client.as_ref().is_some_and(|name| !proxies.names().contains(name));
             let remark =
                 if is_new { format!("; {whom} has not connected yet") } else { String::new() };
-            Ok(format!("in force: {rule}{remark}"))
+            Ok(format!("active: {rule}{remark}"))
         }
     }
 }

@@ -229,7 +229,7 @@ impl Supervisor {
             }
         }
         let pid = self.processes.get(node).map(|process| process.child.id());
-        let pid = pid.ok_or_else(|| refuse(format!("{node} has ended")))?;
+        let pid = pid.ok_or_else(|| refuse(format!("{node} has exited")))?;
         file_size_limit::limit_files(pid, limited).map_err(|why| refuse(format!("{node}: {why}")))
     }
 
@@ -299,10 +299,10 @@ impl Supervisor {
         if power {
             let lost = wal_files::lose_power(&self.dirs.data(node), &self.dirs.synced(node));
             let text = match lost {
-                Ok(Some(bytes)) => format!("lost power by order, with {bytes} unsynced bytes"),
-                Ok(None) => "lost power by order before it had a log".to_owned(),
+                Ok(Some(bytes)) => format!("lost power on request, with {bytes} unsynced bytes"),
+                Ok(None) => "lost power on request before it had a log".to_owned(),
                 Err(error) => format!(
-                    "lost power by order, but its unsynced data could not be removed: {error}"
+                    "lost power on request, but its unsynced data could not be removed: {error}"
                 ),
             };
             self.events.note(Some(node.to_owned()), text.clone());
@@ -310,7 +310,7 @@ impl Supervisor {
         }
         (full && !on_request).then(|| {
             let start = advice::start(node, &self.spec.name);
-            format!("its disk is full by order: {start} removes the fault")
+            format!("its disk is full on request: {start} removes the fault")
         })
     }
 

@@ -107,7 +107,7 @@ impl Supervisor {
         match program.is_file() {
             true => Ok(()),
             false => Err(refuse(format!(
-                "{} could not be started again: its program {} does not exist",
+                "{} could not be started again: its binary {} does not exist",
                 node.name,
                 program.display()
             ))),

@@ -261,7 +261,7 @@ impl Supervisor {
             }
             self.settle_pending();
         }
-        self.events.note(None, "supervisor ends, every node is down".to_owned());
+        self.events.note(None, "supervisor exits, every node is down".to_owned());
         self.save_state();
         // Answers to `down` are written by other tasks: give them time to reach the socket.
         self.pending.clear();

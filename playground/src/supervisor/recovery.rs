@@ -317,7 +317,7 @@ async fn run_all(jobs: Vec<RestoreJob>) -> Result<(), String> {
         let shown = program.display();
         let output = tokio::time::timeout(TOOL_TIMEOUT, ran)
             .await
-            .map_err(|_| format!("{node}: nothing was restored, {shown} does not end"))?
+            .map_err(|_| format!("{node}: nothing was restored, {shown} did not exit"))?
             .map_err(|error| format!("{node}: cannot run {shown}: {error}"))?;
         if !output.status.success() {
             let text = String::from_utf8_lossy(&output.stderr);

@@ -305,7 +305,7 @@ impl Supervisor {
             NodeState::Removed => "it was removed",
             NodeState::Unknown => "its state is not known",
             NodeState::Stopped => "it was stopped",
-            _ => "it has ended",
+            _ => "it has exited",
         };
         let why = why.map_or_else(String::new, |why| format!(": {why}"));
         (!state.is_live()).then(|| format!("{node} cannot serve, {ended}{why}"))
@@ -315,7 +315,7 @@ impl Supervisor {
         let view = self.view();
         if crate::membership::is_isolated(&view, node) {
             return format!(
-                "{node} runs, but is cut off: {} ends that",
+                "{node} runs, but is cut off: {} reconnects it",
                 advice::heal(&view.cluster)
             );
         }

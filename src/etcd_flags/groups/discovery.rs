@@ -24,7 +24,7 @@ pub const SECTION: Section = Section {
         duration(
             "discovery-keepalive-timeout",
             "6s",
-            "v3 discovery: timeout for the answer to a ping.",
+            "v3 discovery: timeout for the response to a ping.",
         ),
         boolean("discovery-insecure-transport", "true", "v3 discovery: connect without TLS."),
         boolean(

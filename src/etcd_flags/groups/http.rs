@@ -20,7 +20,7 @@ pub const SECTION: Section = Section {
             "Minimum interval of client pings; faster clients are disconnected.",
         ),
         duration("grpc-keepalive-interval", "2h", "Interval of pings to clients (0: none)."),
-        duration("grpc-keepalive-timeout", "20s", "Timeout for the answer to a ping."),
+        duration("grpc-keepalive-timeout", "20s", "Timeout for the response to a ping."),
         text("cors", "*", "Allowed origins of web pages (*: any, but no WebSockets)."),
         text(
             "host-whitelist",

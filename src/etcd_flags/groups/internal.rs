@@ -9,7 +9,7 @@ use crate::etcd_flags::table::{Section, number, text};
 pub const SECTION: Section = Section {
     title: "",
     flags: &[
-        number("die-with-parent", "", "End when the process with this pid ends."),
+        number("die-with-parent", "", "Exit when the process with this pid exits."),
         text("fault-file", "", "File that requests faults of disk and clock."),
         text("owner-token-file", "", "File with a token that is accepted as the user root."),
     ],

@@ -32,7 +32,7 @@ pub const SECTION: Section = Section {
         boolean(
             "fast-failover",
             "true",
-            "Replace a dead leader at once, and finish the writes under way. etcd does neither.",
+            "Replace a dead leader at once, and finish the writes in flight. etcd does neither.",
         ),
     ],
 };

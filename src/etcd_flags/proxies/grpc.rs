@@ -89,7 +89,7 @@ const KEYS: Section = Section {
         boolean(
             "experimental-serializable-ordering",
             "false",
-            "Serializable reads never return an older revision than earlier answers.",
+            "Serializable reads never return an older revision than earlier responses.",
         ),
         text("experimental-leasing-prefix", "", "Refused: the proxy does not cache keys."),
     ],
@@ -99,15 +99,15 @@ const CONNECTIONS: Section = Section {
     title: "Connections",
     flags: &[
         duration("dial-keepalive-time", "0s", "Interval of pings to members (0: none)."),
-        duration("dial-keepalive-timeout", "20s", "Timeout for the answer to a ping."),
-        boolean("permit-without-stream", "false", "Ping members also without open calls."),
+        duration("dial-keepalive-timeout", "20s", "Timeout for the response to a ping."),
+        boolean("permit-without-stream", "false", "Ping members even without open calls."),
         duration(
             "grpc-keepalive-min-time",
             "5s",
             "Minimum interval of client pings; faster clients are disconnected.",
         ),
         duration("grpc-keepalive-interval", "2h0m0s", "Interval of pings to clients (0: none)."),
-        duration("grpc-keepalive-timeout", "20s", "Timeout for the answer to a ping."),
+        duration("grpc-keepalive-timeout", "20s", "Timeout for the response to a ping."),
         number(
             "max-concurrent-streams",
             "4294967295",

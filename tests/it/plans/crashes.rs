@@ -112,7 +112,7 @@ fn plans_that_the_previous_release_has_begun_are_finished() {
         staging.machine.program = previous.clone();
         assert!(staging.crash(words, |line| line.starts_with(step)));
         staging.machine.program = today.clone();
-        staging.says(0, words, "going on with step");
+        staging.says(0, words, "resuming at step");
     }
     assert_whole(&staging, load);
 }

@@ -117,7 +117,7 @@ fn a_writer_that_stops_at_a_lost_answer_gives_up() {
         while curl -sf "${ETCDCTL_ENDPOINTS%%,*}/v3/kv/put" -d '{"key":"YQ=="}'; do sleep 0.1; done
         sleep 600"#;
     let (code, said) = run(&Machine::new(), &["answer-lost", "--patience", "5s"], &sh(script));
-    assert!(code == 1 && said.contains("gives-up: after one lost answer"), "{said}");
+    assert!(code == 1 && said.contains("gives-up: after one lost response"), "{said}");
 }
 
 /// Reads one key, and then only waits, in a child.

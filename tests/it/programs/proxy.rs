@@ -90,7 +90,7 @@ fn faults_hit_grpc_and_the_gateway(engine: Engine) {
             "Put /a/2: etcdserver: request timed out (fault lose-answer)",
             "Put /a/1: etcdserver: request timed out (fault lose-answer)",
             "database space exceeded (fault no-space)",
-            "which ends 2 watches",
+            "which cancels 2 watches",
             "link web>n1 frozen",
         ],
     );

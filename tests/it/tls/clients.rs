@@ -426,7 +426,7 @@ fn contradicting_flags_are_refused_at_the_start() {
     assert!(said.contains("cert file and key file must both be present"), "{said}");
     let key = format!("--key-file={}", foreign.key.display());
     let said = complaint(&[cert.clone(), key], "https");
-    assert!(said.contains("the private key is another one's"), "{said}");
+    assert!(said.contains("the private key does not match it"), "{said}");
     let key = format!("--key-file={}", world.server.key.display());
     let missing = "--trusted-ca-file=/nowhere/ca.pem".to_owned();
     let said = complaint(&[cert.clone(), key.clone(), missing], "https");

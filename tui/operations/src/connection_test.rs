@@ -134,7 +134,7 @@ async fn connect(pool: &Pool, endpoint: &str, wire: Wire) -> Result<(), Failed> 
         // The member has answered.
         kind if kind.is_about_rights() => return Ok(()),
         FailureKind::Timeout => {
-            return Err((GRPC, "no answer; is the member overloaded or suspended?".into()));
+            return Err((GRPC, "no response; is the member overloaded or suspended?".into()));
         }
         _ => GRPC,
     };

@@ -260,7 +260,7 @@ impl PlanRun {
         if let (true, Check::Blocked(why)) = (row.step.is_optional(), row.step.check(&seen)) {
             row.state = match operator.is_forced() {
                 true => State::Skipped(format!("left out: {why}")),
-                false => State::Failed(format!("{why}; --force leaves it out")),
+                false => State::Failed(format!("{why}; --force skips it")),
             };
             return Some(index);
         }

@@ -339,7 +339,7 @@ impl Remote {
                 }
                 (None, true) if !is_slow_to_appear && !site.launch.owner.is_starting => {
                     let cause = site.cause.as_deref().unwrap_or("see its log");
-                    return Err(refuse(format!("{name} has ended after its start: {cause}")));
+                    return Err(refuse(format!("{name} has exited after its start: {cause}")));
                 }
                 _ => drop(
                     timeout(LOOK_EVERY, async {

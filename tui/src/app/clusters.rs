@@ -29,7 +29,7 @@ impl Model {
         match &self.shared.drills.running {
             // This process carries out its steps.
             Some(drill) => {
-                let text = format!("{drill} is running: wait for its end, or stop it (!)");
+                let text = format!("{drill} is running: wait for it to finish, or stop it (!)");
                 self.out.notify(Tone::Warn, text);
             }
             None => self.leave_for(outcome),

@@ -40,7 +40,7 @@ impl Model {
                 self.notify(Tone::Good, format!("done: {title}; press U to undo it"));
             }
             Err(failure) if failure.kind.may_have_applied() => {
-                self.notify(Tone::Bad, format!("no answer: it may or may not be done: {title}"));
+                self.notify(Tone::Bad, format!("no response: it may or may not be done: {title}"));
             }
             Err(failure) => {
                 self.notify(Tone::Bad, format!("not done: {title}: {}", failure.text));

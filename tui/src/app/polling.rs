@@ -32,7 +32,7 @@ impl Model {
     /// this session is making that.
     fn begin_anew(&mut self, mut why: String, is_other: bool) {
         if self.shared.cluster.is_recovering() {
-            why = "the new cluster answers".to_owned();
+            why = "the new cluster responds".to_owned();
         }
         let is_other = is_other && !self.shared.cluster.is_recovering();
         let session = &mut self.shared.session;

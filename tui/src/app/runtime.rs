@@ -183,7 +183,7 @@ impl Runtime {
                 _ = signals.hangup.recv() => break,
             }
         }
-        (Err("the session was ended".to_owned()), self.take(Msg::Terminate))
+        (Err("the session was closed".to_owned()), self.take(Msg::Terminate))
     }
 
     /// Takes further messages that have arrived already.
@@ -363,7 +363,7 @@ fn unreachable(model: &Model) -> Option<String> {
     let failed = cluster.endpoints.iter().find_map(|it| Some((&it.url, it.failure.as_ref()?)));
     Some(match failed {
         Some((url, failure)) => format!("{url}: {}", failure.text),
-        None => "no member answered".to_owned(),
+        None => "no member responded".to_owned(),
     })
 }
 

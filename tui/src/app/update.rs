@@ -451,7 +451,7 @@ impl Model {
         self.mouse_released ^= true;
         self.out.send(Effect::CaptureMouse(!self.mouse_released));
         if self.mouse_released {
-            let text = "the mouse is the terminal's: select text with it; % takes it back";
+            let text = "mouse capture is off, so you can select text; % turns it on";
             self.out.notify(Tone::Text, text);
         }
     }

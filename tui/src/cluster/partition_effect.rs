@@ -84,8 +84,8 @@ fn with_same_leader(after: &Network, leader: &str) -> Consequence {
         _ => (Severity::Harmless, "more may fail"),
     };
     let verbs = match cut_off.len() {
-        1 => "falls behind and answers",
-        _ => "fall behind and answer",
+        1 => "falls behind and serves",
+        _ => "fall behind and serve",
     };
     let sentence = format!(
         "writes continue under {leader} with {} of {} voters, {margin}; {} {verbs} only \
@@ -120,7 +120,7 @@ mod tests {
         let one = effect(3, &[(1, 3)]);
         assert_eq!(one.severity, Severity::Narrow);
         assert!(one.sentence.contains("writes continue under n1 with 2 of 3"), "{}", one.sentence);
-        assert!(one.sentence.contains("n3 falls behind and answers only"), "{}", one.sentence);
+        assert!(one.sentence.contains("n3 falls behind and serves only"), "{}", one.sentence);
         let leader = effect(3, &[(1, 2), (1, 3), (2, 1), (3, 1)]);
         assert!(leader.sentence.contains("until n2 or n3 is elected"), "{}", leader.sentence);
     }
@@ -139,7 +139,7 @@ mod tests {
         let effect = effect(5, &sides);
         assert_eq!(effect.severity, Severity::Narrow);
         assert!(
-            effect.sentence.contains("n4 and n5 fall behind and answer "),
+            effect.sentence.contains("n4 and n5 fall behind and serve "),
             "{}",
             effect.sentence
         );

@@ -168,7 +168,7 @@ impl Shared {
 
     pub fn supervisor_gone_text(&self) -> String {
         let up = advice::up(&self.session.title);
-        format!("the supervisor has ended, and its nodes with it: {up} starts them again")
+        format!("the supervisor has exited, and its nodes with it: {up} starts them again")
     }
 
     /// Why the supervisor cannot do something; `None` if it can.

@@ -26,12 +26,12 @@ fn the_loss_of_the_leader_and_the_election_are_in_the_feed() {
     assert_eq!(
         last,
         [
-            "no leader: 2 of 3 voters answer; requests wait for an election",
+            "no leader: 2 of 3 voters respond; requests wait for an election",
             "leader n1 → n2, term 4",
             "at risk: 2 of 3 voters serve, quorum is 2: one more loss stops writes",
         ]
     );
-    assert!(!feed.iter().any(|text| text.contains("stopped answering")), "the exit was reported");
+    assert!(!feed.iter().any(|text| text.contains("stopped responding")), "the exit was reported");
 }
 
 #[test]
@@ -42,9 +42,9 @@ fn a_single_timeout_is_slow_and_two_are_silence() {
     assert_eq!(cluster(&scene).rows()[2].state_label(), "slow");
     scene.report(3, Err(timeout()));
     assert_eq!(cluster(&scene).health().state, State::Working, "it may serve others");
-    assert!(scene.feed().iter().any(|text| text.starts_with("n3 stopped answering")));
+    assert!(scene.feed().iter().any(|text| text.starts_with("n3 stopped responding")));
     scene.up(3, 1, 3);
-    assert!(scene.feed().contains(&"n3 answers again"));
+    assert!(scene.feed().contains(&"n3 responds again"));
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a_new_member_has_the_name_of_its_node_before_the_list_has_it() {
     members[0] = Member { id: 0x77, learner: true, ..Member::default() };
     scene.send(Msg::Poll(PollResult::Members { from: id(2), members }));
     scene.report(1, Ok(MemberStatus { member_id: 0x77, learner: true, ..status(1, 2, 4) }));
-    assert!(scene.feed().contains(&"n1 answers again"), "{:?}", scene.feed());
+    assert!(scene.feed().contains(&"n1 responds again"), "{:?}", scene.feed());
     let names: Vec<String> = cluster(&scene).rows().into_iter().map(|row| row.name).collect();
     assert_eq!(names, ["n1", "n2", "n3"]);
 }
@@ -153,7 +153,7 @@ fn a_status_that_this_user_may_not_read_comes_from_the_supervisor() {
 fn a_supervisor_that_has_ended_leaves_nothing_running() {
     let mut scene = Scene::local(3);
     scene.send(Msg::SupervisorGone);
-    let ended = scene.feed().iter().filter(|text| text.contains("supervisor has ended")).count();
+    let ended = scene.feed().iter().filter(|text| text.contains("supervisor has exited")).count();
     assert_eq!((ended, cluster(&scene).health().state), (1, State::NoQuorum));
     assert!(cluster(&scene).nodes().iter().all(|node| node.pid.is_none()));
     scene.press(&["q"]);
@@ -277,7 +277,7 @@ fn writes_are_said_to_fail_only_after_a_member_has_shown_it() {
 #[test]
 fn another_cluster_is_announced_and_inherits_nothing() {
     let mut scene = Scene::remote(3, false);
-    let other = || Err(Failure::new(FailureKind::OtherCluster, "another cluster answers"));
+    let other = || Err(Failure::new(FailureKind::OtherCluster, "another cluster responds"));
     scene.report(1, other());
     assert!(!scene.effects.contains(&Effect::ForgetCluster), "n2 and n3 are still there");
     assert!(scene.text().contains("belongs to another cluster"), "{}", scene.text());

@@ -23,7 +23,7 @@ pub fn question(rule: &CallRule) -> Question {
         rule.client.as_ref().map_or("all clients".to_owned(), |it| format!("the client {it}"));
     let lines = vec![
         format!("{}.", rule.fault.about()),
-        "h on the screen Clients removes the faults that are in force.".to_owned(),
+        "h on the screen Clients removes the active faults.".to_owned(),
         format!("this is for {who}; the quorum is not affected"),
     ];
     Question { title: format!("client {rule}?"), lines, severity: Severity::Narrow }

@@ -32,7 +32,7 @@ pub fn refusal(shared: &Shared, card: &DrillSummary) -> Option<String> {
 /// Why the drill cannot run where the user was told that it runs. The place may have changed since
 /// the question was opened, and a drill must not run on a cluster that was to be spared.
 pub fn refusal_as_confirmed(shared: &Shared, id: &str, own_cluster: bool) -> Option<String> {
-    let Some(card) = shared.drills.card(id) else { return Some(format!("there is no drill {id}")) };
+    let Some(card) = shared.drills.card(id) else { return Some(format!("unknown drill {id}")) };
     refusal(shared, card).or_else(|| match &card.placement {
         Placement::OwnCluster(why) if !own_cluster => {
             Some(format!("it cannot run on this cluster now: {why}"))
@@ -60,7 +60,7 @@ pub fn question(
             lines.push(format!("Not on {here}: {why}."));
         }
         lines.push(format!(
-            "A cluster of {} with the programs of {here} is started for it, and removed \
+            "A cluster of {} with the binaries of {here} is started for it, and removed \
              afterwards: {steps}.",
             text::count(card.nodes, "node")
         ));

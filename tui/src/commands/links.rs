@@ -31,7 +31,7 @@ impl LinkChange {
             let side: Vec<String> = side.filter(|name| !name.is_empty()).collect();
             match side.iter().find(|name| !nodes.contains(name) && !clients.contains(name)) {
                 Some(unknown) if !clients.is_empty() => Err(format!(
-                    "there is no node or client {unknown}; the clients are {}",
+                    "unknown node or client {unknown}; the clients are {}",
                     clients.join(", ")
                 )),
                 Some(unknown) => Err(format!("there is no node {unknown}; write n1|n2,n3")),
@@ -134,9 +134,10 @@ pub fn question(shared: &Shared, change: &LinkChange) -> Question {
     let of_client =
         |(from, to, _): &(String, String, _)| clients.contains(from) || clients.contains(to);
     let effect = match change.links.iter().all(of_client) {
-        true => {
-            Consequence::new(Severity::Harmless, "the quorum is not affected: other clients go on")
-        }
+        true => Consequence::new(
+            Severity::Harmless,
+            "the quorum is not affected: other clients continue",
+        ),
         false => consequence(&before, &after),
     };
     let sentence = match flaps {

@@ -27,7 +27,7 @@ fn about(fault: NodeFault) -> String {
         NodeFault::DiskFull => "writes fail because the disk is full".to_owned(),
         NodeFault::FsyncDelay { ms } => format!("every fsync of its log takes {ms} ms longer"),
         NodeFault::DiskError => "writes to its log fail".to_owned(),
-        NodeFault::PowerLoss => "the process ends, and unsynced data is lost".to_owned(),
+        NodeFault::PowerLoss => "the process dies, and unsynced data is lost".to_owned(),
         NodeFault::ClockOffset { seconds } => format!("its wall clock is {seconds} s ahead"),
         NodeFault::BitFlip => "one bit of its log is flipped".to_owned(),
         NodeFault::None => "remove its faults".to_owned(),

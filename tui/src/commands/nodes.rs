@@ -86,7 +86,7 @@ fn move_leader_refusal(shared: &Shared, row: &MemberRow) -> Option<String> {
     match row.role {
         Role::Leader => Some(format!("{name} is the leader already")),
         Role::Learner => Some(format!("{name} is a learner and cannot lead")),
-        _ if !row.healthy() => Some(format!("{name} does not answer and cannot lead")),
+        _ if !row.healthy() => Some(format!("{name} does not respond and cannot lead")),
         _ if !row.voter => Some(format!("{name} is not a voter")),
         _ if !row.serves(true) => Some(format!("{name} is cut off and cannot lead")),
         _ => None,
@@ -108,7 +108,7 @@ pub fn question(shared: &Shared, action: MemberAction, name: &str) -> Question {
     };
     let what = match action {
         MemberAction::Node(NodeAction::Kill) => {
-            "The process ends at once (SIGKILL), as in a crash. Its data stays."
+            "The process dies at once (SIGKILL), as in a crash. Its data stays."
         }
         MemberAction::Node(NodeAction::Stop) => "The process shuts down (SIGTERM). Its data stays.",
         MemberAction::Node(NodeAction::Start) => "The process starts.",
@@ -116,7 +116,7 @@ pub fn question(shared: &Shared, action: MemberAction, name: &str) -> Question {
             "The process shuts down and starts again on the same data."
         }
         MemberAction::Node(NodeAction::Pause) => {
-            "The process is frozen (SIGSTOP): it lives, but does not answer."
+            "The process is frozen (SIGSTOP): it exists, but does not respond."
         }
         MemberAction::Node(NodeAction::Resume) => "The process continues (SIGCONT).",
         MemberAction::Replace => {
@@ -166,7 +166,7 @@ pub fn move_leader(shared: &Shared, out: &mut Outbox, name: &str) {
         (Some(target), Some(endpoint)) => {
             out.send(Effect::MoveLeader { name: name.to_owned(), endpoint, target });
         }
-        _ => out.notify(Tone::Warn, "the leader's own endpoint does not answer from here"),
+        _ => out.notify(Tone::Warn, "the leader's own endpoint does not respond from here"),
     }
 }
 
@@ -269,7 +269,7 @@ fn whole_cluster(shared: &Shared) -> Vec<Entry> {
             format!("remove the nodes added last: {nodes} → {fewer}"),
             Operation::Shrink(fewer),
         ),
-        ("backup", "save a snapshot beside the cluster's data".to_owned(), Operation::Backup),
+        ("backup", "save a snapshot next to the cluster's data".to_owned(), Operation::Backup),
         ("restore", "create a new cluster from the last backup".to_owned(), Operation::Restore),
         ("heal", "remove the faults of all links".to_owned(), Operation::Heal),
         (

@@ -27,7 +27,7 @@ pub fn entries(shared: &Shared) -> Vec<Entry> {
         entry("compact", "remove old revisions", PlanKind::Compact(None)),
         entry("disarm", "clear the NOSPACE alarm", PlanKind::Disarm),
         entry("compare hashes", "whether all members have the same data", PlanKind::CompareHashes),
-        entry("rolling restart", "restart one member after the other", PlanKind::RollingRestart),
+        entry("rolling restart", "restart the members one at a time", PlanKind::RollingRestart),
         entry("upgrade", "restart each member with a new etcd", PlanKind::Upgrade),
         entry("recover", "get a lost quorum back", PlanKind::Recover),
     ];

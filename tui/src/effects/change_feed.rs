@@ -383,7 +383,7 @@ async fn follow(
             () = flush => {}
             _ = second.tick() => {
                 if pool.is_cut_off(&url) {
-                    return End::Lost(format!("{url} does not answer"));
+                    return End::Lost(format!("{url} does not respond"));
                 }
                 if position.old_values.second() {
                     return End::Switched;

@@ -40,7 +40,7 @@ pub async fn save(
     let wire = match (pool.channel(&endpoint), save) {
         (Ok(wire), Some(save)) => Ok((wire, save)),
         (Err(failure), _) => Err(failure.text),
-        (_, None) => Err("this program cannot save snapshots".to_owned()),
+        (_, None) => Err("etcd-tui cannot save snapshots".to_owned()),
     };
     let outcome = match wire {
         Err(why) => Err(why),
@@ -64,7 +64,7 @@ pub async fn open(
     (generation, file): (u64, PathBuf),
 ) {
     let outcome = match open {
-        None => Err("this program cannot open files".to_owned()),
+        None => Err("etcd-tui cannot open files".to_owned()),
         Some(open) => {
             let (steps, seen) = watch::channel(OpenStep::default());
             let report = Arc::new(move |step| {

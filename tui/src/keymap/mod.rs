@@ -57,15 +57,15 @@ pub enum KeymapError {
     #[error("line {0}: {1}")]
     Toml(usize, String),
     #[error(
-        "line {0}: there is no mode `{1}`: name a screen, as in [keys], or global, prompt, editor, confirm, palette or help"
+        "line {0}: unknown mode `{1}`: name a screen, as in [keys], or global, prompt, editor, confirm, palette or help"
     )]
     Mode(usize, String),
     #[error(
-        "line {0}: there is no key `{1}`: write the key first, as in \"ctrl-q\" = \"quit\"; other names are alt-x, enter, backtab, pageup and f1"
+        "line {0}: unknown key `{1}`: write the key first, as in \"ctrl-q\" = \"quit\"; other names are alt-x, enter, backtab, pageup and f1"
     )]
     Key(usize, String),
     #[error(
-        "line {0}: there is no action `{1}`: the keymap that is shipped, assets/keymap.toml, has them all"
+        "line {0}: unknown action `{1}`: the keymap that is shipped, assets/keymap.toml, has them all"
     )]
     Action(usize, String),
 }

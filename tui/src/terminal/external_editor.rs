@@ -58,7 +58,7 @@ pub async fn edit(name: &str, text: &str) -> Result<String, String> {
         Ok(status) if matches!(status.code(), Some(126 | 127)) => {
             return Err(format!("`{editor}` cannot be run: set EDITOR to your editor"));
         }
-        Ok(status) => return Err(format!("`{editor}` ended with {status}")),
+        Ok(status) => return Err(format!("`{editor}` exited with {status}")),
         Err(error) => return Err(format!("`{editor}` cannot be run: {error}")),
     }
     fs::read_to_string(&path).map_err(|error| format!("the edited file cannot be read: {error}"))

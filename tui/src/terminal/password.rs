@@ -20,7 +20,7 @@ const CLEAR: u8 = 0x15;
 /// If there is no terminal.
 pub fn ask_password(question: &str) -> io::Result<Option<String>> {
     if !io::stdin().is_terminal() {
-        return Err(io::Error::other("standard input is no terminal"));
+        return Err(io::Error::other("standard input is not a terminal"));
     }
     // Keys that were typed for the next session are no part of the password.
     if super::release() {

@@ -42,7 +42,7 @@ pub fn url(node: usize) -> String {
 }
 
 pub fn timeout() -> Failure {
-    Failure::new(FailureKind::Timeout, "no answer within 0.9 s")
+    Failure::new(FailureKind::Timeout, "no response within 0.9 s")
 }
 
 pub fn refused() -> Failure {

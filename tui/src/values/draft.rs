@@ -93,7 +93,7 @@ impl Draft {
             _ => bytes,
         };
         wrapping::wrap(&self.wrappings, bytes)
-            .ok_or_else(|| "this text cannot be packed as the old one was".to_owned())
+            .ok_or_else(|| "this text cannot be encoded as the old one was".to_owned())
     }
 }
 
@@ -117,7 +117,7 @@ object.kubectl_edit(),
         Format::Protobuf | Format::Cbor | Format::Binary => binary.to_owned(),
         _ if content.is_cut => {
             let most = text::size(wrapping::UNPACKED_MOST as i64);
-            format!("Unpacked, this value has more than {most}. Only its packed bytes can be edited.")
+            format!("Decompressed, this value has more than {most}. Only its compressed bytes can be edited.")
         }
         _ if !content.wrappings.iter().all(|wrapping| wrapping.is_exact()) => {
             "This base64 text has line breaks, and would be stored without them. Only its letters can \

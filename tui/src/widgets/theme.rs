@@ -116,7 +116,7 @@ pub struct Theme {
 
 #[derive(Debug, thiserror::Error)]
 pub enum ThemeError {
-    #[error("there is no theme `{0}`: choose auto, ansi, dark, light or mono")]
+    #[error("unknown theme `{0}`: choose auto, ansi, dark, light or mono")]
     Unknown(String),
     #[error("the theme cannot be read: {0}")]
     Syntax(#[from] toml::de::Error),

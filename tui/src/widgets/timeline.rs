@@ -78,7 +78,7 @@ fn glyph(cell: Cell) -> (&'static str, Tone) {
 }
 
 /// The meaning of the symbols.
-pub const LEGEND: &str = "▄ answered  ▒ late  × refused  ? no answer";
+pub const LEGEND: &str = "▄ served  ▒ late  × refused  ? no response";
 
 /// The rows that the whole timeline needs.
 pub fn height(timeline: &Timeline) -> u16 {

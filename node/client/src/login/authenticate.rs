@@ -22,7 +22,8 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 pub async fn log_in(channel: Channel, user: User) -> Result<Login, Status> {
     let request = AuthenticateRequest { name: user.name, password: user.password };
     let answer = timeout(LOGIN_TIMEOUT, AuthClient::new(channel).authenticate(request)).await;
-    let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer to a login")));
+    let answer =
+        answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response to a login")));
     let token = match answer {
         Ok(answer) => answer.into_inner().token,
         Err(status) if Failure::from(&status).kind == FailureKind::AuthenticationOff => {

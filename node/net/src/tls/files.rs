@@ -58,7 +58,7 @@ pub fn certificates(
 ) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = pem_text(path, held)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
-    let found = found.map_err(|_| failed(path, "its PEM text is damaged or cut off"))?;
+    let found = found.map_err(|_| failed(path, "its PEM text is damaged or truncated"))?;
     if found.is_empty() {
         return Err(failed(path, "it contains no certificate (PEM is expected)"));
     }

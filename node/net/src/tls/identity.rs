@@ -36,7 +36,7 @@ pub fn load(
     };
     let public = names::public_key(&chain[0]).map_err(unusable)?;
     if signing.public_key().is_some_and(|own| own != public) {
-        return Err(unusable("the private key is another one's".to_owned()));
+        return Err(unusable("the private key does not match it".to_owned()));
     }
     Ok(Arc::new(CertifiedKey::new(chain, signing).into()))
 }

@@ -119,7 +119,7 @@ impl Upstream {
                     .link
                     .as_ref()
                     .err()
-                    .map_or("the connection has ended", |why| why.as_str());
+                    .map_or("the connection was closed", |why| why.as_str());
                 format!("{}: {why}", endpoint.url)
             };
             let descriptions: Vec<String> =
@@ -174,7 +174,7 @@ async fn keep(shared: Arc<Shared>, url: String) {
                 // The result does not matter: the connection has ended.
                 let _ = ended.await;
                 tracing::warn!(endpoint = %url, "the connection to an endpoint has ended");
-                shared.update_link(&url, Err("the connection has ended".to_owned()));
+                shared.update_link(&url, Err("the connection was closed".to_owned()));
                 pause = PAUSE_FIRST;
             }
             Err(error) => {

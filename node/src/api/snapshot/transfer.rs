@@ -35,7 +35,7 @@ pub enum Error {
     #[error("the client has gone")]
     Gone,
     #[error(
-        "the member cannot keep the backup on its disk for a slow client ({0}): free some space, or ask another member"
+        "the member cannot keep the backup on its disk for a slow client ({0}): free some space, or query another member"
     )]
     NotKept(#[from] io::Error),
     #[error(transparent)]

@@ -107,7 +107,7 @@ impl Dns {
                     continue;
                 }
                 Err(_) => {
-                    last = format!("{server} does not answer");
+                    last = format!("{server} does not respond");
                     continue;
                 }
             };

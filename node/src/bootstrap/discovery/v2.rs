@@ -130,7 +130,7 @@ impl Registration {
         let answer = match tokio::time::timeout(limit, self.send(method, path, form)).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(why)) => return Err(RequestError::Retryable(why)),
-            Err(_) => return Err(RequestError::Retryable(format!("{}: no answer", self.url))),
+            Err(_) => return Err(RequestError::Retryable(format!("{}: no response", self.url))),
         };
         read(&self.url, &answer)
     }

@@ -160,7 +160,7 @@ impl Registration<'_> {
         match tokio::time::timeout(self.config.request_timeout, answer).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
             Ok(Err(status)) => Err(request_error(&status)),
-            Err(_) => Err(RequestError::Retryable("no answer in time".into())),
+            Err(_) => Err(RequestError::Retryable("no response in time".into())),
         }
     }
 
@@ -198,7 +198,7 @@ impl Registration<'_> {
             // As in etcd's client: no token is needed while authentication is off.
             Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => Ok(None),
             Ok(Err(status)) => Err(request_error(&status)),
-            Err(_) => Err(RequestError::Retryable("no answer in time".into())),
+            Err(_) => Err(RequestError::Retryable("no response in time".into())),
         }
     }
 
@@ -226,7 +226,7 @@ impl Registration<'_> {
         };
         let connected = dialer.connect(&url, config.dial_timeout, configure);
         let connected = tokio::time::timeout(config.dial_timeout, connected).await;
-        connected.map_err(|_| "no answer in time".to_owned())?
+        connected.map_err(|_| "no response in time".to_owned())?
     }
 }
 

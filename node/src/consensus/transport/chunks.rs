@@ -35,7 +35,7 @@ pub enum TransferError {
     Connect(String),
     #[error("no progress for {} s", STALL.as_secs())]
     Stalled,
-    #[error("the connection has ended")]
+    #[error("the connection was closed")]
     Closed,
     #[error("the chunk for offset {0} is out of order, or does not match its checksum")]
     BadChunk(u64),

@@ -151,7 +151,7 @@ pub enum WalError {
     )]
     Corrupt { file: PathBuf, offset: u64, why: String },
     #[error(
-        "write-ahead log: {} has format version {found}, this program reads version {supported}: start the release that wrote it, or a later one",
+        "write-ahead log: {} has format version {found}, this binary reads version {supported}: start the release that wrote it, or a later one",
         file.display()
     )]
     UnsupportedVersion { file: PathBuf, found: u32, supported: u32 },

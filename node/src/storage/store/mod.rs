@@ -169,12 +169,12 @@ pub enum StoreError {
     #[error("the applied state cannot be read: {0}")]
     Inaccessible(io::Error),
     #[error(
-        "the applied state has format version {0}, and this program reads versions up to {max}: start the release that wrote it, or a later one",
+        "the applied state has format version {0}, and this binary reads versions up to {max}: start the release that wrote it, or a later one",
         max = applied_index::VERSION
     )]
     OtherFormat(u8),
     #[error(
-        "this member is installing a snapshot from the leader: try again, or ask another member"
+        "this member is installing a snapshot from the leader: try again, or query another member"
     )]
     Replaced,
     #[error("the applied state is damaged: {0}")]

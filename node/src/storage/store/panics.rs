@@ -24,7 +24,7 @@ pub(super) fn blame<T>(directory: &StoreDirectory, load: impl FnOnce() -> T) -> 
     HOOK.call_once(|| {
         let earlier = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            let why = format!("the program crashed while it loaded it: {panic}");
+            let why = format!("the process crashed while it loaded it: {panic}");
             LOADING.lock().iter().for_each(|directory| directory.mark_corrupt(&why));
             earlier(panic);
         }));

@@ -268,7 +268,9 @@ impl Session {
             RST_STREAM => self.conclude(id, Status::cancelled("the server has reset the call")),
             SETTINGS if flags & ACK == 0 => self.take_settings(payload)?,
             PING if flags & ACK == 0 => frame(&mut self.out, PING, ACK, 0, payload),
-            GO_AWAY => self.ended = Some(Status::unavailable("the server ends the connection")),
+            GO_AWAY => {
+                self.ended = Some(Status::unavailable("the server is closing the connection"))
+            }
             WINDOW_UPDATE => {
                 let more = i64::from(payload.try_get_u32().ok()?);
                 match self.calls.get_mut(&id) {

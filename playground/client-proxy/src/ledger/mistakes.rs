@@ -136,13 +136,13 @@ fn fix(mistake: Mistake) -> &'static str {
             "Renew one lease instead of granting new ones, or revoke the old ones."
         }
         Mistake::WatchWithoutLeader => {
-            "On a member that is cut off such a watch goes silent: use WithRequireLeader in Go, \
+            "On a member that is cut off such a watch gets no events: use WithRequireLeader in Go, \
              the metadata hasleader: true, or the header Grpc-Metadata-hasleader: true."
         }
         Mistake::OneEndpoint => {
             "Unless it tries another member when that one fails, give it all endpoints."
         }
-        Mistake::Polling => "Read once, and then watch from the revision of that answer.",
+        Mistake::Polling => "Read once, and then watch from the revision of that response.",
         Mistake::RangeWithoutLimit => "If the range can grow large, read it in pages with a limit.",
     }
 }

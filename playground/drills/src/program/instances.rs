@@ -124,7 +124,7 @@ impl Instances {
             }
             let who =
                 if is_alone { "the program".to_owned() } else { format!("instance {}", it.name) };
-            Some(format!("{who} ended with {}", how_it_ended(status)))
+            Some(format!("{who} exited with {}", how_it_ended(status)))
         })
     }
 

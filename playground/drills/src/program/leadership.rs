@@ -253,7 +253,7 @@ impl Program {
         if !continued.is_empty() {
             let lost = listed(leader.claims.iter().map(|it| &it.0.key));
             let what = format!(
-                "the program lost {lost} while it was paused, and went on writing {}, which only a leader writes",
+                "the program lost {lost} while it was paused, and kept writing {}, which only a leader writes",
                 listed(&continued)
             );
             let is_work =

@@ -197,10 +197,11 @@ impl Program {
         }
         match count {
             0 => Err(Objection::Skip(
-                "the program writes too seldom to show what it does after a lost answer".to_owned(),
+                "the program writes too seldom to show what it does after a lost response"
+                    .to_owned(),
             )),
             count => {
-                Ok(format!("{} applied and answered with a timeout", text::count(count, "write")))
+                Ok(format!("{} applied and reported as a timeout", text::count(count, "write")))
             }
         }
     }
@@ -256,7 +257,7 @@ impl Program {
         if self.traffic.lock().calls.iter().any(is_later) {
             return Ok(None);
         }
-        let what = format!("after one lost answer the program never wrote {family} again");
+        let what = format!("after one lost response the program never wrote {family} again");
         if !keeps_time(&self.traffic.lock().calls, &lost, &family, rhythm) {
             let remark = format!("{what}. It may write that only when something has changed.");
             self.report.lock().remarks.push(remark.replacen("after", "After", 1));
@@ -285,20 +286,20 @@ counter.family
 ));
             }
             return match lost.is_empty() {
-                true => Err(Objection::Skip("no answer was lost".to_owned())),
+                true => Err(Objection::Skip("no response was lost".to_owned())),
                 false => Ok("its calls show no job that was done twice".to_owned()),
             };
         };
         let what = match guilty.puts() {
             Some((one, next)) if guilty.is_copied(&before) && one.span == next.span => {
                 format!(
-                    "{} was raised although the answer was a timeout, and the program raised it again for the same job",
+                    "{} was raised although the response was a timeout, and the program raised it again for the same job",
                     one.span
                 )
             }
             Some((one, next)) if guilty.is_copied(&before) => {
                 format!(
-                    "{} was written although the answer was a timeout, and the program put the same value again as {}",
+                    "{} was written although the response was a timeout, and the program put the same value again as {}",
                     one.span, next.span
                 )
             }

@@ -94,8 +94,8 @@ impl Shell {
                 None => tokio::time::sleep(Duration::from_millis(10)).await,
             }
         };
-        let said =
-            ended.map_or_else(|| format!("no end after {} s", RUN_MAX.as_secs()), how_it_ended);
+        let said = ended
+            .map_or_else(|| format!("still running after {} s", RUN_MAX.as_secs()), how_it_ended);
         let said = [said]
             .into_iter()
             .chain(last_lines(&self.log(name), since))

@@ -111,7 +111,7 @@ impl Change {
                 false => (
                     Bug::WatchNotResumed,
                     format!(
-                        "its watch of {span} ended, and the program did not get it to work again"
+                        "its watch of {span} was closed, and the program did not get it to work again"
                     ),
                 ),
             };

@@ -21,10 +21,10 @@ const TICKS: u64 = 10;
 
 /// Colours and their meaning; an empty cell has none.
 const LEGEND: [(Cell, &str, &str); 4] = [
-    (Cell::Ok, "#2f9e5f", "answered"),
-    (Cell::Late, "#e0a800", "answered after an outage"),
+    (Cell::Ok, "#2f9e5f", "served"),
+    (Cell::Late, "#e0a800", "served after an outage"),
     (Cell::Refused, "#d9480f", "refused"),
-    (Cell::Unknown, "#b42318", "no answer"),
+    (Cell::Unknown, "#b42318", "no response"),
 ];
 
 fn colour(cell: Cell) -> Option<&'static str> {

@@ -81,8 +81,8 @@ fn availability(out: &mut String, report: &Report) -> std::fmt::Result {
     let millis = join as u64 * CELL_MS;
     writeln!(
         out,
-        "## Availability\n\nA cell is {millis} ms: █ answered, ▓ answered after an outage, ▒ \
-         refused, ░ no answer, · no request.\n"
+        "## Availability\n\nA cell is {millis} ms: █ served, ▓ served after an outage, ▒ \
+         refused, ░ no response, · no request.\n"
     )?;
     writeln!(out, "```text")?;
     writeln!(out, "{:width$} {}", "faults", bands(report, cells.div_ceil(join), millis))?;

@@ -37,28 +37,28 @@ impl Bug {
     pub fn fix(self) -> &'static str {
         match self {
             Self::Ends => {
-                "Handle the error and try again. If the program ends on purpose and a service manager starts it again, add --restart."
+                "Handle the error and try again. If the program exits on purpose and a service manager starts it again, add --restart."
             }
             Self::LeaseNotReplaced => {
-                "When a renewal answers with a TTL of 0 (in Go: the channel of KeepAlive closes), grant a new lease and put the keys again."
+                "When a renewal returns a TTL of 0 (in Go: the channel of KeepAlive closes), grant a new lease and put the keys again."
             }
             Self::LeaseNotRenewed => {
-                "Renew every lease that you grant, and go on after a renewal has failed."
+                "Renew every lease that you grant, and continue after a renewal has failed."
             }
             Self::CompactionIgnored => {
-                "When a watch ends as compacted, read the range again, replace the cache, and watch from the revision of that answer plus one."
+                "When a watch is cancelled as compacted, read the range again, replace the cache, and watch from the revision of that response plus one."
             }
             Self::WatchSkipsChanges => {
                 "Watch again from the revision of the last event plus one, or read the range again first."
             }
             Self::WatchNotResumed => {
-                "Watch in a loop: when the stream ends, wait a moment and watch again, on another member if need be."
+                "Watch in a loop: when the stream closes, wait a moment and watch again, on another member if need be."
             }
             Self::WatchSilent => {
-                "Ask for a leader, so that a member that is cut off ends the watch: WithRequireLeader in Go, the metadata hasleader: true, or the header Grpc-Metadata-hasleader: true. Then watch on another member."
+                "Require a leader, so that a member that is cut off cancels the watch: WithRequireLeader in Go, the metadata hasleader: true, or the header Grpc-Metadata-hasleader: true. Then watch on another member."
             }
             Self::RestoreUnnoticed => {
-                "Compare the revision and the cluster id in the answers with the last ones. If the revision has gone back, read the range again and watch from there."
+                "Compare the revision and the cluster id in the responses with the last ones. If the revision has gone back, read the range again and watch from there."
             }
             Self::NoFailover => {
                 "Give the client all endpoints, and go to the next one when a call fails."
@@ -66,7 +66,7 @@ impl Bug {
             Self::NoNewLogin => {
                 "On \"invalid auth token\", log in again and repeat the call. A watch needs a new stream with the new token."
             }
-            Self::GivesUp => "Treat an error of etcd as temporary: wait, and go on.",
+            Self::GivesUp => "Treat an error of etcd as temporary: wait, and continue.",
             Self::WritesTwice => {
                 "A write that times out may have been applied. Give each job an id before the first attempt, and write it in a transaction that checks that this id is new."
             }

@@ -167,7 +167,7 @@ async fn probed(
                     }
                 }
             };
-            let late = || Err(format!("no answer within {limit:?}"));
+            let late = || Err(format!("no response within {limit:?}"));
             (
                 name,
                 clock
@@ -190,8 +190,8 @@ async fn probed(
     // Each named member must answer; otherwise one is enough to serve a client.
     let served = if at.is_some() { bad.is_empty() } else { !good.is_empty() };
     let text = match (good.is_empty(), bad.is_empty()) {
-        (false, true) => format!("answered by {}", good.join(", ")),
-        (false, false) => format!("answered by {}; {}", good.join(", "), bad.join("; ")),
+        (false, true) => format!("served by {}", good.join(", ")),
+        (false, false) => format!("served by {}; {}", good.join(", "), bad.join("; ")),
         _ => bad.join("; "),
     };
     says(if works { served } else { good.is_empty() }, text)

@@ -311,7 +311,7 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
     };
     let workload = Workload::start(targets.clone(), load)
         .await
-        .map_err(|failure| CannotRun::Broken(format!("the cluster does not answer: {failure}")))?;
+        .map_err(|failure| CannotRun::Broken(format!("the cluster does not respond: {failure}")))?;
     if let Some(kind) = drill.application.or(options.application) {
         let prefix = format!("{DRILL_PREFIX}application/{:x}/", rand::random::<u32>());
         let setup = Setup { targets, prefix, timeout: drill.workload.timeout.0 };

@@ -239,7 +239,7 @@ fn another_member(
     let serves = |node: &&NodeView| {
         matches!(node.role, Role::Leader | Role::Follower) && !without.contains(&node.name)
     };
-    let node = view.nodes.iter().find(serves).ok_or("no other member answers")?;
+    let node = view.nodes.iter().find(serves).ok_or("no other member responds")?;
     Ok(context.target(node)?.channel)
 }
 

@@ -59,7 +59,7 @@ pub async fn until(
             context.view().await?;
             Ok::<_, String>(conditions::holds(&context, condition).await)
         };
-        let silent = |_| Ok(Err("the cluster does not answer".to_owned()));
+        let silent = |_| Ok(Err("the cluster does not respond".to_owned()));
         let seen = tokio::time::timeout(LOOK_MAX, look).await.unwrap_or_else(silent)?;
         if seen.is_ok() || began.elapsed() >= limit {
             return seen;

@@ -65,7 +65,7 @@ async fn ask(channel: Wire, request: &Request) -> Result<Response, Failure> {
             let mut answers = lease.lease_keep_alive(wire).await?.into_inner();
             let answer = answers.message().await?;
             let answer =
-                answer.ok_or_else(|| Failure::new(FailureKind::Broken, "the stream ended"))?;
+                answer.ok_or_else(|| Failure::new(FailureKind::Broken, "the stream closed"))?;
             (answer.header, Answer::Ttl(answer.ttl))
         }
     };

@@ -30,7 +30,7 @@ async fn any<T, F: Future<Output = Result<T, Failure>>>(
     let mut turn = 0;
     loop {
         let target = targets.get(turn % targets.len().max(1)).cloned();
-        let target = target.ok_or_else(|| Failure::local("there is no member to ask"))?;
+        let target = target.ok_or_else(|| Failure::local("there is no member to query"))?;
         match client::in_time(TIMEOUT / 4, ask(target)).await {
             Ok(answer) => return Ok(answer),
             Err(failure) if tokio::time::Instant::now() >= deadline => return Err(failure),

@@ -239,7 +239,7 @@ impl Workload {
                 _ => tokio::time::sleep(Duration::from_millis(50)).await,
             }
         }
-        Err(Failure::local("there is no member to ask"))
+        Err(Failure::local("there is no member to query"))
     }
 
     /// Ends the load without reading the final state of the cluster.

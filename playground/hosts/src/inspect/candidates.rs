@@ -106,11 +106,7 @@ fn loses_data(definition: &Definition, launch: &Launch) -> Option<String> {
     };
     let is_created = definition.engine_calls.iter().any(|call| call[0] == "run");
     (is_created && !launch.program.is_empty() && launch.data_dir().is_none_or(is_anonymous)).then(
-        || {
-            format!(
-                "each start creates the container {name} anew, and its data is on no named volume"
-            )
-        },
+        || format!("each start recreates the container {name}, and its data is on no named volume"),
     )
 }
 
@@ -152,7 +148,7 @@ pub fn read(report: &Report, settings: &ControlSettings, before: Option<&Site>) 
                 .find(|it| lineage.chain.last().is_some_and(|top| Some(top.0) == it.pid));
             launch.owner.obstacle = lineage
                 .supervisor()
-                .or(parent.map(|it| format!("the program of the {}", it.runs)))
+                .or(parent.map(|it| format!("the binary of the {}", it.runs)))
                 .filter(|_| supervisord.is_none())
                 .map(|it| format!("{it} runs it, and would start it again"));
             let runs = supervisord.unwrap_or(commands.clone());

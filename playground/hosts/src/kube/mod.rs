@@ -66,7 +66,7 @@ fn failed(why: &str) -> Error {
 
 async fn run(flags: &[String], arguments: &[&str]) -> Result<Vec<u8>, Error> {
     let output = timeout(ANSWER_WITHIN, kubectl(flags, arguments)?.output()).await;
-    let output = output.map_err(|_| failed("the API server does not answer"))?;
+    let output = output.map_err(|_| failed("the API server does not respond"))?;
     let output = output.map_err(|error| child::not_run("kubectl", &error))?;
     if output.status.success() {
         Ok(output.stdout)
@@ -200,7 +200,7 @@ impl Kube {
         }
         *slot = None;
         let started = timeout(ANSWER_WITHIN, self.forward(&pod.name, run, &wanted)).await;
-        let started = started.unwrap_or_else(|_| Err(failed("port-forward does not answer")));
+        let started = started.unwrap_or_else(|_| Err(failed("port-forward does not respond")));
         let here = slot.insert(started.map_err(NoTunnel::Route)?).ports[&port];
         let stream = TcpStream::connect(("127.0.0.1", here)).await;
         stream.map_err(|error| NoTunnel::Route(failed(&error.to_string())))

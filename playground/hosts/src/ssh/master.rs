@@ -176,7 +176,7 @@ impl Master {
             let _ = timeout(5 * LOOK_EVERY, listening).await;
         }
         let said = self.said.lock().0.clone();
-        let said = if said.is_empty() { "the connection has ended" } else { &said };
+        let said = if said.is_empty() { "the connection was closed" } else { &said };
         Error::Route(format!("ssh {}: {}", self.destination, said.trim_start_matches("ssh: ")))
     }
 

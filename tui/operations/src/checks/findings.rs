@@ -24,7 +24,7 @@ pub fn findings(survey: &Survey, wants: impl Fn(&str) -> bool) -> Vec<Finding> {
         let text = match failure.kind {
             FailureKind::NoLeader => failure.text.clone(),
             kind if kind.is_about_rights() => format!("the members refuse this user: {failure}"),
-            _ => format!("no member answers: {failure}"),
+            _ => format!("no member responds: {failure}"),
         };
         // An expired certificate may be the reason.
         let urgent =
@@ -142,7 +142,7 @@ fn hashes(survey: &Survey) -> Found {
         None if survey.cluster.members.iter().filter(|it| !it.learner).count() == 1 => {
             (Verdict::Ok, "one voter: nothing to compare".to_owned())
         }
-        None => (Verdict::Unknown, "fewer than two voters answer".to_owned()),
+        None => (Verdict::Unknown, "fewer than two voters respond".to_owned()),
     }]
 }
 
@@ -177,7 +177,7 @@ fn members(survey: &Survey) -> Found {
     for row in cluster.rows().into_iter().filter(|row| row.id.is_some() && !row.healthy()) {
         let why =
             row.failure.as_ref().map_or_else(|| row.state_label().to_owned(), |it| it.text.clone());
-        found.push((Verdict::Warning, format!("{} does not answer: {why}", row.name)));
+        found.push((Verdict::Warning, format!("{} does not respond: {why}", row.name)));
     }
     or_fine(found, format!("{}, the same in every list", text::count(list.len(), "member")))
 }

@@ -84,7 +84,7 @@ impl MemberRow {
                 && !self.cut_off
                 && !self.leaderless() =>
             {
-                Seen::Unseen("an answer is overdue".to_owned())
+                Seen::Unseen("a response is overdue".to_owned())
             }
             _ if self.serves(led) => Seen::Serves,
             _ if self.node.is_some() || !joined => Seen::Lost,
@@ -95,7 +95,7 @@ impl MemberRow {
             None if self.endpoint.is_none() => {
                 Seen::Unseen("it has no address of its own here".to_owned())
             }
-            None if self.status.is_none() => Seen::Unseen("not asked yet".to_owned()),
+            None if self.status.is_none() => Seen::Unseen("not queried yet".to_owned()),
             _ => Seen::Lost,
         }
     }

@@ -252,7 +252,7 @@ impl Cluster {
             return reported;
         }
         if self.is_connecting() {
-            return Health { state: State::Unknown, reason: "asking the members".to_owned() };
+            return Health { state: State::Unknown, reason: "querying the members".to_owned() };
         }
         let mut health = self.facts().health();
         if health.state == State::Unknown
@@ -264,15 +264,15 @@ impl Cluster {
         match (&self.unlisted, self.answers().next()) {
             (Some(_), Some(status)) if status.leader == 0 && health.state == State::Unknown => {
                 let reason =
-                    "the member that answers has no leader; the others are not known".into();
+                    "the member that responds has no leader; the others are not known".into();
                 Health { state: State::NoLeader, reason }
             }
             (Some(Unlisted::Proxy), _) if health.state == State::Working => Health {
-                reason: "a quorum answers through a gRPC proxy, which hides the members".into(),
+                reason: "a quorum responds through a gRPC proxy, which hides the members".into(),
                 ..health
             },
             (Some(_), Some(status)) if status.learner && health.state == State::Unknown => Health {
-                reason: "only a learner answers, which refuses most calls: connect to a voter"
+                reason: "only a learner responds, which refuses most calls: connect to a voter"
                     .into(),
                 ..health
             },

@@ -95,7 +95,7 @@ impl Cluster {
             }
             PollResult::Restored { before, now } => {
                 let why = format!(
-                    "the cluster was restored or created anew: it was at revision {before}, and is at {now}"
+                    "the cluster was restored or recreated: it was at revision {before}, and is at {now}"
                 );
                 return vec![Polling::Anew { why, is_other: false }];
             }
@@ -194,12 +194,12 @@ impl Cluster {
         };
         let name = row.name.clone();
         if answers {
-            self.note(self.now, Level::Good, format!("{name} answers again"));
+            self.note(self.now, Level::Good, format!("{name} responds again"));
         } else if let Some(failure) = row.failure.as_ref().filter(|_| row.has_no_route()) {
             self.note(self.now, Level::Warn, format!("{name} cannot be seen: {failure}"));
         } else if row.node.as_ref().is_none_or(|node| node.state.is_live()) {
-            let why = row.failure.as_ref().map_or("no answer", |failure| failure.text.as_str());
-            let text = format!("{name} stopped answering: {why}");
+            let why = row.failure.as_ref().map_or("no response", |failure| failure.text.as_str());
+            let text = format!("{name} stopped responding: {why}");
             self.note(self.now, Level::Bad, text);
         }
     }
@@ -374,7 +374,7 @@ impl Cluster {
         self.view.client_links.clear();
         for node in self.view.nodes.iter_mut().filter(|node| node.state.is_live()) {
             node.state = NodeState::Exited;
-            node.why = Some("its supervisor ended".to_owned());
+            node.why = Some("its supervisor exited".to_owned());
             node.pid = None;
             node.revision = None;
         }

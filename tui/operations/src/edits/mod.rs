@@ -412,7 +412,7 @@ fn find_undone<'a>(
     }
     if entry.revision > header.revision {
         let text = format!(
-            "{} was at revision {}, and the cluster is at {} now: it was restored or created anew",
+            "{} was at revision {}, and the cluster is at {} now: it was restored or recreated",
             entry.text, entry.revision, header.revision
         );
         return Err(refuse(text));

@@ -97,7 +97,7 @@ impl<'a> Planner<'a> {
         let open = Reader::open_ended(&journal.saved_file(&entry.id));
         let mut changes = open.map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => {
-                let text = format!("this is still under way: {}", entry.text);
+                let text = format!("this is still in progress: {}", entry.text);
                 Failure::local(text)
             }
             _ => disk_failure("read", &error),

@@ -136,7 +136,7 @@ impl Iterator for Reader {
                 let after = Some(after).filter(|after| !after.key.is_empty());
                 Ok(KeyChange { before, after })
             }
-            Ok(None) => Err(io::Error::other("the saved file is cut off")),
+            Ok(None) => Err(io::Error::other("the saved file is truncated")),
             Err(error) => Err(error),
         })
     }

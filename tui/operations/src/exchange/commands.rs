@@ -53,7 +53,7 @@ pub fn read(source: &RefCell<Source<'_>>, take: &mut Take<'_>) -> Result<(), Str
             take(line, record)?;
         }
     }
-    group.map_or(Ok(()), |(line, _)| Err(at(line, "a { has no end")))
+    group.map_or(Ok(()), |(line, _)| Err(at(line, "a { is not closed")))
 }
 
 /// The record that a command stores, if any.

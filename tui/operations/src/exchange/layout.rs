@@ -93,7 +93,7 @@ impl Layout {
             (Some(Place::Entries), Event::Map) => self.open.push(Place::Entry),
             (Some(Place::Entries), _) => return Err(at(line, "an entry has no key and value")),
             (Some(_), Event::Scalar(name)) => self.name = Some((line, name)),
-            (Some(_), _) => return Err(at(line, "the name of a field is no text: quote it")),
+            (Some(_), _) => return Err(at(line, "the name of a field is not a string: quote it")),
         }
         Ok(())
     }
@@ -134,7 +134,7 @@ impl Layout {
         if fields.iter().any(|it| it.name == field.name) {
             return Err(at(
                 line,
-                format!("{} is there twice: begin a new entry, or remove one", shown()),
+                format!("{} appears twice: begin a new entry, or remove one", shown()),
             ));
         }
         fields.push(field);
@@ -200,7 +200,7 @@ fn no_text(line: usize, name: &[u8]) -> String {
     at(
         line,
         format!(
-            "the value of {} is no text: quote it, or write each nested value with its whole key",
+            "the value of {} is not a string: quote it, or write each nested value with its whole key",
             text::escape(name)
         ),
     )

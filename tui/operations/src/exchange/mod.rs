@@ -135,7 +135,7 @@ impl<W: Write> Exporter<W> {
 pub fn open(path: &Path) -> Result<BufReader<File>, String> {
     let file = File::open(path).map_err(|error| error.to_string())?;
     if file.metadata().is_ok_and(|it| it.len() > FILE_BYTES_MAX) {
-        return Err(format!("it is larger than {} GiB: divide it", FILE_BYTES_MAX >> 30));
+        return Err(format!("it is larger than {} GiB: split it", FILE_BYTES_MAX >> 30));
     }
     Ok(BufReader::new(file))
 }

@@ -119,4 +119,4 @@ impl<'a> Source<'a> {
     }
 }
 
-pub const OPEN_QUOTE: &str = "a quote has no end";
+pub const OPEN_QUOTE: &str = "a quote is not closed";

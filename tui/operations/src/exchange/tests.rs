@@ -137,8 +137,8 @@ fn a_file_that_cannot_be_imported_whole_is_refused_with_line_and_cause() {
         (Json, b"[{\"key\":\"a\",\n\"valeu\":\"\"}]", 2, "valeu"),
         (Json, b"[{\"key\":\"a\",\"value\":\"\",\"version\":1}]", 1, "version"),
         (Json, b"{\"a\":\"1\",\n\"a\":\"2\"}", 2, "also in line 1"),
-        (Json, b"{\"a\":\n{}}", 1, "no text"),
-        (Json, b"{\"a\":null}", 1, "no text"),
+        (Json, b"{\"a\":\n{}}", 1, "not a string"),
+        (Json, b"{\"a\":null}", 1, "not a string"),
         (Json, b"{\"\":1}", 1, "empty"),
         (Json, b"[]\n]", 2, "not JSON"),
         (Json, b"{\"a\":1,\n", 2, "not JSON"),
@@ -148,8 +148,8 @@ fn a_file_that_cannot_be_imported_whole_is_refused_with_line_and_cause() {
         (Yaml, b"a: 1\nb: Z\xfcrich\nc: 3\n", 2, "UTF-8"),
         (Yaml, b"a: 1\n\0\0\0", 2, "zero byte"),
         (Yaml, b"- key: a\n  value: 1\n  key: b\n  value: 2\n", 3, "twice"),
-        (Yaml, b"- key: a\n  value: [1]", 2, "no text"),
-        (Yaml, b"header:\n  title: x\n", 2, "no text"),
+        (Yaml, b"- key: a\n  value: [1]", 2, "not a string"),
+        (Yaml, b"header:\n  title: x\n", 2, "not a string"),
         (Yaml, b"a: 1\nb: !vault x\n", 2, "!vault"),
         (Yaml, b"a: 1\n---\ntext\n", 3, "not a list"),
         (Yaml, b"- &a {key: a, value: b}\n- *a\n", 2, "alias"),
@@ -163,7 +163,7 @@ fn a_file_that_cannot_be_imported_whole_is_refused_with_line_and_cause() {
         (Commands, b"etcdctl put a -5", 1, "write --"),
         (Commands, b"ETCDCTL_API=2 etcdctl put a b", 1, "only"),
         (Commands, b"etcdctl put a b c", 1, "quote the value"),
-        (Commands, b"{\nprintf a\n", 1, "no end"),
+        (Commands, b"{\nprintf a\n", 1, "not closed"),
         (Env, b"A=1\nB\n", 2, "NAME=value"),
         (Env, b"A=${B}", 1, "variable"),
         (Env, b"A=1\nB=\"x\nC=1\n", 2, "quote"),
@@ -179,7 +179,10 @@ fn a_file_that_cannot_be_imported_whole_is_refused_with_line_and_cause() {
 #[test]
 fn an_open_quote_is_found_in_one_pass() {
     let script = format!("etcdctl put a it's\n{}", "etcdctl put b c\n".repeat(50_000));
-    assert_eq!(read(script.as_bytes(), Format::Commands), Err("line 1: a quote has no end".into()));
+    assert_eq!(
+        read(script.as_bytes(), Format::Commands),
+        Err("line 1: a quote is not closed".into())
+    );
 }
 
 #[test]

@@ -278,7 +278,7 @@ impl Runner {
         let row = &mut self.rows[index];
         row.state = match row.step.check(seen) {
             Check::Blocked(mut why) => {
-                why.extend(row.step.is_optional().then_some("; s leaves it out"));
+                why.extend(row.step.is_optional().then_some("; s skips it"));
                 row.state = State::Failed(why.clone());
                 return Err(why);
             }

@@ -71,7 +71,7 @@ impl std::fmt::Display for Progress {
         let bar = |done: u64, all: u64| text::progress_bar(done.saturating_mul(100) / all.max(1));
         let size = |bytes: u64| text::size(bytes as i64);
         match *self {
-            Self::Asking => write!(f, "asking the members …"),
+            Self::Asking => write!(f, "querying the members …"),
             Self::Receiving(done, all) => {
                 write!(
                     f,

@@ -64,7 +64,7 @@ pub async fn receive(
         }
     }
     if received < size {
-        return Err(failed(Failure::new(FailureKind::Broken, "it was cut off")));
+        return Err(failed(Failure::new(FailureKind::Broken, "it was truncated")));
     }
     file.flush().await.map_err(unwritten)?;
     Ok(file.into_inner().into_std().await)

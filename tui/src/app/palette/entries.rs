@@ -39,7 +39,7 @@ pub fn entries(model: &Model) -> Vec<Entry> {
         list.push(Entry::new("down", about, Command::Act(Action::Quit)));
     }
     list.extend(Theme::NAMES.map(|name| {
-        let about = "draw with other colours until the program ends";
+        let about = "draw with other colours until you quit";
         Entry::new(format!("theme {name}"), about, Command::UseTheme(name))
     }));
     for entry in of_keys(model) {

@@ -64,7 +64,7 @@ pub fn enable(facts: &AuthFacts, password: Secret) -> Confirm {
     };
     let lines = vec![
         format!("{root} It has the role root, which permits everything."),
-        "This session logs in as root at once, and goes on.".to_owned(),
+        "This session logs in as root at once, and continues.".to_owned(),
         others,
         "Clients that do not log in are refused from then on.".to_owned(),
     ];
@@ -73,7 +73,7 @@ pub fn enable(facts: &AuthFacts, password: Secret) -> Confirm {
 
 pub fn disable() -> Confirm {
     let lines = vec![
-        "Users, roles and passwords stay, and count again when it is enabled.".to_owned(),
+        "Users, roles and passwords stay, and apply again when it is enabled.".to_owned(),
         "Everybody who reaches the cluster may then read and write all keys, and change users."
             .to_owned(),
     ];

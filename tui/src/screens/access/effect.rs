@@ -184,7 +184,7 @@ pub fn question(facts: &AuthFacts, title: &str, changes: &[AuthChange]) -> Quest
         apply(&mut after, change);
     }
     if facts.identity.enabled == Some(false) {
-        lines.push("Authentication is off: this counts once it is enabled.".to_owned());
+        lines.push("Authentication is off: this applies once it is enabled.".to_owned());
     }
     let users =
         facts.users.keys().chain(after.users.keys().filter(|it| !facts.users.contains_key(*it)));

@@ -146,7 +146,7 @@ impl AccessScreen {
     /// Sends a request that the user has confirmed.
     pub fn request(&mut self, out: &mut Outbox, request: AccessRequest) {
         if let Some((_, running, _)) = &self.running {
-            return out.notify(Tone::Warn, format!("wait: {} is under way", running.title()));
+            return out.notify(Tone::Warn, format!("wait: {} is in progress", running.title()));
         }
         let undo = match (&request, &self.facts) {
             (AccessRequest::Change { changes, .. }, Some(facts)) => effect::undo(facts, changes),
@@ -173,7 +173,7 @@ impl AccessScreen {
         if let Err(failure) = outcome {
             let text = match failure.kind {
                 kind if kind.may_have_applied() => {
-                    format!("no answer: it may or may not be done: {title}")
+                    format!("no response: it may or may not be done: {title}")
                 }
                 FailureKind::Denied => format!("not done: {title}: {ONLY_ROOT}"),
                 _ => format!("not done: {title}: {}", failure.text),

@@ -154,7 +154,7 @@ impl AccessScreen {
             PromptFor::Password(what) => self.password_entered(shared, out, what, text)?,
             PromptFor::Repeated(what, first) => {
                 if first.0 != text {
-                    return Err("this is not the same: type it again, or esc and begin anew".into());
+                    return Err("this does not match: type it again, or esc and start over".into());
                 }
                 self.with_password(shared, out, what, first);
             }

@@ -103,7 +103,7 @@ fn enabling_authentication_takes_a_password_twice_and_never_shows_it() {
     scene.access(team(false)).press(&["A"]).write("pa55word");
     assert!(scene.text().contains("••••••••") && !scene.text().contains("pa55"));
     scene.press(&["enter"]).write("pa55wort").press(&["enter"]);
-    assert!(scene.text().contains("not the same"), "{}", scene.text());
+    assert!(scene.text().contains("does not match"), "{}", scene.text());
     scene.press(&["backspace"]).write("d").press(&["enter"]);
     let text = scene.text();
     assert!(text.contains("alice, bob, ci") && text.contains("refused from then on"), "{text}");

@@ -25,7 +25,7 @@ pub fn draw(screen: &BackupScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let list = Rect { x: inner.x + 6, width: inner.width.saturating_sub(6), height: rows, ..inner }
         .intersection(inner);
     if sources.is_empty() {
-        let text = "no member answers that could be asked";
+        let text = "no member is reachable";
         canvas.put(list.x, list.y, list.width, text, Tone::Warn);
     }
     screen.members.draw(canvas, list, sources.len(), Hit::Row, |canvas, line, index| {

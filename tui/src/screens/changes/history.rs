@@ -120,7 +120,7 @@ impl ChangeHistory {
         let dropped = std::mem::take(&mut self.dropped);
         if dropped > 0 {
             let dropped = text::number(dropped);
-            let text = format!("{dropped} changes found no room while the list was paused");
+            let text = format!("{dropped} changes were dropped while the list was paused");
             self.add(RowKind::Gap(text), None);
         }
     }
@@ -219,7 +219,7 @@ mod tests {
         history.resume();
         assert_eq!(revisions(&history)[..2], [0, 5_000]);
         let RowKind::Gap(text) = &history.newest().next().expect("a row").kind else { panic!() };
-        assert_eq!(text, "1,000 changes found no room while the list was paused");
+        assert_eq!(text, "1,000 changes were dropped while the list was paused");
     }
 
     #[test]

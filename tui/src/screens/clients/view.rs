@@ -92,7 +92,7 @@ fn notice(screen: &ClientsScreen, shared: &Shared) -> Vec<Piece> {
         _ if shared.cluster.supervisor_gone => shared.supervisor_gone_text(),
         Some(Err(problem)) => format!("the clients cannot be read: {problem}"),
         _ if rules.is_empty() => return Vec::new(),
-        _ => format!("faults in force (press h to remove them): {}", rules.join("; ")),
+        _ => format!("active faults (press h to remove them): {}", rules.join("; ")),
     };
     let lines = text::wrap(&format!("✗ {text}"), usize::from(shared.size.0.saturating_sub(2)));
     lines.into_iter().map(|line| (Tone::Bad, line)).collect()
@@ -236,7 +236,7 @@ command("etcd-tui up NAME --proxy".to_owned()),
         (Some(_), Some(Err(_))) => Vec::new(),
         (Some(_), Some(Ok(()))) => vec![
             (Tone::Title, "No client has connected yet.".to_owned()),
-            words("Applications appear here when they use the endpoints that `env` prints. A process has the name of its program, or the one in ETCD_TUI_CLIENT."),
+            words("Applications appear here when they use the endpoints that `env` prints. A process has the name of its binary, or the one in ETCD_TUI_CLIENT."),
 words(""),
 words("Try it in another terminal:"),
 command(format!("eval \"$(etcd-tui env {})\"", text::shell::quote(name))),

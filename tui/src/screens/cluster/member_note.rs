@@ -43,7 +43,7 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
     }
     let is_changed = shared.session.local && shared.cluster.view.operation.is_some();
     if is_changed && !is_member(&shared.cluster, row) {
-        return Some((Tone::Text, "it is no member at this step of the change".to_owned()));
+        return Some((Tone::Text, "it is not a member at this step of the change".to_owned()));
     }
     if row.status.is_none() || !row.healthy() {
         let site = row.node.as_ref().and_then(|node| shared.cluster.site(&node.name));
@@ -52,8 +52,8 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
     }
     let is_alone = row.cut_off || row.leaderless();
     let text = match shared.offers_recovery() {
-        true => "it answers, but too few others do: `:recover` gets a quorum back",
-        false => "it answers, but has no contact with the leader: check its network",
+        true => "it responds, but too few others do: `:recover` gets a quorum back",
+        false => "it responds, but has no contact with the leader: check its network",
     };
     is_alone.then(|| (Tone::Warn, text.to_owned()))
 }
@@ -80,8 +80,8 @@ fn silent(row: &MemberRow, has_lost_quorum: bool, is_wiped: bool) -> (Tone, Stri
     let lost = match state {
         Some(NodeState::Removed) if row.process.as_ref().is_some_and(|it| it.host.is_some()) => {
             by_quorum(
-                "it is no member any more: press R to replace it",
-                "it is no member any more: replace it when there is a quorum again",
+                "it is no longer a member: press R to replace it",
+                "it is no longer a member: replace it when there is a quorum again",
             )
         }
         Some(NodeState::Paused) => "it is paused: press p to resume it",
@@ -106,7 +106,7 @@ fn silent(row: &MemberRow, has_lost_quorum: bool, is_wiped: bool) -> (Tone, Stri
         _ if row.reach == Reach::NotPolled && row.endpoint.is_some() => {
             return (Tone::Dim, "its state is not known yet".to_owned());
         }
-        Some(_) => "it does not answer: press l to see its log",
+        Some(_) => "it does not respond: press l to see its log",
         None => return unseen(row),
     };
     (Tone::Warn, format!("{lost}{}", learner(row)))
@@ -116,19 +116,19 @@ fn silent(row: &MemberRow, has_lost_quorum: bool, is_wiped: bool) -> (Tone, Stri
 fn unseen(row: &MemberRow) -> (Tone, String) {
     let text = match (row.seen(true), &row.failure) {
         (Seen::Unseen(why), Some(failure)) if failure.kind.is_about_rights() => {
-            return (Tone::Dim, format!("this user may not ask for its state ({why})"));
+            return (Tone::Dim, format!("this user may not query its state ({why})"));
         }
         (Seen::Unseen(why), _) if row.has_no_route() => {
-            format!("it cannot be seen, and may well serve: {why}")
+            format!("it is unreachable, but may be healthy: {why}")
         }
         (Seen::Unseen(why), _) => match row.status {
-            Some(_) => format!("it does not answer from here any more ({why})"),
-            None => format!("it has not answered since this session began ({why})"),
+            Some(_) => format!("it does not respond from here any more ({why})"),
+            None => format!("it has not responded since this session began ({why})"),
         },
         _ if row.endpoint.is_none() && !row.named => "it has not started yet".to_owned(),
         (_, failure) => {
-            let why = failure.as_ref().map_or("no answer", |failure| &failure.text);
-            format!("it does not answer any more ({why}): check its process and its network")
+            let why = failure.as_ref().map_or("no response", |failure| &failure.text);
+            format!("it does not respond any more ({why}): check its process and its network")
         }
     };
     (Tone::Warn, format!("{text}{}", learner(row)))
@@ -204,12 +204,12 @@ mod tests {
         scene.report(3, Err(refused())).round();
         assert_eq!(
             said(&scene, 2),
-            "it does not answer any more (connection refused): check its process and its network"
+            "it does not respond any more (connection refused): check its process and its network"
         );
         let mut scene = Scene::new(false, false);
         scene.up(1, 1, 3).members(3).up(2, 1, 3).report(3, Err(refused())).round();
         assert!(scene.model.shared.cluster.health().reason.contains("is not known"));
-        let seen = "it has not answered since this session began (connection refused)";
+        let seen = "it has not responded since this session began (connection refused)";
         assert_eq!(said(&scene, 2), seen);
     }
 
@@ -219,6 +219,6 @@ mod tests {
         assert_eq!(said(&scene, 0), "its state is not known yet");
         let denied = Failure::new(FailureKind::Denied, "permission denied");
         scene.report(1, Err(denied)).round();
-        assert_eq!(said(&scene, 0), "this user may not ask for its state (permission denied)");
+        assert_eq!(said(&scene, 0), "this user may not query its state (permission denied)");
     }
 }

@@ -184,11 +184,11 @@ pub fn reason(shared: &Shared, row: &MemberRow) -> String {
         (None, None) if row.endpoint.is_none() => {
             parts.push("added, but has not joined yet: start its process".to_owned());
         }
-        (_, None) => parts.push("no answer yet".to_owned()),
+        (_, None) => parts.push("no response yet".to_owned()),
     }
     if let (Some(at), Some(_)) = (row.answered, &row.failure) {
         let age = shared.now.since(at) / 1_000;
-        parts.push(format!("last answer {} ago", text::duration(age)));
+        parts.push(format!("last seen {} ago", text::duration(age)));
     }
     parts.join(" · ")
 }

@@ -258,7 +258,7 @@ fn lines(cluster: &Cluster, canvas: &mut Canvas<'_>, cards: &[(&MemberLine, Rect
         return centre(canvas, area, y, &[(text.0, text.1.to_owned())]);
     };
     if is_lost_leader(leader) {
-        let text = format!("the leader {} does not answer; no other is elected yet", leader.name);
+        let text = format!("the leader {} does not respond; no other is elected yet", leader.name);
         return centre(canvas, area, y, &[(Tone::Warn, text)]);
     }
     let port = |place: &Rect| place.right() - 3;

@@ -69,7 +69,7 @@ pub fn draw(screen: &CompareScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
         (Tone::Warn, format!("  different {}", number(compared.changed))),
         (Tone::Text, format!("  same {}", number(compared.same))),
         match (&compared.failure, compared.done) {
-            (Some(failure), _) => (Tone::Bad, format!("  ended early: {}", failure.text)),
+            (Some(failure), _) => (Tone::Bad, format!("  stopped early: {}", failure.text)),
             (None, true) if compared.partial => {
                 (Tone::Warn, "  without keys that you may not read".to_owned())
             }

@@ -33,7 +33,7 @@ struct Field {
 const FIELDS: [Field; 10] = [
     Field {
         label: "Name",
-        empty: "how you call the cluster, like prod",
+        empty: "your name for the cluster, like prod",
         help: "Letters, digits and -_.@",
         text: |it| &mut it.name,
     },
@@ -45,8 +45,8 @@ const FIELDS: [Field; 10] = [
     },
     Field {
         label: "CA certificate",
-        empty: "the authorities that this machine trusts",
-        help: "File with the certificate of the authority that signed those of the members (PEM)",
+        empty: "the CAs that this machine trusts",
+        help: "File with the CA certificate that signed the members' certificates (PEM)",
         text: |it| &mut it.cacert,
     },
     Field {
@@ -69,7 +69,7 @@ const FIELDS: [Field; 10] = [
     },
     Field {
         label: "Password from",
-        empty: "prompt: you are asked for it",
+        empty: "prompt: you are prompted for it",
         help: "prompt, env:VARIABLE, file:PATH or command:COMMAND. The password is not saved.",
         text: |it| &mut it.password_from,
     },

@@ -54,7 +54,7 @@ pub fn tested() -> Scene {
         text: text.into(),
         waits: false,
     };
-    let why = "TLS: no trusted authority signed the member's certificate; name the authority's file \
+    let why = "TLS: no trusted CA signed the member's certificate; name the CA's file \
                with --cacert";
     let tests = vec![
         test("https://127.0.0.1:2379", 6, "all keys can be read"),
@@ -123,5 +123,5 @@ fn after_a_failed_test_the_cursor_is_on_the_field_to_change() {
     scene.press(&["e"]);
     scene.answer(reading, Ok(Reply::Context(Box::default())));
     let text = scene.text();
-    assert!(text.contains("authority that signed those of the members"), "{text}");
+    assert!(text.contains("CA certificate that signed the members"), "{text}");
 }

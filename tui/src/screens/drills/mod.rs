@@ -69,7 +69,7 @@ impl DrillsScreen {
     pub fn show_drill(&mut self, shared: &Shared, id: &str) -> Result<(), String> {
         self.update_catalogue(shared);
         if !self.catalogue.select(&id.to_owned(), shared.now) {
-            return Err(format!("there is no drill {id}"));
+            return Err(format!("unknown drill {id}"));
         }
         let runs = shared.drills.running.as_deref() == Some(id);
         let reported = shared.drills.report.as_ref().is_some_and(|report| report.id == id);

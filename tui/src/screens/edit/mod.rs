@@ -105,7 +105,7 @@ impl EditScreen {
     /// Has an edit planned. Returns `false` if another one is being made.
     pub fn plan(&mut self, shared: &Shared, out: &mut Outbox, request: EditRequest) -> bool {
         if let Some(Edit { stage: Stage::Writing { preview, .. }, .. }) = &self.edit {
-            out.notify(Tone::Warn, format!("still under way: {}", preview.title));
+            out.notify(Tone::Warn, format!("still in progress: {}", preview.title));
             return false;
         }
         let id = out.next_id();

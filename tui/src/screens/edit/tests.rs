@@ -72,7 +72,7 @@ fn leaving_the_preview_discards_it_and_leaving_the_edit_does_not_stop_it() {
     scene.press(&["y", "1"]);
     assert!(!scene.effects.contains(&Effect::StopEdit(id)));
     scene.press(&["U"]);
-    assert!(scene.toast().starts_with("still under way"), "{}", scene.toast());
+    assert!(scene.toast().starts_with("still in progress"), "{}", scene.toast());
     let outcome = EditOutcome { done: 3, total: 3, ..EditOutcome::default() };
     scene.send(Msg::Edit(id, EditUpdate::Ended(outcome)));
     assert_eq!(scene.screen(), "Cluster");

@@ -22,7 +22,7 @@ pub fn draw(edit: Option<&Edit>, shared: &Shared, canvas: &mut Canvas<'_>) {
     };
     let inner = canvas.frame(body, &[(Tone::Title, title)], true);
     let Some(edit) = edit else {
-        canvas.put(inner.x + 1, inner.y, inner.width, "no edit is under way", Tone::Dim);
+        canvas.put(inner.x + 1, inner.y, inner.width, "no edit is in progress", Tone::Dim);
         return;
     };
     let room = usize::from(inner.width.saturating_sub(2));
@@ -121,7 +121,7 @@ fn lines(edit: &Edit, shared: &Shared) -> Vec<Line> {
         Stage::Writing { preview, done, stopping } => {
             let (done, total) = (text::number(*done), text::number(preview.total()));
             let stop = match stopping {
-                true => "stopping after the requests under way …",
+                true => "stopping after the requests in flight …",
                 false => "esc stops it; what is done can be undone then",
             };
             vec![(Tone::Text, format!("{done} of {total} keys")), (Tone::Dim, stop.to_owned())]
@@ -212,10 +212,10 @@ fn outcome_lines(outcome: &EditOutcome) -> Vec<Line> {
     }
     if outcome.unknown > 0 {
         let keys = text::keys(outcome.unknown);
-        line(Tone::Bad, format!("No answer, so it may or may not have been done: {keys}."));
+        line(Tone::Bad, format!("No response, so it may or may not have been done: {keys}."));
     }
     if let Some(failure) = &outcome.failure {
-        line(Tone::Bad, format!("It ended early: {failure}"));
+        line(Tone::Bad, format!("It stopped early: {failure}"));
     } else if outcome.stopped {
         line(Tone::Text, "You stopped it.".to_owned());
     }

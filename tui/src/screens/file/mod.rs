@@ -154,7 +154,7 @@ impl Screen for FileScreen {
         if self.absence(shared).is_some() {
             return Vec::new();
         }
-        let about = "show the keys in a snapshot file, beside this cluster";
+        let about = "show the keys in a snapshot file, next to this cluster";
         let mut entries =
             vec![Entry::new("open FILE", about, Command::ActOn("File", Action::Edit))];
         if matches!(self.state, State::Ready { .. } | State::Opening(..)) {

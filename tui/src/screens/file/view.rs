@@ -34,7 +34,9 @@ fn lines(screen: &FileScreen, shared: &Shared) -> Vec<Piece> {
         State::Opening(since, step) => {
             let seconds = text::duration(shared.now.since(*since) / 1_000);
             let meanwhile = match shared.session.has_cluster() {
-                true => format!("{} stays connected: you can go on there.", shared.session.title),
+                true => {
+                    format!("{} stays connected: you can continue there.", shared.session.title)
+                }
                 false => String::new(),
             };
             vec![

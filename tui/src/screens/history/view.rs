@@ -68,7 +68,7 @@ fn versions(screen: &HistoryScreen, shared: &Shared, canvas: &mut Canvas<'_>, ar
     screen.list.title(&mut title, screen.versions.len(), layout::inner_rows(area));
     let inner = canvas.frame(area, &title, !screen.focus_comparison);
     if screen.versions.is_empty() && screen.older.is_some() {
-        let text = "this key has no version that is stored still";
+        let text = "this key has no stored version left";
         canvas.put(inner.x + 1, inner.y, inner.width, text, Tone::Dim);
     }
     let widest = screen.versions.first().map_or(0, |it| revision(it.meta.mod_revision).len());

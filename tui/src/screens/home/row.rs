@@ -28,7 +28,7 @@ impl ClusterRow {
                 ((Tone::Dim, "■ stopped".to_owned()), format!("{nodes}; enter starts it"))
             }
             LocalState::Silent => {
-                let reason = "its supervisor does not answer".to_owned();
+                let reason = "its supervisor does not respond".to_owned();
                 ((Tone::Warn, "? unknown".to_owned()), reason)
             }
             LocalState::LaterRelease => {

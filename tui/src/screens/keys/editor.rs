@@ -250,7 +250,7 @@ impl Editor {
             }
             Ok(_) => {}
             Err(failure) if failure.kind.may_have_applied() => {
-                self.problem = Some("no answer: it may or may not have been written".to_owned());
+                self.problem = Some("no response: it may or may not have been written".to_owned());
             }
             Err(failure) => self.problem = Some(format!("not written: {}", failure.text)),
         }

@@ -68,7 +68,7 @@ pub fn draw(editor: &Editor, size: (u16, u16), canvas: &mut Canvas<'_>) {
 /// How the text differs from the stored value.
 fn note(editor: &Editor) -> String {
     match editor.draft.packing() {
-        Some(packing) => format!("stored as {packing}, and packed again when it is saved"),
+        Some(packing) => format!("stored as {packing}, and encoded again when it is saved"),
         None if editor.draft.is_escaped => {
             "bytes that are not text are written as \\xNN".to_owned()
         }

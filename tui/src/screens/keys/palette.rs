@@ -54,7 +54,7 @@ impl KeysScreen {
                 Entry::new(text, "write this key", Command::CreateKey(key)).refused(read_only)
             }
             ("history", Ok(key)) => {
-                let about = "show the versions of this key, also if it was deleted";
+                let about = "show the versions of this key, even if it was deleted";
                 Entry::new(text, about, Command::ShowHistory(key))
             }
             ("deleted" | "undelete", Ok(prefix)) => {

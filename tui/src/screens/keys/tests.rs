@@ -302,7 +302,7 @@ fn only_visible_rows_are_counted() {
 fn a_count_that_failed_is_unknown_and_is_asked_for_again() {
     let mut scene = Scene::remote(3, true);
     counted(scene.keys(), |_| Err(timeout()));
-    assert!(scene.text().contains("?         ? ") && scene.text().contains("no answer within"));
+    assert!(scene.text().contains("?         ? ") && scene.text().contains("no response within"));
     counted(scene.round().round().round().round().round(), |_| total(3, Size::MoreThan(2_000_000)));
     assert!(scene.text().contains("3 keys, > 1 MiB of values"), "{}", scene.text());
 }

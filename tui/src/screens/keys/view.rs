@@ -87,7 +87,7 @@ fn path(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rec
         Live::Off => {}
     }
     if tree.serializable && tree.revision > 0 {
-        let text = "  serializable: no leader is known, one member answers";
+        let text = "  serializable: no leader is known, one member responds";
         pieces.push((Tone::Warn, text.to_owned()));
     }
     canvas.line(area.x, area.y, area.width, &pieces);

@@ -169,7 +169,7 @@ impl LearnScreen {
         let cluster = &shared.cluster;
         if cluster.supervisor_gone {
             let learn = advice::learn(&shared.session.title);
-            let text = format!("the supervisor has ended: leave (q) and run {learn} again");
+            let text = format!("the supervisor has exited: leave (q) and run {learn} again");
             return Some(NotNow::Refused(Tone::Bad, text));
         }
         if cluster.view.operation.is_some() || self.acted {

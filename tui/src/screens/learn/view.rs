@@ -237,7 +237,7 @@ fn verdict(learn: &LearnScreen, lines: &mut Vec<Line>, width: usize) {
 fn after(learn: &LearnScreen, lines: &mut Vec<Line>, width: usize) {
     let Some(page) = learn.current_page() else { return };
     let text = if learn.step + 1 < page.steps.len() {
-        "goes on"
+        "continues"
     } else if learn.page + 1 < learn.pages.len() {
         "turns the page"
     } else {

@@ -11,7 +11,7 @@ use operations::edits::{EditRequest, KeyEdit};
 /// Locks that are named.
 const QUEUES_NAMED: usize = 4;
 const HOLDER_GOES_ON: &str =
-    "The client that had it goes on: make sure that it has stopped its work.";
+    "The client that had it keeps running: make sure that it has stopped its work.";
 
 pub fn question(revoked: &[(i64, &LeaseContents)]) -> Command {
     let leases: Vec<i64> = revoked.iter().map(|(lease, _)| *lease).collect();
@@ -111,7 +111,7 @@ fn outcome(lease: i64, revoked: &[i64], queue: &Queue) -> String {
 pub fn failure(failure: &Failure) -> String {
     match failure.kind {
         kind if kind.may_have_applied() => {
-            "no answer: it may be revoked or not, the list will show it".to_owned()
+            "no response: it may be revoked or not, the list will show it".to_owned()
         }
         FailureKind::Denied => {
             "not revoked: that takes the permission to write all keys of the lease".to_owned()

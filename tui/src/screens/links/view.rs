@@ -231,7 +231,7 @@ fn words(screen: &LinksScreen, shared: &Shared) -> (Vec<Piece>, Vec<(Tone, Strin
             lines.push((Tone::Dim, format!("It carries the requests of the client {client}.")))
         }
         Some(MatrixRow::ToClient(client)) => lines
-            .push((Tone::Dim, format!("It carries answers and events to the client {client}."))),
+            .push((Tone::Dim, format!("It carries responses and events to the client {client}."))),
         _ => {}
     }
     (vec![(Tone::Title, format!("{from} → {to}"))], lines)

@@ -93,13 +93,17 @@ fn metrics(
         let alert = rule.alert.zip(rule.alarm).map(|(alert, alarm)| {
             let (name, minutes) = (alert.name, alert.minutes);
             let limit = readings::show(rule.unit, alarm);
-            format!("etcd's alert {name} comes after {minutes} min at {limit}")
+            format!("etcd's alert {name} fires after {minutes} min at {limit}")
         });
         let limits: Vec<String> = high.into_iter().chain(alert).collect();
         page.add(Tone::Dim, " ", &limits.join("; "));
     }
     if findings.is_empty() && serves {
-        page.add(Tone::Good, "●", "it is well: it serves, and no measured value is above a limit");
+        page.add(
+            Tone::Good,
+            "●",
+            "it is healthy: it serves, and no measured value is above a limit",
+        );
     }
     // These two say nothing about a small database, or in the first minutes.
     let is_expected = |metric| !matches!(metric, Metric::Forecast | Metric::Unused);

@@ -128,7 +128,7 @@ fn a_page_that_cannot_be_read_makes_its_member_unknown_and_says_why() {
     scene.press(&["right", "right", "enter"]);
     let text = scene.text();
     assert!(text.contains("--metrics-urls"), "{text}");
-    assert!(!text.contains("it is well"), "{text}");
+    assert!(!text.contains("it is healthy"), "{text}");
 }
 
 #[test]
@@ -178,6 +178,6 @@ fn a_member_that_does_not_serve_is_never_well() {
     assert!(scene.text().contains("It is well"), "{}", scene.text());
     scene.report(2, Err(refused()));
     let text = scene.text();
-    assert!(text.contains("It does not answer any more (connection refused)"), "{text}");
+    assert!(text.contains("It does not respond any more (connection refused)"), "{text}");
     assert!(!text.contains("It is well"), "{text}");
 }

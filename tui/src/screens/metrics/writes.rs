@@ -122,7 +122,7 @@ impl Wait {
             Metric::BackendCommit => {
                 format!("the disk of {member}: writing its database takes {seconds}")
             }
-            _ => format!("the network between the members: an answer takes {seconds}"),
+            _ => format!("the network between the members: a response takes {seconds}"),
         }
     }
 
@@ -172,11 +172,11 @@ mod tests {
     fn a_slow_network_is_seen_before_etcd_has_measured_it() {
         let voters = [leader(2.0, 60.0), voter("n2", 2.0), voter("n3", 2.0)];
         let Verdict { tone, text, .. } = verdict(&voters, Some(0.051));
-        assert!(text.contains("network between the members: an answer takes 49 ms"), "{text}");
+        assert!(text.contains("network between the members: a response takes 49 ms"), "{text}");
         assert_eq!(tone, Tone::Text, "below all limits");
         let uneven = Voter { typical_sync: Some(0.004), ..leader(46.0, 250.0) };
         let text = verdict(&[uneven, voter("n2", 15.0), voter("n3", 23.0)], Some(0.12)).text;
-        assert!(text.contains("an answer takes 116 ms"), "some slow syncs do not hide it: {text}");
+        assert!(text.contains("a response takes 116 ms"), "some slow syncs do not hide it: {text}");
         let voters = [leader(48.0, 60.0), voter("n2", 2.0), voter("n3", 2.0)];
         let text = verdict(&voters, Some(0.06)).text;
         assert!(text.contains("disk of n1"), "a confirmation waits for the disk: {text}");

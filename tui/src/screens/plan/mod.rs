@@ -59,7 +59,7 @@ impl PlanScreen {
 
     /// All requests end when the session turns to a new cluster.
     pub fn lose_request(&mut self, shared: &Shared, out: &mut Outbox) {
-        let lost = Err(Failure::new(client::FailureKind::Busy, "turning to the new cluster"));
+        let lost = Err(Failure::new(client::FailureKind::Busy, "switching to the new cluster"));
         if let Some(open) = &mut self.open {
             open.drive(shared, out, |runner, seen, orders| runner.answered(seen, orders, lost));
         }
@@ -259,7 +259,7 @@ impl OpenPlan {
     fn ask_for_setting(&self, shared: &Shared, out: &mut Outbox) {
         match self.plan.setting(&shared.situation()) {
             Some(_) if self.runner.running().is_some() => {
-                out.notify(Tone::Warn, "a step is running: wait for its end");
+                out.notify(Tone::Warn, "a step is running: wait for it to finish");
             }
             Some((name, value)) => out.prompt(format!(" {name}: "), &value),
             None => out.notify(Tone::Text, "this plan has nothing to choose"),
@@ -313,7 +313,7 @@ impl OpenPlan {
         if running.is_none() && !is_shown {
             let title = self.plan.title(&shared.situation());
             match self.runner.next() {
-                Some(_) => out.notify(Tone::Warn, format!("{title}: stopped before its end")),
+                Some(_) => out.notify(Tone::Warn, format!("{title}: stopped early")),
                 None => out.notify(Tone::Good, format!("{title}: done")),
             }
         }

@@ -174,10 +174,7 @@ fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
             let (tone, glyph) = health_style(health.state);
             let label = shared.cluster.health_label();
             lines.push((tone, format!("the cluster now: {glyph} {label}, {}", health.reason)));
-            lines.push((
-                Tone::Text,
-                "Press enter to try again, or s to leave this step out".to_owned(),
-            ));
+            lines.push((Tone::Text, "Press enter to try again, or s to skip this step".to_owned()));
         }
     }
     if let Some(refusal) = shared.session.write_refusal().filter(|_| row.step.writes()) {

@@ -151,7 +151,7 @@ fn drill_recovered() {
         it.steps = vec![
             step("kill leader", 2_000, "n1 is killed (it was the leader)"),
             step("await leader other than n1 within 10s", 2_010, "n2 leads term 4"),
-            step("await put works within 5s", 3_420, "answered by n2, n3"),
+            step("await put works within 5s", 3_420, "served by n2, n3"),
             step("start n1", 4_500, "n1 is ready"),
         ];
         it.timeline.series = vec![

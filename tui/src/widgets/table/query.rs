@@ -207,7 +207,7 @@ fn find<'a>(columns: &'a [Known], name: &str, term: &str) -> Result<(usize, &'a 
     let found = columns.iter().enumerate().find(|(_, it)| it.name.eq_ignore_ascii_case(name));
     found.ok_or_else(|| {
         let names: Vec<&str> = columns.iter().map(|it| it.name.as_str()).collect();
-        format!("no column {name}: there is {}. \"{term}\" in quotes is text", names.join(", "))
+        format!("no column {name} (known: {}). \"{term}\" in quotes is text", names.join(", "))
     })
 }
 
@@ -223,7 +223,7 @@ fn bound(column: &Known, how: Comparison, value: &str) -> Result<Bound, String> 
         Kind::Text if how == Comparison::Like => pattern_of(value).map(Bound::Text),
         Kind::Text => pattern_of(&format!("^{}$", regex::escape(value))).map(Bound::Text),
         _ if how == Comparison::Like => {
-            Err(format!("{name} is no text: compare it with =, !=, < or >"))
+            Err(format!("{name} is not text: compare it with =, !=, < or >"))
         }
         Kind::Number => {
             number(value, count).ok_or_else(|| format!("{name}: write a number such as 120 or 10k"))

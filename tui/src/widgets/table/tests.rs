@@ -83,13 +83,13 @@ fn mistakes_are_explained_and_leave_the_rows_as_they_are() {
     for (filter, problem) in [
         (
             "size>1",
-            "no column size: there is lease, in-use, owner, ttl. \"size>1\" in quotes is text",
+            "no column size (known: lease, in-use, owner, ttl). \"size>1\" in quotes is text",
         ),
         ("in-use>", "in-use: write a size such as 500, 10k, 2M or 1G"),
         ("in-use>10q", "in-use: write a size such as 500, 10k, 2M or 1G"),
         ("ttl<5x", "ttl: write a time such as 30s, 5m, 2h or 1d"),
         ("owner>a", "owner is text: compare it with =, != or ~"),
-        ("ttl~1", "ttl is no text: compare it with =, !=, < or >"),
+        ("ttl~1", "ttl is not text: compare it with =, !=, < or >"),
         ("~[", "~[: unclosed character class"),
     ] {
         assert_eq!(table.set_filter(filter, at(0)).expect_err(filter), problem);

@@ -61,10 +61,12 @@ pub enum LinkError {
     #[error("the request was not sent: {0}")]
     NotSent(String),
     /// The member may have executed the request.
-    #[error("the connection ended before there was an answer; it may have been carried out: {0}")]
+    #[error("the connection closed before there was a response; it may have been carried out: {0}")]
     Ended(String),
     /// The member has ended this call alone, as it does when its deadline has passed.
-    #[error("the call was cancelled before there was an answer; it may have been carried out: {0}")]
+    #[error(
+        "the call was cancelled before there was a response; it may have been carried out: {0}"
+    )]
     Cancelled(String),
 }
 
@@ -144,7 +146,7 @@ impl Link {
         match timeout(CONNECT, link.probe()).await {
             Ok(Ok(())) => Ok((link, ended)),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("it accepts connections and does not answer".to_owned()),
+            Err(_) => Err("it accepts connections and does not respond".to_owned()),
         }
     }
 

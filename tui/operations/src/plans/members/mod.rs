@@ -81,7 +81,7 @@ fn peer_urls(text: &str) -> Result<Vec<String>, PlanError> {
     };
     match urls.iter().find(|url| !is_valid(url)) {
         Some(url) => {
-            Err(PlanError::Invalid(format!("{url} is no peer URL: write http://HOST:2380")))
+            Err(PlanError::Invalid(format!("{url} is not a peer URL: write http://HOST:2380")))
         }
         None if urls.is_empty() => {
             Err(PlanError::Invalid("write a peer URL, such as http://HOST:2380".to_owned()))

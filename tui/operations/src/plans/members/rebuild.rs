@@ -94,7 +94,7 @@ impl Step for MoveAside {
         match self.new.find(seen) {
             Some(_) => Check::Done("the new member has its place".to_owned()),
             None if seen.cluster.members.iter().any(|it| it.id == self.replacement.old.id) => {
-                Check::Blocked("it is to be removed first".to_owned())
+                Check::Blocked("it must be removed first".to_owned())
             }
             None => harmless(format!("its data is kept in {}", self.place(seen))),
         }
@@ -168,7 +168,7 @@ impl Step for Join {
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         let (seen, name) = (context.seen, &self.replacement.name);
         let Some(member) = self.new.find(seen) else {
-            return Next::Failed("it is to be added first".to_owned());
+            return Next::Failed("it must be added first".to_owned());
         };
         let started = match self.started.filter(|_| event != Event::Started) {
             Some(started) => started,
@@ -189,7 +189,7 @@ impl Step for Join {
                 Next::Failed(format!("{name} has not joined in 20 minutes: see its log"))
             }
             false => has_ended(seen, name, started)
-                .unwrap_or(Next::Wait("waiting for its answer".to_owned())),
+                .unwrap_or(Next::Wait("waiting for its response".to_owned())),
         }
     }
 }

@@ -72,7 +72,7 @@ impl Asked {
         let may_settle = context.running_ms < SETTLES_WITHIN_MS;
         let next;
         (*self, next) = match (event, *self) {
-            (Event::Started, _) => ask("asking the leader"),
+            (Event::Started, _) => ask("querying the leader"),
             (Event::Answered(Ok(_)), _) => wait(Self::Accepted),
             // An earlier attempt has taken effect, and its response was lost.
             (Event::Answered(Err(failure)), _)
@@ -97,7 +97,7 @@ impl Asked {
             }
             (Event::Polled, Self::TooEarly(_)) => ask(TOO_EARLY),
             (Event::Polled, Self::Open) if !context.awaiting && context.running_ms > REPEAT_MS => {
-                ask("asking again")
+                ask("retrying")
             }
             (_, state) => wait(state),
         };
@@ -259,7 +259,7 @@ impl Promote {
         let id = self.new.find(seen).map(|member| member.id);
         let row = seen.cluster.rows().into_iter().find(|row| id.is_some() && row.id == id);
         match row.and_then(|row| row.lag) {
-            None => "it does not answer from here".to_owned(),
+            None => "it does not respond from here".to_owned(),
             Some(0) => "it has all data".to_owned(),
             Some(lag) => {
                 let entries = text::number(lag);
@@ -326,7 +326,7 @@ impl Step for Promote {
             Event::Answered(Err(_)) => {
                 Next::Wait(format!("catching up: {}", self.lag(context.seen)))
             }
-            Event::Polled if context.awaiting => Next::Wait("asking the leader".to_owned()),
+            Event::Polled if context.awaiting => Next::Wait("querying the leader".to_owned()),
             Event::Started | Event::Polled => {
                 ask(format!("catching up: {}", self.lag(context.seen)))
             }

@@ -54,7 +54,7 @@ impl Found {
         event: Event,
         recovery: &mut Recovery,
     ) -> Result<(), Next> {
-        let doing = "asking each member through its host".to_owned();
+        let doing = "querying each member through its host".to_owned();
         let evidence = match event {
             Event::Answered(Ok(Answer::Evidence(evidence))) => evidence,
             Event::Polled if context.awaiting => return Err(Next::Wait(doing)),
@@ -196,11 +196,11 @@ impl Found {
         let best = candidates.into_iter().min_by_key(|(name, lacks)| (*lacks, drawbacks(name)));
         best.map(|(name, lacks)| (name.to_owned(), lacks)).ok_or_else(|| match &recovery.wanted {
             Some(name) => format!(
-                "{name} is no voter with sound data: choose another member ({})",
+                "{name} is not a voter with intact data: choose another member ({})",
                 self.findings().join("; ")
             ),
             None => format!(
-                "no voter has sound data: choose a snapshot with --snapshot ({})",
+                "no voter has intact data: choose a snapshot with --snapshot ({})",
                 self.findings().join("; ")
             ),
         })
@@ -230,12 +230,12 @@ impl Found {
                 entries(*lacks)
             ),
             (None, 0, _) if !is_confirmed => format!(
-                "{source} has the newest data of {}: a member that was not read may have newer, and none answers to say who the members are",
+                "{source} has the newest data of {}: a member that was not read may have newer, and none responds to say who the members are",
                 those(true).join(", ")
             ),
             (None, 0, []) => format!("{source} has the newest data: no acknowledged write is lost"),
             (None, 0, unread) => format!(
-                "{source} has the newest data: lost are only writes that reached {} alone",
+                "{source} has the newest data: only writes that reached {} alone are lost",
                 unread.join(" and ")
             ),
         }
@@ -338,7 +338,7 @@ impl Step for Compare {
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
-        let by_hand = ["# On each host, for members that do not answer:", "etcd-tui doctor DATA"];
+        let by_hand = ["# On each host, for members that do not respond:", "etcd-tui doctor DATA"];
         by_hand.into_iter().filter(|_| seen.cluster.sites.is_empty()).map(str::to_owned).collect()
     }
 
@@ -398,7 +398,7 @@ mod tests {
         let tips = [Some((2, 90)), Some((3, 80)), None, Some((3, 70))];
         assert_eq!(
             said(tips, None, "", true).unwrap(),
-            "b has the newest data: lost are only writes that reached c alone"
+            "b has the newest data: only writes that reached c alone are lost"
         );
         assert!(said(tips, Some("a"), "", true).unwrap().contains("will be lost"));
         assert!(said(tips, None, "b", true).unwrap().starts_with("a is used"));

@@ -38,7 +38,7 @@ fn unasked(
         return Some(
             status
                 .map(|it| committed(0, it.commit_index))
-                .ok_or_else(|| "it does not answer".to_owned()),
+                .ok_or_else(|| "it does not respond".to_owned()),
         );
     }
     let site = seen.cluster.site(name).filter(|site| site.seen.is_some())?;

@@ -102,7 +102,7 @@ fn is_lost_again(seen: &Situation<'_>, recovery: &Recovery) -> bool {
     is_new && lost > 0 && voters().count() - lost < health::quorum(voters().count())
 }
 
-const NOT_COMPARED: &str = "the survivors are to be compared first";
+const NOT_COMPARED: &str = "the survivors must be compared first";
 
 /// Whether this program does the work on a member's host.
 fn is_controlled(seen: &Situation<'_>, name: &str) -> bool {

@@ -80,7 +80,7 @@ impl OnSource {
                 Next::Failed(format!("{source} does not serve: {}", seen.cluster.health().reason))
             }
             None => has_ended(seen, source, since)
-                .unwrap_or(Next::Wait("waiting for its answer".to_owned())),
+                .unwrap_or(Next::Wait("waiting for its response".to_owned())),
         }
     }
 }
@@ -177,9 +177,7 @@ impl Step for OnSource {
             }
             Phase::Prepare => "its host needs etcdutl, and free space",
             Phase::Copy => "all work is done on the copy; the original is kept",
-            Phase::Start => {
-                "the revision is raised and marked compacted, so that watchers list anew"
-            }
+            Phase::Start => "the revision is raised and marked compacted, so that watchers relist",
         };
         self.shared.check(seen, Severity::Harmless, effect)
     }
@@ -198,7 +196,7 @@ impl Step for OnSource {
         let (seen, Recovery { source, has_begun, work, .. }) = (context.seen, self.shared.get());
         let Some(source) = source else { return Next::Failed(NOT_COMPARED.to_owned()) };
         if self.phase != Phase::Prepare && !has_begun {
-            return Next::Failed("all members are to be stopped first".to_owned());
+            return Next::Failed("all members must be stopped first".to_owned());
         }
         // The lock is free during a prompt.
         if self.phase == Phase::Copy && is_founded(seen, &self.shared.get()) {

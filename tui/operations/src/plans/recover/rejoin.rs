@@ -79,8 +79,10 @@ impl Step for Rejoin {
             )),
             _ => {
                 let effect = match has_hosts {
-                    _ if source.is_none() => "unless it is the first member, it gets all data anew",
-                    true => "its old data is moved aside; it gets all data anew",
+                    _ if source.is_none() => {
+                        "unless it is the first member, it gets all data again"
+                    }
+                    true => "its old data is moved aside; it gets all data again",
                     false => "the plan adds it; you start it with these flags and without data",
                 };
                 self.shared.check(seen, Severity::Harmless, effect)
@@ -100,7 +102,7 @@ impl Step for Rejoin {
             let Recovery { cluster: old, source, .. } = self.shared.get();
             if !context.seen.cluster.answers().any(|status| status.cluster_id != old) {
                 return Next::Failed(format!(
-                    "the new cluster does not answer: start {}, or begin again with --anew",
+                    "the new cluster does not respond: start {}, or begin again with --anew",
                     source.as_deref().unwrap_or("its first member")
                 ));
             }

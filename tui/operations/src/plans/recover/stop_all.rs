@@ -144,7 +144,7 @@ impl Step for StopAll {
         }
         let result = match &unseen.into_iter().map(|(name, _)| name).collect::<Vec<_>>()[..] {
             [] => "no member runs".to_owned(),
-            names => format!("nothing answers at the URLs of {}", names.join(" and ")),
+            names => format!("nothing responds at the URLs of {}", names.join(" and ")),
         };
         self.advance(context, event).map_or_else(|next| next, |()| Next::Done(result))
     }

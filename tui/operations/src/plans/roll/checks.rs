@@ -18,7 +18,7 @@ fn misfit(
 ) -> Option<String> {
     let Some(new) = Version::parse(version) else {
         return Some(format!(
-            "{version} is no version: without control of the hosts, write one like 3.7.4"
+            "{version} is not a version: without control of the hosts, write one like 3.7.4"
         ));
     };
     // A member that a failed upgrade has left down may return to the version of all others.
@@ -34,7 +34,7 @@ fn misfit(
             Some(format!("{} runs {old}: {}", row.name, old.obstacle(new, has_authentication)?))
         }
         None if is_resumed || is_rollback => None,
-        None => Some(format!("the version of {} is not known: it does not answer", row.name)),
+        None => Some(format!("the version of {} is not known: it does not respond", row.name)),
     })
 }
 
@@ -141,7 +141,7 @@ impl Step for CheckProgram {
             "" => Check::Blocked("name it first (e)".to_owned()),
             _ => Check::Ready(Consequence::new(
                 Severity::Harmless,
-                "the plan ends here if etcd's upgrade guide excludes it, or it lacks a flag that is in use",
+                "the plan stops here if etcd's upgrade guide excludes it, or it lacks a flag that is in use",
             )),
         }
     }
@@ -202,7 +202,7 @@ impl Step for Snapshot {
                 Severity::Harmless,
                 "it is saved on this machine, and read back",
             )),
-            None => Check::Blocked("no leader answers".to_owned()),
+            None => Check::Blocked("no leader responds".to_owned()),
         }
     }
 

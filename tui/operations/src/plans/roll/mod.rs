@@ -105,7 +105,7 @@ impl Plan for Roll {
     fn set(&mut self, seen: &Situation<'_>, argument: Argument) -> Result<(), PlanError> {
         let Argument::Program(program) = argument else { return Err(PlanError::Unexpected) };
         if program.is_empty() {
-            return Err(PlanError::Invalid("name the new program, image or version".to_owned()));
+            return Err(PlanError::Invalid("name the new binary, image or version".to_owned()));
         }
         let mut rolling = self.0.lock();
         if rolling.program.as_ref() != Some(&program) {

@@ -131,7 +131,7 @@ impl Step for Turn {
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         let rolling = self.subject.shared.lock().clone();
         if rolling.program.is_some() && rolling.version.is_none() {
-            return Next::Failed("the new version is to be checked first".to_owned());
+            return Next::Failed("the new version must be checked first".to_owned());
         }
         self.sequence.next(context, event)
     }
@@ -262,7 +262,7 @@ impl Step for CatchUp {
         }
         let Some(row) = answered_since(seen, *id, since) else {
             return has_ended(seen, name, since)
-                .unwrap_or(Next::Wait("waiting for its answer".to_owned()));
+                .unwrap_or(Next::Wait("waiting for its response".to_owned()));
         };
         let version =
             row.status.as_ref().map(|it| text::printable(&it.version)).unwrap_or_default();
@@ -276,7 +276,7 @@ impl Step for CatchUp {
         };
         match (self.subject.is_upgraded(&row), row.endpoint.clone()) {
             (Some(false), _) => Next::Failed(format!(
-                "{name} still runs {version}: something else decides its program"
+                "{name} still runs {version}: something else decides its binary"
             )),
             _ if has_read && row.serves(true) => {
                 Next::Done(format!("it has caught up, and runs {version}"))

@@ -46,7 +46,7 @@ pub fn remove(evidence: &Evidence, id: u64) -> Judgement {
     let corrupt = others().find(|it| evidence.is_corrupt(it.member.id));
     if let Some(corrupt) = corrupt.filter(|_| target.serves() && !evidence.is_corrupt(id)) {
         let other = &corrupt.name;
-        return Err(Rule::Preflight.refuses(format!("{other} has the alarm CORRUPT, and {name} has a sound copy of the data: replace {other} first")));
+        return Err(Rule::Preflight.refuses(format!("{other} has the alarm CORRUPT, and {name} has an intact copy of the data: replace {other} first")));
     }
     let text = format!("{name} is healthy, and cannot come back with its data");
     Ok(Vec::from_iter(
@@ -107,7 +107,7 @@ pub fn add(evidence: &Evidence, urls: &[String]) -> Judgement {
     let follows_removal = evidence.is_outdated();
     if limit.or(follows_removal.then_some(1)).is_some_and(|limit: usize| learners.len() >= limit) {
         let learners = learners.join(" and ");
-        return Err(Rule::Preflight.refuses(format!("etcd accepts no further learner beside {learners}: promote, replace or remove that first")));
+        return Err(Rule::Preflight.refuses(format!("etcd accepts no further learner besides {learners}: promote, replace or remove that first")));
     }
     let total = evidence.voters().count();
     let is_lenient =

@@ -24,7 +24,7 @@ pub fn act(evidence: &Evidence, targets: &[String], action: NodeAction) -> Judge
             let keeps_data = matches!(site.runs, Some(Runs::Pod { .. } | Runs::Container { .. }));
             if site.process.is_none() && !site.has_known_data_dir() && !keeps_data {
                 let text = format!(
-                    "the data directory of {name} is not known, so this assumes that it has its data: without it, {name} may found a second cluster"
+                    "the data directory of {name} is not known, so this assumes that it has its data: without it, {name} may bootstrap a second cluster"
                 );
                 risks.push(Risk { kind: RiskKind::HasData(name.clone()), text });
             }

@@ -209,17 +209,17 @@ impl Step for Compact {
             }
             Event::Answered(Err(failure)) => {
                 self.phase = Phase::Lost;
-                Next::Wait(format!("{}; asking again", failure.text))
+                Next::Wait(format!("{}; retrying", failure.text))
             }
             Event::Polled => match self.phase {
                 Phase::Removing if context.awaiting => Next::Wait("removes old revisions".into()),
                 Phase::Removing => self.removing(context),
                 Phase::Lost if context.running_ms > ANSWER_WITHIN_MS => Next::Failed(
-                    "the cluster does not answer: this may have been done or not".into(),
+                    "the cluster does not respond: this may have been done or not".into(),
                 ),
                 Phase::Lost if seen.cluster.leader().is_some() => {
                     self.phase = Phase::Asking;
-                    self.ask("asks again".to_owned())
+                    self.ask("retrying".to_owned())
                 }
                 Phase::Lost => Next::Wait("waiting for a leader".to_owned()),
                 Phase::Asking => Next::Wait("removes old revisions".to_owned()),

@@ -86,14 +86,14 @@ impl Defragment {
             return Next::Failed("it is no longer a member".to_owned());
         };
         let request = Maintenance::Defragment { endpoint };
-        Next::Ask(request, "writes its database anew".to_owned())
+        Next::Ask(request, "rewrites its database".to_owned())
     }
 
     fn on_status(&mut self, context: &Context<'_>, status: &MemberStatus) -> Next {
         let leads = status.leader == status.member_id;
         match self.phase {
             _ if status.member_id != self.member => Next::Failed(
-                "another member answers at its address now: connect to the members directly"
+                "another member responds at its address now: connect to the members directly"
                     .to_owned(),
             ),
             Phase::Moving if status.leader != 0 && !leads => self.write(context),
@@ -138,7 +138,9 @@ impl Defragment {
                 self.enter(context, Phase::Lost);
                 Next::Wait(format!("{}; waiting for the member", failure.text))
             }
-            Phase::Lost | Phase::CatchingUp => Next::Wait(format!("silent: {}", failure.text)),
+            Phase::Lost | Phase::CatchingUp => {
+                Next::Wait(format!("unresponsive: {}", failure.text))
+            }
         }
     }
 
@@ -147,14 +149,14 @@ impl Defragment {
         match self.phase {
             _ if context.awaiting => Next::Wait(match self.phase {
                 Phase::Moving => "hands over leadership".to_owned(),
-                Phase::Writing => "writes its database anew".to_owned(),
-                Phase::Lost | Phase::CatchingUp => "asking the member".to_owned(),
+                Phase::Writing => "rewrites its database".to_owned(),
+                Phase::Lost | Phase::CatchingUp => "querying the member".to_owned(),
             }),
             Phase::Moving if waiting_ms > MOVE_WITHIN_MS => {
                 Next::Failed("it is still the leader: leadership could not be moved".to_owned())
             }
             Phase::Lost if waiting_ms > BACK_WITHIN_MS => {
-                Next::Failed("the member does not answer any more: start it again".to_owned())
+                Next::Failed("the member does not respond any more: start it again".to_owned())
             }
             Phase::CatchingUp if waiting_ms > BACK_WITHIN_MS => Next::Failed(
                 "it was defragmented, and does not catch up with the leader".to_owned(),
@@ -195,7 +197,7 @@ impl Step for Defragment {
         };
         // Never left out for its number of free pages: a quiet etcd reports them late.
         if !row.healthy() {
-            return Check::Blocked("it does not answer from here".to_owned());
+            return Check::Blocked("it does not respond from here".to_owned());
         }
         Check::Ready(effect(seen, &row))
     }
@@ -224,7 +226,7 @@ impl Step for Defragment {
                 if self.phase == Phase::Writing {
                     self.enter(context, Phase::CatchingUp);
                 }
-                self.ask_status(context, "asking the member")
+                self.ask_status(context, "querying the member")
             }
             Event::Answered(Err(failure)) => self.on_failure(context, failure),
             Event::Polled => self.on_polled(context),
@@ -241,7 +243,7 @@ fn effect(seen: &Situation<'_>, row: &MemberRow) -> Consequence {
         return Consequence::new(Severity::Harmless, text);
     }
     if seen.cluster.members.is_empty() {
-        let text = "does not answer meanwhile; whether others serve is not known from here";
+        let text = "does not respond meanwhile; whether others serve is not known from here";
         return Consequence::new(Severity::Narrow, text);
     }
     if voters.total == 1 {
@@ -256,8 +258,8 @@ fn effect(seen: &Situation<'_>, row: &MemberRow) -> Consequence {
         return Consequence::new(Severity::Outage, text);
     }
     let text = match row.role {
-        Role::Leader => "moves leadership first, then does not answer; the others serve",
-        _ => "does not answer meanwhile; the others serve",
+        Role::Leader => "moves leadership first, then does not respond; the others serve",
+        _ => "does not respond meanwhile; the others serve",
     };
     Consequence::new(Severity::Harmless, text)
 }

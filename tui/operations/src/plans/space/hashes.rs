@@ -61,7 +61,7 @@ impl Hashes {
                 let text = format!("{name} computes its hash");
                 return Next::Ask(request, text);
             }
-            self.take(Err("it does not answer".to_owned()));
+            self.take(Err("it does not respond".to_owned()));
         }
         match sameness(&self.answers, self.revision) {
             (Sameness::Same, text) => Next::Done(text),
@@ -85,7 +85,7 @@ pub fn sameness(answers: &[MemberHash], revision: i64) -> (Sameness, String) {
     let votes = |hash: (u32, i64)| known.iter().filter(|(_, it)| *it == hash).count();
     let Some(common) = known.iter().map(|(_, hash)| *hash).max_by_key(|hash| votes(*hash)) else {
         let why = answers.iter().find_map(|it| it.hash.as_ref().err()).map_or("", String::as_str);
-        return (Sameness::Unknown, format!("no member has answered with a hash: {why}"));
+        return (Sameness::Unknown, format!("no member has responded with a hash: {why}"));
     };
     if known.iter().any(|(_, (_, compacted))| *compacted != common.1) {
         let text = "the members have not compacted to the same revision: try again soon";
@@ -98,7 +98,7 @@ pub fn sameness(answers: &[MemberHash], revision: i64) -> (Sameness, String) {
     let at = text::number(revision.max(0) as u64);
     if different.is_empty() {
         let text = match same.len() {
-            1 => format!("only {} has answered: nothing to compare with", same[0]),
+            1 => format!("only {} has responded: nothing to compare with", same[0]),
             _ => format!("{} have the same data at revision {at}", same.join(", ")),
         };
         return match unknown.is_empty() {
@@ -128,7 +128,7 @@ impl Step for Hashes {
 
     fn check(&self, seen: &Situation<'_>) -> Check {
         if seen.cluster.revision().is_none() {
-            return Check::Blocked("no member answers".to_owned());
+            return Check::Blocked("no member responds".to_owned());
         }
         let text = "each member in turn reads its whole database, and is slower meanwhile";
         Check::Ready(Consequence::new(Severity::Harmless, text))
@@ -161,7 +161,7 @@ impl Step for Hashes {
             Event::Answered(answer) => {
                 self.take(match answer {
                     Ok(Answer::Hash { hash, compacted }) => Ok((hash, compacted)),
-                    Ok(_) => Err("its answer cannot be read".to_owned()),
+                    Ok(_) => Err("its response cannot be read".to_owned()),
                     Err(failure) => Err(failure.text),
                 });
                 self.ask()
@@ -199,7 +199,7 @@ mod tests {
             (vec![a, b], "no majority"),
             (vec![a, a, None], "n3 is unknown: no answer"),
             (vec![a, None, None], "nothing to compare with"),
-            (vec![None, None], "no member has answered"),
+            (vec![None, None], "no member has responded"),
         ] {
             let complete = hashes == [a, a, a];
             let (text, done) = match sameness(&answers(&hashes), 9) {

@@ -102,7 +102,7 @@ impl Space {
     /// The size of a member's database, before and now.
     fn size(&self, row: &MemberRow) -> (Level, String) {
         let Some(status) = row.status.as_ref().filter(|_| row.healthy()) else {
-            let unknown = format!("{}: size unknown, it does not answer", row.name);
+            let unknown = format!("{}: size unknown, it does not respond", row.name);
             return match self.was_short {
                 true => (
                     Level::Warn,

@@ -65,10 +65,10 @@ impl Step for Disarm {
                 Next::Failed(failure.text)
             }
             Event::Answered(Err(failure)) => Next::Wait(failure.text),
-            Event::Answered(Ok(_)) => Next::Failed("the answer cannot be read".to_owned()),
-            Event::Polled if context.awaiting => Next::Wait("waiting for an answer".to_owned()),
+            Event::Answered(Ok(_)) => Next::Failed("the response cannot be read".to_owned()),
+            Event::Polled if context.awaiting => Next::Wait("waiting for a response".to_owned()),
             Event::Polled if context.running_ms > ANSWER_WITHIN_MS => {
-                Next::Failed("the cluster does not answer".to_owned())
+                Next::Failed("the cluster does not respond".to_owned())
             }
             Event::Polled => Self::list(),
         }
@@ -87,13 +87,13 @@ impl TestWrites {
     fn ask(&mut self) -> Next {
         let Some((name, endpoint)) = self.left.front().cloned() else {
             return match &self.accepted[..] {
-                [] => Next::Failed("no voter answers, so no write was tried".to_owned()),
+                [] => Next::Failed("no voter responds, so no write was tried".to_owned()),
                 [name] => Next::Done(format!("{name} accepts writes")),
                 names => Next::Done(format!("{} accept writes", names.join(", "))),
             };
         };
         let request = Maintenance::TestWrite { endpoint };
-        Next::Ask(request, format!("asks {name}"))
+        Next::Ask(request, format!("querying {name}"))
     }
 }
 
@@ -108,7 +108,7 @@ impl Step for TestWrites {
                 let text = "a write whose condition is never true: changes nothing";
                 Check::Ready(Consequence::new(Severity::Harmless, text))
             }
-            None => Check::Blocked("no member answers".to_owned()),
+            None => Check::Blocked("no member responds".to_owned()),
         }
     }
 
@@ -134,7 +134,7 @@ impl Step for TestWrites {
                 let name = self.left.front().map_or("", |(name, _)| name.as_str());
                 Next::Failed(format!("{name} refuses: {}", failure.text))
             }
-            Event::Polled => Next::Wait("waiting for an answer".to_owned()),
+            Event::Polled => Next::Wait("waiting for a response".to_owned()),
         }
     }
 }
@@ -145,11 +145,11 @@ pub struct HasRoom;
 
 impl Step for HasRoom {
     fn title(&self, _seen: &Situation<'_>) -> String {
-        "check that there is room".to_owned()
+        "check that there is free space".to_owned()
     }
 
     fn check(&self, _seen: &Situation<'_>) -> Check {
-        let text = format!("every member is to use less than {QUOTA_HIGH} % of its quota");
+        let text = format!("every member must use less than {QUOTA_HIGH} % of its quota");
         Check::Ready(Consequence::new(Severity::Harmless, text))
     }
 
@@ -162,8 +162,8 @@ impl Step for HasRoom {
         let fullest =
             cluster.answers().filter_map(|it| Some((it.quota_percent()?, it.member_id))).max();
         match (event, fullest) {
-            (Event::Started, _) => Next::Wait("asking the members".to_owned()),
-            (_, None) => Next::Failed("no member answers".to_owned()),
+            (Event::Started, _) => Next::Wait("querying the members".to_owned()),
+            (_, None) => Next::Failed("no member responds".to_owned()),
             (_, Some((percent, member))) if percent >= QUOTA_HIGH => Next::Failed(format!(
                 "{} still uses {percent} % of its quota: keep less history, delete keys, or raise --quota-backend-bytes",
                 cluster.member_name(member)
