@@ -4,11 +4,13 @@
 //! # Invariant
 //! A test that calls [`skip`] never counts as passed. It still fails if it panics.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fs::File;
 use std::io::Write as _;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::ExitCode;
 use std::sync::LazyLock;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Instant;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
@@ -84,6 +86,19 @@ const LONG: &[&str] = &[
 thread_local! {
     /// Why the test on this thread is skipped. `None` on a thread that [`run`] has not started.
     static SKIPPED: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
+    /// Whether the test on this thread is timed, and others may overlap it.
+    static MAY_OVERLAP: Cell<bool> = const { Cell::new(false) };
+}
+
+struct Inconclusive;
+
+/// For a drill that reached no verdict because the machine was too busy. If other tests may be the
+/// cause, the running test ends here and is repeated alone.
+pub fn repeat_alone() {
+    if MAY_OVERLAP.get() {
+        admission::IS_SLOW.store(true, SeqCst);
+        resume_unwind(Box::new(Inconclusive));
+    }
 }
 
 /// Makes the running test count as ignored.
@@ -132,19 +147,36 @@ fn group(kind: Kind, name: &str) -> Group {
     }
 }
 
-fn trial(kind: Kind, name: String, function: impl FnOnce() + Send + 'static) -> (Kind, Trial) {
+fn trial(
+    kind: Kind,
+    name: String,
+    function: impl FnOnce() + Clone + Send + 'static,
+) -> (Kind, Trial) {
     static TIMES: LazyLock<(Instant, File)> = LazyLock::new(|| {
         (Instant::now(), File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/times.txt")).unwrap())
     });
     let trial = Trial::ignorable_test(name.clone(), move || {
-        // A real machine takes one processor, so the number of threads limits those.
-        let _admitted = (kind != Kind::Hosts).then(|| admission::wait(group(kind, &name)));
-        let seconds = || TIMES.0.elapsed().as_secs_f32();
-        let (began, completion) = (seconds(), run(&name, function));
-        (&TIMES.1).write_all(
-            format!("{:.1} s from {began:.1} s: {name}\n", seconds() - began).as_bytes(),
-        )?;
-        completion
+        loop {
+            let is_timed = matches!(kind, Kind::Timed | Kind::Drill);
+            let may_overlap = is_timed && !admission::IS_SLOW.load(SeqCst);
+            // A real machine takes one processor, so the number of threads limits those.
+            let _admitted = (kind != Kind::Hosts).then(|| admission::wait(group(kind, &name)));
+            let seconds = || TIMES.0.elapsed().as_secs_f32();
+            let (began, function) = (seconds(), function.clone());
+            let attempt = move || {
+                MAY_OVERLAP.set(may_overlap);
+                function()
+            };
+            let completion = catch_unwind(AssertUnwindSafe(|| run(&name, attempt)));
+            (&TIMES.1).write_all(
+                format!("{:.1} s from {began:.1} s: {name}\n", seconds() - began).as_bytes(),
+            )?;
+            match completion {
+                Ok(completion) => return completion,
+                Err(panic) if panic.is::<Inconclusive>() => {}
+                Err(panic) => resume_unwind(panic),
+            }
+        }
     });
     (kind, trial)
 }
@@ -159,6 +191,6 @@ pub fn run(name: &str, function: impl FnOnce() + Send + 'static) -> Result<Compl
     match thread?.join() {
         Ok(reasons) if reasons.is_empty() => Ok(Completion::Completed),
         Ok(reasons) => Ok(Completion::ignored_with(reasons.join("; "))),
-        Err(panic) => std::panic::resume_unwind(panic),
+        Err(panic) => resume_unwind(panic),
     }
 }

@@ -80,6 +80,12 @@ impl Machine {
     fn outcome(&self, arguments: &[&str]) -> (i32, String, String) {
         let Output { status, stdout, stderr } = self.command(arguments).output().unwrap();
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        if arguments.starts_with(&["drill", "run"])
+            && text(&stdout).contains("UNKNOWN")
+            && !status.success()
+        {
+            super::harness::repeat_alone();
+        }
         (status.code().unwrap_or(-1), text(&stdout), text(&stderr))
     }
 
