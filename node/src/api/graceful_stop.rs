@@ -80,15 +80,47 @@ impl Service {
         if !is_endless || http_body::Body::is_end_stream(&body) {
             return body;
         }
-        Body::new(UntilStop { body, stopping: Some(self.stopping()) })
+        Body::new(UntilStop {
+            body,
+            stopping: Some(self.stopping()),
+            position: Position::default(),
+        })
     }
 }
 
-/// A body whose frames are whole messages, so that it may end after any of them.
+/// Where a stream of gRPC messages is. Each begins with a flag and four bytes of length.
+#[derive(Default, PartialEq)]
+struct Position {
+    /// How many of those five bytes have passed.
+    prefix: u8,
+    /// The bytes that the message still lacks.
+    left: u32,
+}
+
+impl Position {
+    fn advance(&mut self, mut data: &[u8]) {
+        while let Some((byte, rest)) = data.split_first() {
+            if self.prefix < 5 {
+                // The last byte of the length shifts the flag out.
+                (self.prefix, self.left, data) =
+                    (self.prefix + 1, self.left << 8 | u32::from(*byte), rest);
+            } else {
+                let passed = data.len().min(self.left as usize);
+                (self.left, data) = (self.left - passed as u32, &data[passed..]);
+            }
+            if (self.prefix, self.left) == (5, 0) {
+                self.prefix = 0;
+            }
+        }
+    }
+}
+
+/// A body that ends at the stop, but only between two messages: a large one has several frames.
 struct UntilStop {
     body: Body,
     /// `None` after the trailers.
     stopping: Option<BoxFuture<'static, ()>>,
+    position: Position,
 }
 
 impl http_body::Body for UntilStop {
@@ -99,11 +131,15 @@ impl http_body::Body for UntilStop {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let is_in_message = self.position != Position::default();
         let Some(stopping) = &mut self.stopping else { return Poll::Ready(None) };
-        if stopping.poll_unpin(context).is_pending() {
+        if is_in_message || stopping.poll_unpin(context).is_pending() {
             let frame = Pin::new(&mut self.body).poll_frame(context);
-            if matches!(&frame, Poll::Ready(Some(Ok(frame))) if frame.is_trailers()) {
-                self.stopping = None;
+            if let Poll::Ready(Some(Ok(frame))) = &frame {
+                match frame.data_ref() {
+                    Some(data) => self.position.advance(data),
+                    None => self.stopping = None,
+                }
             }
             return frame;
         }
@@ -111,5 +147,32 @@ impl http_body::Body for UntilStop {
         let mut trailers = HeaderMap::new();
         let written = rpc_errors::stopped().add_header(&mut trailers);
         Poll::Ready(Some(written.map(|()| Frame::trailers(trailers))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http_body_util::{BodyExt as _, StreamBody};
+
+    #[tokio::test]
+    async fn a_stop_never_cuts_a_message() {
+        let message = [&[1, 0, 0, 1, 4][..], &[7; 260]].concat();
+        for cut in [1, 4, 5, 6, 264] {
+            let parts = [&[&[0; 5], &message[..cut]].concat(), &message[cut..], &message];
+            let frames = parts.map(|it| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(it))));
+            let (stop, stopping) = futures::channel::oneshot::channel::<()>();
+            let body = Body::new(StreamBody::new(futures::stream::iter(frames)));
+            let mut body = UntilStop {
+                body,
+                stopping: Some(stopping.map(drop).boxed()),
+                position: Position::default(),
+            };
+            body.frame().await;
+            drop(stop);
+            let rest = body.collect().await.unwrap();
+            assert_eq!(rest.trailers().unwrap()["grpc-status"], "14");
+            assert_eq!(rest.to_bytes(), message[cut..]);
+        }
     }
 }
