@@ -103,13 +103,22 @@ impl Keymap {
         Ok(Self { bindings })
     }
 
-    /// The keymap with bindings of the user, which replace those of the same keys. The action `none`
-    /// removes a binding.
+    /// The keymap with bindings of the user, which replace those of the same keys. A global one does so
+    /// on every screen, unless it only repeats or removes a global default. The action `none` removes a
+    /// binding.
     pub fn with(self, text: &str, screens: &[&'static str]) -> Result<Self, KeymapError> {
         let own = Self::parse(text, screens)?.bindings;
+        let is_new = |new: &Binding| {
+            self.action(Mode::Global, new.key)
+                .is_none_or(|old| ![old, Action::Nothing].contains(&new.action))
+        };
+        let replaces = |new: &Binding, old: &Binding| match (new.mode, old.mode) {
+            (Mode::Global, Mode::Screen(_)) => is_new(new),
+            _ => new.mode == old.mode,
+        };
         let is_free =
-            |old: &Binding| own.iter().all(|new| (new.mode, new.key) != (old.mode, old.key));
-        let kept: Vec<Binding> = self.bindings.into_iter().filter(is_free).collect();
+            |old: &&Binding| !own.iter().any(|new| new.key == old.key && replaces(new, old));
+        let kept: Vec<Binding> = self.bindings.iter().filter(is_free).cloned().collect();
         // The first key of an action is the one that is shown.
         let mut bindings = own;
         bindings.retain(|binding| binding.action != Action::Nothing);
@@ -302,5 +311,21 @@ mod tests {
             let listing = Keymap::parse(text, &SCREENS).expect(text).listing(CLUSTER);
             assert_eq!(listing, [(vec![Key::char('K'), Key::char('J')], Action::Kill)]);
         }
+    }
+
+    #[test]
+    fn a_global_binding_of_the_user_wins_over_every_default() {
+        let screens = crate::app::Model::default().titles();
+        let builtin = Keymap::builtin(&screens);
+        let on_screens = builtin.bindings.iter().filter(|it| matches!(it.mode, Mode::Screen(_)));
+        for Binding { mode, key, .. } in on_screens.filter(|it| it.key.to_string().len() == 1) {
+            let own = builtin.clone().with(&format!("\"{key}\" = \"screen-2\""), &screens).unwrap();
+            assert_eq!(own.action(*mode, *key), Some(Action::Screen(2)), "{mode:?} {key}");
+        }
+        let copied = builtin.with("enter = 'open'", &screens).unwrap();
+        assert_eq!(
+            copied.action(Mode::Screen("Cluster"), Key::parse("enter").unwrap()),
+            Some(Action::Explain)
+        );
     }
 }

@@ -62,11 +62,12 @@ impl TextInput {
         self.lines.iter().all(Vec::is_empty)
     }
 
-    /// Inserts text from the clipboard. In a single line, line breaks become spaces.
+    /// Inserts text from the clipboard. In a single line, line breaks become spaces, except at its ends.
     pub fn paste(&mut self, text: &str) {
         if std::mem::take(&mut self.is_selected) {
             self.clear();
         }
+        let text = if self.multiline { text } else { text.trim_matches(['\r', '\n']) };
         for c in text::unix(text).chars() {
             match c {
                 '\n' if self.multiline => self.break_line(),
@@ -273,5 +274,16 @@ mod tests {
         let mut input = TextInput::line("");
         input.paste("a\r\nb\u{7}");
         assert_eq!(input.text(), "a b");
+    }
+
+    #[test]
+    fn a_pasted_line_loses_its_line_ends_and_nothing_else() {
+        for (pasted, expected) in
+            [("/a\n", "/a"), ("\r\n/a\r\n", "/a"), ("/a\r", "/a"), (" a \n", " a ")]
+        {
+            let mut input = TextInput::default();
+            input.paste(pasted);
+            assert_eq!(input.text(), expected);
+        }
     }
 }
