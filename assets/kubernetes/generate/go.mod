@@ -7,6 +7,7 @@ require (
 	k8s.io/api v0.37.4
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
+	k8s.io/kube-aggregator v0.37.4
 	sigs.k8s.io/yaml v1.6.0
 )
 

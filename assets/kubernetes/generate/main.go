@@ -13,6 +13,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/kubernetes/scheme"
+	aggregator "k8s.io/kube-aggregator/pkg/apis/apiregistration/install"
 )
 
 // Types with an encoding of their own, and their letter in the table.
@@ -30,7 +31,7 @@ var transient = regexp.MustCompile(`^(Binding|Eviction|Scale|TokenRequest|PodSta
 
 func name(t reflect.Type) string {
 	path := t.PkgPath()
-	for _, prefix := range []string{"k8s.io/api/", "k8s.io/apimachinery/pkg/apis/", "k8s.io/apimachinery/pkg/api/", "k8s.io/apimachinery/pkg/"} {
+	for _, prefix := range []string{"k8s.io/api/", "k8s.io/kube-aggregator/pkg/apis/", "k8s.io/apimachinery/pkg/apis/", "k8s.io/apimachinery/pkg/api/", "k8s.io/apimachinery/pkg/"} {
 		if rest, found := strings.CutPrefix(path, prefix); found {
 			return rest + "." + t.Name()
 		}
@@ -157,6 +158,8 @@ func write(path, text string) {
 }
 
 func main() {
+	// client-go lacks APIService. A CustomResourceDefinition is stored as JSON.
+	aggregator.Install(scheme.Scheme)
 	writeTable("../types.txt")
 	writeSamples("../../../tui/testdata/kubernetes.txt")
 	writePod("../../../tui/testdata/pod.txt")
