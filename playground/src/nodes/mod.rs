@@ -355,7 +355,7 @@ impl Nodes {
         };
         node.misses = 0;
         node.member_id = Some(report.member_id);
-        let found_leader = node.report.as_ref().is_none_or(|it| it.leader == 0);
+        let found_leader = node.report.as_ref().is_none_or(|it| it.leader != report.leader);
         if found_leader && report.leader != 0 {
             // Failed reads from before this leader do not count.
             node.silent_rounds = 0;

@@ -62,7 +62,21 @@ impl Nodes {
     /// The facts that decide about health. The voters are those in the member list of the most recent
     /// report; without one, all nodes.
     pub fn facts(&self) -> Facts {
-        let led = self.leader().is_some();
+        let leader = self.leader();
+        let facts = self.facts_if(leader.is_some());
+        // The winner of an election may report it before its voters do.
+        let is_behind = |it: &Report| {
+            leader.as_ref().is_some_and(|(term, _)| it.leader == 0 || it.term < *term)
+        };
+        let voting = self.nodes.values().filter(|node| node.is_fresh() && !node.takes_part(true));
+        let voting = voting
+            .filter_map(|node| node.report.as_ref())
+            .filter(|it| !it.learner && is_behind(it));
+        let missing = health::quorum(facts.voters.len()).saturating_sub(facts.serving());
+        if (1..=voting.count()).contains(&missing) { self.facts_if(false) } else { facts }
+    }
+
+    fn facts_if(&self, led: bool) -> Facts {
         let seen = |node: Option<&Node>| match node {
             Some(node) if node.takes_part(led) => Seen::Serves,
             _ => Seen::Lost,

@@ -326,7 +326,7 @@ fn a_node_that_the_leader_cannot_hear_does_not_serve() {
     nodes.step("n1", 1, died(), at(7));
     assert_eq!(voters(&nodes), (3, 2));
     nodes.step("n2", 1, report(2, 2, 6, 3), at(8));
-    assert_eq!(voters(&nodes), (3, 1));
+    assert_eq!(nodes.facts().health().state, State::NoLeader);
     assert!(round(&mut nodes, true));
     assert_eq!(voters(&nodes), (3, 2));
     // Reads that failed before the election do not count against the new leader.
@@ -464,5 +464,18 @@ proptest! {
         }
         prop_assert!(nodes.is_closed());
         prop_assert!(world.processes.is_empty());
+    }
+}
+
+#[test]
+fn an_election_is_no_lost_quorum_in_whichever_order_it_is_reported() {
+    for (first, second) in [(2, 3), (3, 2)] {
+        let mut nodes = running(3, 1);
+        nodes.step("n1", 1, died(), at(5));
+        for (node, leader) in [(first, 0), (second, 0), (first, 2), (second, 2)] {
+            nodes.step(&format!("n{node}"), 1, report(node, leader, 6, 3), at(6));
+            assert_ne!(nodes.facts().health().state, State::NoQuorum);
+        }
+        assert_eq!(nodes.facts().health().state, State::AtRisk);
     }
 }
