@@ -13,6 +13,7 @@
 mod clients;
 pub mod compare;
 pub mod comparison;
+pub mod demo;
 mod failover;
 mod frames;
 mod keys;
