@@ -18,7 +18,7 @@ use clap::{
     Subcommand,
 };
 
-use crate::commands::arguments::ClusterName;
+use crate::commands::arguments::Whole;
 use crate::commands::attach::Attach;
 use crate::commands::backup::Restore;
 use crate::commands::clients::{ClientFault, Clients, trace::Trace};
@@ -46,7 +46,7 @@ use crate::commands::wait::Wait;
 use crate::commands::{app, bench, drill, snapshot};
 use crate::etcd_flags::proxies::Proxy;
 use crate::etcd_flags::{self, Kind, Section};
-use crate::{settings, version};
+use crate::{help, settings, version};
 
 /// Local raft clusters that speak etcd's v3 API, and a terminal UI for any etcd
 #[derive(Debug, Parser)]
@@ -63,7 +63,7 @@ pub struct Cli {
 pub enum Command {
     /// Create or start a cluster, and open the terminal UI on it
     Up(Up),
-    /// Show the nodes of a cluster: state, role, faults
+    /// Show the status of the members: health, leader, size, faults
     Ps(Ps),
     /// Open the terminal UI on a running cluster
     Attach(Attach),
@@ -85,9 +85,9 @@ pub enum Command {
     Ls(Ls),
     /// Stop a cluster and keep its data
     Down(Down),
-    /// Save a snapshot of a cluster beside its data
-    Backup(ClusterName),
-    /// Restore a cluster whose nodes are all stopped from a snapshot
+    /// Save a snapshot of a local cluster next to its data
+    Backup(Whole),
+    /// Restore a whole local cluster from a snapshot
     Restore(Restore),
     /// Give the supervisor a user, for an etcd with authentication on
     Login(Login),
@@ -95,9 +95,9 @@ pub enum Command {
     NodeAction(NodeAction),
     /// Replace nodes by new members with empty data directories
     Replace(Members),
-    /// Restart one member after the other, the leader last
+    /// Restart the members one at a time, the leader last
     RollingRestart(rescue::Rolling),
-    /// Restart one member after the other with a new etcd
+    /// Restart the members one at a time with a new etcd
     Upgrade(rescue::Upgrade),
     /// Get a lost quorum back, from the best survivor or a snapshot
     Recover(rescue::Recover),
@@ -123,17 +123,19 @@ pub enum Command {
     Context(Context),
     /// Check a cluster once, with the exit codes of monitoring plugins
     Check(Check),
-    /// Write a page about a cluster, without keys or secrets
+    /// Write a health report, without keys or secrets
     Report(Report),
     /// Compact, defragment every member, and clear the alarm
     FreeSpace(FreeSpace),
+    #[command(flatten)]
+    Keys(crate::commands::keys::Command),
     /// Write keys to a file
     Export(edits::Export),
     /// Write the keys of a file to a cluster
     Import(edits::Import),
     /// Compare keys with another cluster, a snapshot or a revision
     Diff(Diff),
-    /// Put a prefix back from a snapshot file or a revision
+    /// Restore the keys of a prefix from a snapshot or a revision
     PutBack(edits::PutBack),
     /// Undo a change of keys that was made from this machine
     Undo(edits::Undo),
@@ -143,7 +145,7 @@ pub enum Command {
     Open(Open),
     /// Examine stopped data directories, and say which is best
     Doctor(Doctor),
-    /// Measure a cluster under load, and compare this program with etcd
+    /// Measure a cluster under load, and compare etcd-tui with etcd
     #[command(subcommand)]
     Bench(bench::arguments::Command),
     /// Save, inspect, restore and export snapshots in etcd's format
@@ -162,7 +164,11 @@ pub enum Command {
     /// `etcd-tui grpc-proxy --help` lists the flags.
     GrpcProxy(EtcdFlags),
     /// Print the settings of the terminal UI, and where each comes from
-    Config,
+    Config {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
     /// Print a completion script for a shell
     Completions(Completions),
     /// Write the man pages to a directory
@@ -181,23 +187,21 @@ pub struct EtcdFlags {
 const GROUPS: &[(&str, &[&str])] = &[
     (
         "Local clusters",
-        &["up", "ps", "attach", "env", "logs", "ls", "down", "backup", "restore", "login"],
+        &["up", "attach", "env", "ls", "down", "grow", "shrink", "backup", "restore", "login"],
     ),
-    ("Any etcd", &["connect", "context", "open", "doctor", "snapshot", "bench"]),
     (
-        "Scripts, for any etcd",
-        &["check", "report", "du", "free-space", "export", "import", "diff", "put-back", "undo"],
+        "Keys, on any etcd",
+        &["get", "put", "del", "watch", "undo", "export", "import", "diff", "put-back"],
     ),
-    ("Plans", &["rolling-restart", "upgrade", "recover"]),
+    ("Inspect any etcd", &["connect", "context", "ps", "logs", "check", "report", "du", "bench"]),
+    ("Maintain any etcd", &["free-space", "rolling-restart", "upgrade", "recover"]),
     (
-        "Nodes",
-        &[
-            "kill", "start", "stop", "restart", "pause", "resume", "replace", "grow", "shrink",
-            "wipe",
-        ],
+        "Members, local or over --ssh or --kube",
+        &["kill", "start", "stop", "restart", "pause", "resume", "replace", "wipe"],
     ),
+    ("Snapshots and data directories", &["snapshot", "open", "doctor"]),
     ("Tests of your application", &["run", "wait", "clients", "trace", "client"]),
-    ("Faults", &["partition", "isolate", "heal", "fault", "link", "bridge"]),
+    ("Faults of local clusters", &["partition", "isolate", "heal", "fault", "link", "bridge"]),
     ("Drills and course", &["learn", "drill", "app"]),
     ("Server", &["node", "gateway", "grpc-proxy"]),
     ("Shell", &["config", "completions", "man"]),
@@ -213,6 +217,7 @@ const FIRST_STEPS: &[(&str, &str)] = &[
 ];
 
 const MORE_STEPS: &[(&str, &str)] = &[
+    ("etcd-tui put /a hello", "write a key; get, del and watch work as in etcdctl"),
     ("eval \"$(etcd-tui env)\"", "point etcdctl at the cluster"),
     ("etcd-tui kill leader", "kill the leader, and watch the election"),
     ("etcd-tui start all", "start the killed node again"),
@@ -221,18 +226,20 @@ const MORE_STEPS: &[(&str, &str)] = &[
 
 /// The definition of the command line, with the texts of `-h` and `--help`.
 pub fn definition() -> Definition {
-    let command = Cli::command();
+    let command = help::with_details(Cli::command());
     let (short, long) = (short_help(&command), long_help(&command));
     command.help_template(TEMPLATE).after_help(short).after_long_help(long)
 }
 
 /// The arguments of this process; wrong ones end it with a message.
 pub fn parse() -> Cli {
-    let matches = definition().try_get_matches().unwrap_or_else(|error| exit(&error));
+    let matches =
+        definition().try_get_matches().unwrap_or_else(|error| exit(&help::improved(error)));
     let mut innermost = &matches;
     while let Some((_, inner)) = innermost.subcommand() {
         innermost = inner;
     }
+    help::check_local_name(innermost).unwrap_or_else(|error| exit(&error));
     client_arguments::set_typed(typed(innermost));
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit(&error))
 }
@@ -292,10 +299,13 @@ fn long_help(command: &Definition) -> String {
         text.push('\n');
     }
     text + "\
-etcd-tui COMMAND --help explains a command. Select nodes by name (n2, or n1,n3)
-or by role (leader, follower, minority, majority, all). Commands without the
-name of a cluster use ETCD_TUI_CLUSTER, or else the cluster `default`.
-ETCD_TUI_HOME is the directory for all clusters."
+Name the cluster after the command: --cluster NAME takes a local cluster, a
+saved context or URLs; --context, --endpoints, --ssh and --kube also name one.
+Changing a remote cluster needs --write. Select nodes by name (n2, or n1,n3) or
+by role (leader, follower, minority, majority, all).
+
+etcd-tui COMMAND --help has examples, and the cluster that is used by default.
+ETCD_TUI_HOME is the directory for all local clusters."
 }
 
 /// The definition with etcd's flags, which the commands of the group Server accept.
@@ -305,7 +315,7 @@ pub fn with_etcd_flags() -> Definition {
         start.args(arguments(proxy.sections()))
     };
     let hide = |flags: Arg| flags.hide(true);
-    Cli::command()
+    help::with_details(Cli::command())
         .disable_help_subcommand(true)
         .mut_subcommand("node", |node| {
             node.mut_arg("flags", hide).args(arguments(etcd_flags::SECTIONS))

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{ArgAction, Args};
 use client::{Session, User};
 use net::tls::{self, TlsOptions};
@@ -34,17 +35,16 @@ pub fn is_typed(argument: &str) -> bool {
 #[command(next_help_heading = "Connection (as in etcdctl)")]
 pub struct ClientArguments {
     /// Client URLs of the members: host:port, http://, https://, unix:// or unixs://
-    /// [default: 127.0.0.1:2379]
     #[arg(long, env = "ETCDCTL_ENDPOINTS", value_name = "URL,URL…", value_delimiter = ',')]
     pub endpoints: Vec<String>,
     /// CA certificates to verify the members with, in PEM [default: the system's]
-    #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE")]
+    #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE", value_parser = path())]
     pub cacert: Option<PathBuf>,
     /// Client certificate, in PEM
-    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE")]
+    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", value_parser = path())]
     pub cert: Option<PathBuf>,
     /// Private key of the client certificate
-    #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE")]
+    #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", value_parser = path())]
     pub key: Option<PathBuf>,
     /// Do not use TLS for endpoints without a scheme
     #[arg(long, env = "ETCDCTL_INSECURE_TRANSPORT", value_name = "BOOL", action = ArgAction::Set,
@@ -85,7 +85,7 @@ pub struct ClientArguments {
     /// Time between keepalive pings, at least 10s
     #[arg(long, env = "ETCDCTL_KEEPALIVE_TIME", value_name = "DURATION")]
     pub keepalive_time: Option<String>,
-    /// Time without an answer to a ping after which a connection is closed [default: 6s]
+    /// Time without a response to a ping after which a connection is closed [default: 6s]
     #[arg(long, env = "ETCDCTL_KEEPALIVE_TIMEOUT", value_name = "DURATION")]
     pub keepalive_timeout: Option<String>,
     /// Accepted for compatibility, without effect: there is no limit to raise
@@ -99,9 +99,17 @@ pub struct ClientArguments {
     pub route: Option<Arc<dyn net::Route>>,
     #[arg(skip)]
     pub in_memory: tls::InMemory,
+    /// Whether `user` is only a name, even if it has a colon.
+    #[arg(skip)]
+    pub user_is_name: bool,
     /// Whether this is for a second cluster, to which the flags of the command line do not apply.
     #[arg(skip)]
     pub is_second: bool,
+}
+
+/// Unlike clap's own parser, it accepts an empty variable.
+fn path() -> impl TypedValueParser<Value = PathBuf> {
+    OsStringValueParser::new().map(PathBuf::from)
 }
 
 /// Parses a boolean flag; an empty variable means `DEFAULT`.
@@ -141,6 +149,16 @@ impl ClientArguments {
         self.endpoints.iter().any(|it| !it.trim().is_empty()) || text(&self.discovery_srv).is_some()
     }
 
+    /// Removes the values that are empty.
+    pub fn drop_empty(&mut self) {
+        for path in [&mut self.cacert, &mut self.cert, &mut self.key] {
+            *path = file(path);
+        }
+        for value in [&mut self.user, &mut self.password] {
+            value.take_if(|it| it.is_empty());
+        }
+    }
+
     /// The same with the timeouts of `other`.
     pub fn with_timeouts_of(self, other: &Self) -> Self {
         let Self { dial_timeout, command_timeout, keepalive_time, keepalive_timeout, .. } =
@@ -159,7 +177,8 @@ impl ClientArguments {
     /// The endpoints as URLs.
     pub async fn urls(&self) -> Result<Vec<String>, PlaygroundError> {
         let Some(domain) = text(&self.discovery_srv) else {
-            let given = self.endpoints.iter().map(|text| text.trim());
+            // etcdctl reads the list as CSV, so an endpoint may be quoted.
+            let given = self.endpoints.iter().map(|text| text.trim().trim_matches('"'));
             let mut given: Vec<&str> = given.filter(|text| !text.is_empty()).collect();
             if given.is_empty() {
                 given.push(ENDPOINT);
@@ -197,7 +216,7 @@ impl ClientArguments {
     /// The user whose password is missing.
     pub fn user_without_password(&self) -> Option<&str> {
         let has_secret = text(&self.password).is_some() || text(&self.auth_jwt_token).is_some();
-        text(&self.user).filter(|user| !has_secret && !user.contains(':'))
+        text(&self.user).filter(|user| !has_secret && (self.user_is_name || !user.contains(':')))
     }
 
     /// The user that requests act as: the token's, else `--user`, else the certificate's.
@@ -283,17 +302,17 @@ fn url(text: &str, secure: bool) -> Result<String, PlaygroundError> {
         },
         Some(parts) => parts,
     };
+    let scheme = &scheme.to_ascii_lowercase()[..];
     match scheme {
         "http" | "https" => {}
         "unix" if secure => return Ok(format!("unixs://{rest}")),
         "unix" | "unixs" if !rest.is_empty() => return Ok(format!("{scheme}://{rest}")),
         _ => return Err(wrong("only http, https, unix and unixs are supported")),
     }
-    let authority = rest.trim_end_matches('/');
+    // As in etcdctl, a path is ignored, and a port alone is one of this machine.
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
     let (host, port) = authority.rsplit_once(':').ok_or_else(|| wrong("the port is missing"))?;
-    if host.is_empty() || host.contains('/') {
-        return Err(wrong("the host is missing"));
-    }
+    let host = if host.is_empty() { "127.0.0.1" } else { net::plain_host(host) };
     let (name, is_ipv6) = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         Some(address) => (address, true),
         None => (host, false),
@@ -411,5 +430,22 @@ mod tests {
         assert_eq!(name("--user a:b --auth-jwt-token x"), None);
         assert!(arguments("--user a:b --auth-jwt-token x").session().unwrap().has_login());
         assert!(arguments("--auth-jwt-token \u{7}").session().is_err(), "never without the token");
+    }
+
+    #[tokio::test]
+    async fn every_spelling_that_etcdctl_takes_means_the_same_address() {
+        for given in [
+            ":1",
+            "http://:1",
+            "[127.0.0.1]:1",
+            "HTTP://127.0.0.1:1",
+            "http://127.0.0.1:1/v3?x",
+            "\"127.0.0.1:1\"",
+        ] {
+            let urls = ClientArguments::of_endpoints(vec![given.to_owned()]).urls().await;
+            assert_eq!(urls.unwrap(), ["http://127.0.0.1:1"], "{given}");
+        }
+        let advertised = |url| net::Url::parse(url).unwrap().address.to_string();
+        assert_eq!(["http://[a]:1", "http://[::1]:1"].map(advertised), ["a:1", "[::1]:1"]);
     }
 }

@@ -20,6 +20,7 @@ mod contexts;
 mod documentation_tests;
 mod download;
 mod etcd_flags;
+mod help;
 #[cfg(test)]
 mod interface_tests;
 mod local_control;
@@ -101,14 +102,10 @@ pub fn main() -> ExitCode {
 
 /// The sentence for an error. The launcher does not know the names of saved contexts.
 fn explained(error: &anyhow::Error) -> String {
-    let is_saved = |name: &String| {
-        contexts::Contexts::open().and_then(|it| it.names()).is_ok_and(|all| all.contains(name))
-    };
     match error.downcast_ref() {
-        Some(PlaygroundError::UnknownCluster(name)) if is_saved(name) => format!(
-            "{name} is a saved context, and this command is for local clusters: {} opens it",
-            advice::connect(name)
-        ),
+        Some(PlaygroundError::UnknownCluster(name)) if commands::target::is_saved(name) => {
+            format!("{name} is a saved context, and {}", help::why_only_local())
+        }
         _ => output::sentence(error),
     }
 }
@@ -127,7 +124,8 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Report(arguments) => return report::run(&arguments).await,
         Command::Du(arguments) => return commands::du::run(arguments).await,
         Command::Doctor(arguments) => return commands::doctor::run(arguments).await,
-        Command::Config => return config::run(),
+        Command::Config { json } => return config::run(json),
+        Command::Keys(command) => return commands::keys::run(command).await,
         Command::Snapshot(command) => return snapshot::run(command).await,
         Command::Bench(command) => return bench::dispatch(command).await,
         Command::Completions(arguments) => {
@@ -185,7 +183,8 @@ async fn with_state_dir(command: Command) -> anyhow::Result<ExitCode> {
         | Command::Report(_)
         | Command::Du(_)
         | Command::Doctor(_)
-        | Command::Config
+        | Command::Config { .. }
+        | Command::Keys(_)
         | Command::Snapshot(_)
         | Command::Bench(_)
         | Command::Completions(_)

@@ -101,6 +101,28 @@ pub fn print_json(document: &impl serde::Serialize) -> anyhow::Result<()> {
     Ok(print(&(serde_json::to_string_pretty(document)? + "\n"))?)
 }
 
+/// Prints the document for `--json`, or else the text.
+pub fn print_either(as_json: bool, document: &serde_json::Value, text: &str) -> anyhow::Result<()> {
+    if as_json { print_json(document) } else { Ok(print(text)?) }
+}
+
+/// Prints the result of a command after which there may be no cluster to describe.
+pub fn print_messages(as_json: bool, messages: &[String]) -> anyhow::Result<()> {
+    match as_json {
+        true => print_json(&serde_json::json!({ "messages": messages })),
+        false => Ok(print_lines(messages)?),
+    }
+}
+
+/// Whether the user types this name on the terminal. Other tasks continue meanwhile.
+pub async fn confirms(risk: &str, name: &str) -> bool {
+    let prompt = format!("{risk}.\nType {name} to continue: ");
+    let (sender, typed) = tokio::sync::oneshot::channel();
+    // After Ctrl-C, the runtime would wait for a blocking task of its own.
+    std::thread::spawn(move || sender.send(ask(&prompt)));
+    typed.await.ok().flatten().as_deref() == Some(name)
+}
+
 /// Whether a question can be asked.
 pub fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()

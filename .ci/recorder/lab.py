@@ -77,7 +77,8 @@ def temporary(program: Path) -> Iterator[Lab]:
         # The offers to a new user would take rows from the Cluster screen.
         (home / "state").mkdir(mode=0o700)
         (home / "state/tried").mkdir()
-        for offer in ("sample-keys", "load", "kill-leader"):
+        tour = ("kill-leader", "start", "replace", "lose-quorum", "regain-quorum")
+        for offer in ("sample-keys", "load", *tour):
             (home / "state/tried" / offer).touch()
         lab = Lab(program, home, cleanup)
         cleanup.callback(lab.cli, "down --all --now --purge")

@@ -306,7 +306,7 @@ pub fn create_dir(path: &Path) -> Result<(), PlaygroundError> {
 }
 
 /// The newest snapshot file; names sort by time.
-pub(crate) fn latest(directory: &Path) -> Option<PathBuf> {
+pub fn latest(directory: &Path) -> Option<PathBuf> {
     let entries = fs::read_dir(directory).ok()?.flatten().map(|entry| entry.path());
     entries.filter(|path| path.extension().is_some_and(|it| it == "db")).max()
 }

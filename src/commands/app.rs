@@ -25,7 +25,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List the applications and what each guarantees
-    List,
+    List {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
     /// Run an application until Ctrl-C; exits 2 if a guarantee was broken, 1 if it did not recover
     Run(Run),
 }
@@ -40,8 +44,13 @@ pub struct Run {
 
 pub async fn dispatch(home: &Home, command: Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::List => {
-            output::print(&list())?;
+        Command::List { json } => {
+            let entry = |it: ApplicationKind| serde_json::json!({ "name": it.as_str(), "about": it.about(), "guarantee": it.claim() });
+            output::print_either(
+                json,
+                &ApplicationKind::ALL.into_iter().map(entry).collect(),
+                &list(),
+            )?;
             Ok(ExitCode::SUCCESS)
         }
         Command::Run(arguments) => run(home, &arguments).await,
@@ -75,20 +84,27 @@ async fn run(home: &Home, arguments: &Run) -> anyhow::Result<ExitCode> {
     let prefix = format!("application/{:x}/", std::process::id());
     let setup = Setup { targets, prefix, timeout: REQUEST_TIMEOUT };
     let application = Application::start(arguments.application, setup);
-    output::print(&format!("{}\nCtrl-C ends it.\n", arguments.application.about()))?;
+    let print = |line: String| match arguments.of.json {
+        true => {
+            output::print_error(&line);
+            Ok(())
+        }
+        false => output::print_lines(&[line]),
+    };
+    print(format!("{}\nCtrl-C ends it.", arguments.application.about()))?;
     let stop = interrupt::stop_signal();
     tokio::pin!(stop);
     let mut next = 0;
     loop {
-        next = print_events(&application, next)?;
+        next = print_events(&application, next, print)?;
         tokio::select! {
             () = &mut stop => break,
             () = tokio::time::sleep(PRINT_INTERVAL) => {}
         }
     }
     let report = application.finish().await;
-    print_events(&application, next)?;
-    output::print(&summary(&report))?;
+    print_events(&application, next, print)?;
+    output::print_either(arguments.of.json, &serde_json::to_value(&report)?, &summary(&report))?;
     Ok(match (report.violations.is_empty(), report.held()) {
         (false, _) => ExitCode::from(2),
         (true, false) => ExitCode::FAILURE,
@@ -97,10 +113,14 @@ async fn run(home: &Home, arguments: &Run) -> anyhow::Result<ExitCode> {
 }
 
 /// Prints the events from number `next` on, and returns the number after the last one.
-fn print_events(application: &Application, next: usize) -> std::io::Result<usize> {
+fn print_events(
+    application: &Application,
+    next: usize,
+    print: impl Fn(String) -> std::io::Result<()>,
+) -> std::io::Result<usize> {
     let (lines, next) = application.since(next);
     for line in lines {
-        output::print(&format!("{:8.2}s  {}\n", line.at.as_secs_f64(), line.text))?;
+        print(format!("{:8.2}s  {}", line.at.as_secs_f64(), line.text))?;
     }
     Ok(next)
 }

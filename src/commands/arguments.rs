@@ -6,11 +6,11 @@ use playground::launch::default_name;
 /// The cluster of a command about a whole cluster: `ps NAME`.
 #[derive(Debug, Args)]
 pub struct ClusterName {
-    /// Name of the cluster
+    /// Local cluster; $ETCD_TUI_CLUSTER changes the default
     #[arg(default_value = default_name())]
     name: String,
-    /// The form of the commands about nodes, which is accepted here as well.
-    #[arg(long = "cluster", value_name = "NAME", hide = true, conflicts_with = "name")]
+    /// The same as a flag
+    #[arg(long = "cluster", value_name = "NAME", conflicts_with = "name")]
     by_option: Option<String>,
 }
 
@@ -23,9 +23,22 @@ impl ClusterName {
 /// The cluster of a command about nodes: `kill n2 --cluster NAME`.
 #[derive(Debug, Args)]
 pub struct ClusterOption {
-    /// Name of the cluster
+    /// Local cluster; $ETCD_TUI_CLUSTER changes the default
     #[arg(long, value_name = "NAME", default_value = default_name())]
     pub cluster: String,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// For a command that needs nothing but a cluster.
+#[derive(Debug, Args)]
+pub struct Whole {
+    #[command(flatten)]
+    pub cluster: ClusterName,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
 }
 
 #[derive(Debug, Args)]

@@ -10,7 +10,7 @@ use playground::{Home, PlaygroundError};
 use protocol::Request;
 
 use super::{
-    arguments::{ClusterName, ClusterOption},
+    arguments::{ClusterOption, Whole},
     perform,
 };
 
@@ -26,10 +26,18 @@ pub struct Restore {
     pub of: ClusterOption,
 }
 
-pub async fn backup(home: &Home, cluster: &ClusterName) -> anyhow::Result<ExitCode> {
+pub async fn backup(home: &Home, Whole { cluster, json }: &Whole) -> anyhow::Result<ExitCode> {
     let lines = super::answer(home, cluster.name(), Request::Backup).await?;
     let (warnings, saved) = lines.split_at(lines.len().saturating_sub(1));
-    crate::output::print_lines(saved)?;
+    if *json {
+        let file = playground::dirs::latest(&home.cluster(cluster.name()).backups());
+        let file = file.map(|it| it.display().to_string());
+        crate::output::print_json(
+            &serde_json::json!({ "cluster": cluster.name(), "file": file, "messages": lines }),
+        )?;
+    } else {
+        crate::output::print_lines(saved)?;
+    }
     warnings.iter().for_each(|line| crate::output::print_error(line));
     Ok(ExitCode::SUCCESS)
 }
@@ -43,5 +51,5 @@ pub async fn restore(home: &Home, arguments: Restore) -> anyhow::Result<ExitCode
     };
     let file = arguments.file.map(absolute).transpose()?;
     let request = Request::Restore { file, bump_revision: arguments.bump_revision };
-    perform(home, &arguments.of.cluster, request).await
+    perform(home, &arguments.of.cluster, request, arguments.of.json).await
 }

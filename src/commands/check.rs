@@ -110,7 +110,7 @@ pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
     let mut meter = Meter::default();
     let clusters =
         clusters(arguments).await.unwrap_or_else(|error| vec![("all".to_owned(), Err(error))]);
-    meter.print("asking the members …");
+    meter.print("querying the members …");
     let check = async |(name, found): (String, anyhow::Result<Found>)| match found {
         Ok(found) => arguments.scope.examine(found).await.0,
         Err(error) => Checked::unknown(&name, &error),

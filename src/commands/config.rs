@@ -4,8 +4,12 @@ use std::process::ExitCode;
 
 use crate::{contexts::Contexts, output, settings, state_dir};
 
-pub fn run() -> anyhow::Result<ExitCode> {
+pub fn run(as_json: bool) -> anyhow::Result<ExitCode> {
     let settings = settings::load()?;
+    if as_json {
+        let all = settings.all.iter().map(|it| serde_json::json!({ "name": it.name, "value": it.value, "from": it.source.to_string() }));
+        return output::print_json(&all.collect::<Vec<_>>()).map(|()| ExitCode::SUCCESS);
+    }
     let heading = ["SETTING", "VALUE", "FROM", "MEANING"].map(str::to_owned).to_vec();
     let rows = settings.all.iter().map(|setting| {
         let value = if setting.value.is_empty() { "-" } else { &setting.value };
@@ -25,7 +29,7 @@ pub fn run() -> anyhow::Result<ExitCode> {
     ];
     let places = places.map(|(what, path)| vec![what.to_owned(), path]);
     output::print(&format!(
-        "\nA line of the file is like: theme = \"dark\". --theme dark and ETCD_TUI_THEME=dark count more.\n\n{}",
+        "\nExample line: theme = \"dark\". --theme dark and ETCD_TUI_THEME=dark take precedence.\n\n{}",
         text::table(&places)
     ))?;
     Ok(ExitCode::SUCCESS)

@@ -1,6 +1,5 @@
 //! `connect`: opens the terminal UI on any etcd cluster: a saved context, or one whose URLs are given.
 
-use crate::contexts::RouteArguments;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -9,17 +8,19 @@ use playground::PlaygroundError;
 
 use super::arguments::Frame;
 use super::context::ContextOptions;
+use super::target::{self, Fallback, Found, Named, Target};
 use super::{home, open};
-use crate::client_arguments::{self, ClientArguments};
+use crate::client_arguments;
 use crate::contexts::{self, Connection, SavedContext};
 use crate::state_dir;
 use crate::tui_bridge::{self, UiExit};
 
 #[derive(Debug, Args)]
+#[command(mut_arg("cluster", Fallback::Endpoints.describe()))]
 pub struct Connect {
-    /// Name of a saved context, or client URLs of the members
+    /// Saved context, or client URLs of the members
     #[arg(value_name = "NAME|URL,URL…", value_delimiter = ',')]
-    pub target: Vec<String>,
+    pub names: Vec<String>,
     /// Save the connection under a name; connect NAME opens it again
     #[arg(long, value_name = "NAME")]
     pub save: Option<String>,
@@ -35,9 +36,7 @@ pub struct Connect {
     #[command(flatten)]
     pub frame: Frame,
     #[command(flatten)]
-    pub client: ClientArguments,
-    #[command(flatten)]
-    pub route: RouteArguments,
+    pub target: Target,
 }
 
 pub async fn run(arguments: Connect) -> anyhow::Result<ExitCode> {
@@ -61,19 +60,46 @@ pub async fn open(
 }
 
 async fn connection(arguments: Connect) -> anyhow::Result<Connection> {
-    if let [name] = arguments.target.as_slice()
-        && contexts::is_name(name)
-    {
-        let connection = Connection::of_context_with(name, &arguments.client).await?;
-        return Ok(Connection { write: connection.write || arguments.write, ..connection });
+    let Connect { names, save, write, options, target, .. } = arguments;
+    let argument = Some(names.join(",")).filter(|_| !names.is_empty());
+    target.check_once(argument.as_deref())?;
+    let named = match argument.as_deref() {
+        // `attach` is the command for local clusters, so a context has precedence here.
+        Some(name)
+            if contexts::is_name(name) && (target::is_saved(name) || !target::is_local(name)) =>
+        {
+            Named::Context(name)
+        }
+        argument => target.resolve(argument, Fallback::Endpoints)?,
+    };
+    if matches!(named, Named::Local(_)) && save.is_some() {
+        return Err(PlaygroundError::Usage(
+            "a local cluster has a name already: omit --save".to_owned(),
+        )
+        .into());
     }
-    let Connect { target, save, write, options, client, route, .. } = arguments;
-    let client = route.client(client, target);
+    let Named::Endpoints(urls) = named else {
+        let Found { title, endpoints, credentials, connection, .. } = target.open(named).await?;
+        return Ok(match connection {
+            Some(saved) => Connection { write: saved.write || write, ..saved },
+            None => Connection {
+                title,
+                endpoints,
+                credentials,
+                write,
+                color: options.color,
+                separator: None,
+                fleet: None,
+            },
+        });
+    };
+    let (client, route) = (target.client_for(urls), &target.route);
     let Some(name) = save else {
         return Connection::open(None, client, &options.apply(route.context(), write)).await;
     };
     let context = options.apply(SavedContext::of_arguments(&client).await?, write);
-    let context = super::context::save(&name, context, &route, client.clone()).await?;
+    let (context, messages) = super::context::save(&name, context, route, client.clone()).await?;
+    crate::output::print_lines(&messages)?;
     Connection::open(Some(&name), client, &context).await
 }
 

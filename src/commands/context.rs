@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use serde_json::json;
 use tui::ContextColor;
 
 use crate::client_arguments::ClientArguments;
@@ -16,13 +17,16 @@ use crate::output;
 pub struct Context {
     #[command(subcommand)]
     pub command: Option<Command>,
+    /// Print JSON
+    #[arg(long, global = true)]
+    pub json: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List the saved contexts; the same as without a subcommand
     List,
-    /// Save a cluster under a name, in place of the one that has it
+    /// Save a cluster under a name, replacing any of that name
     Add(Box<Add>),
     /// Test the connection step by step: resolve, TCP, TLS, gRPC, login, read
     Test {
@@ -77,22 +81,31 @@ impl ContextOptions {
 
 pub async fn run(arguments: Context) -> anyhow::Result<ExitCode> {
     let contexts = Contexts::open()?;
+    let mut messages = Vec::new();
     match arguments.command.unwrap_or(Command::List) {
-        Command::List => list(&contexts)?,
+        Command::List => return list(&contexts, arguments.json).map(|()| ExitCode::SUCCESS),
+        Command::Test { context } => return test(&context, arguments.json).await,
         Command::Add(add) => {
             let client = add.route.client(add.client.clone(), add.urls.clone());
             let context = add.options.apply(SavedContext::of_arguments(&client).await?, add.write);
-            save(&add.context, context, &add.route, client).await?;
-            let open = advice::connect(&add.context);
-            output::print(&format!("saved {}: {open} opens it\n", add.context))?;
+            (_, messages) = save(&add.context, context, &add.route, client).await?;
+            messages.push(format!(
+                "saved {}: {} opens it",
+                add.context,
+                advice::connect(&add.context)
+            ));
         }
-        Command::Test { context } => return test(&context).await,
-        Command::Import => import(&contexts).await?,
+        Command::Import => {
+            let imported = import(&contexts, &mut messages).await;
+            output::print_messages(arguments.json, &messages)?;
+            return imported.map(|()| ExitCode::SUCCESS);
+        }
         Command::Remove { context } => {
             contexts.remove(&context)?;
-            output::print(&format!("removed the context {context}\n"))?;
+            messages.push(format!("removed the context {context}"));
         }
     }
+    output::print_messages(arguments.json, &messages)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -102,7 +115,8 @@ pub async fn save(
     context: SavedContext,
     route: &RouteArguments,
     client: ClientArguments,
-) -> anyhow::Result<SavedContext> {
+) -> anyhow::Result<(SavedContext, Vec<String>)> {
+    let mut messages = Vec::new();
     let contexts = Contexts::open()?;
     let mut context = context.routed_like(route.context(), client.names_members());
     contexts.check_name(name)?;
@@ -125,29 +139,37 @@ pub async fn save(
             let common =
                 kinds.first().copied().filter(|first| kinds.iter().all(|it| it == first)).flatten();
             context.control.kind = context.control.kind.or(common);
-            output::print(&super::ps::nodes_table(&cluster.view))?;
+            messages.extend(super::ps::nodes_table(&cluster.view).lines().map(str::to_owned));
             for site in cluster.sites.iter().filter(|it| it.is_listed) {
                 if let Err(why) = site.known() {
-                    output::print(&format!("how {} runs is unknown: {why}\n", site.name))?;
+                    messages.push(format!("how {} runs is unknown: {why}", site.name));
                 }
             }
             if let Some(why) = cluster.unreachable() {
-                output::print(&format!("no member answers now: {why}\n"))?;
+                messages.push(format!("no member responds now: {why}"));
             }
         }
     }
     contexts.save(name, &context)?;
     if context.read_key && !route.read_key {
-        output::print("it reads the key without a question from now on: `read-key` in its file\n")?;
+        messages.push(
+            "it reads the key without a prompt from now on: `read-key` in its file".to_owned(),
+        );
     }
-    Ok(context)
+    Ok((context, messages))
 }
 
 /// Prints how far the connection to each endpoint comes. It is an error if one fails.
-async fn test(name: &str) -> anyhow::Result<ExitCode> {
+async fn test(name: &str, as_json: bool) -> anyhow::Result<ExitCode> {
     let Connection { endpoints, credentials, .. } = Connection::of_context(name).await?;
     let tests = operations::connection_test::test_connection(endpoints, credentials).await;
-    for test in &tests {
+    if as_json {
+        let all = tests.iter().map(
+            |it| json!({ "endpoint": it.endpoint, "ok": it.failed().is_none(), "text": it.text }),
+        );
+        output::print_json(&all.collect::<Vec<_>>())?;
+    }
+    for test in tests.iter().filter(|_| !as_json) {
         let steps = test.steps().into_iter().map(|(mark, step)| format!("{mark} {step}"));
         let steps = steps.collect::<Vec<String>>().join("  ");
         output::print(&format!("{}  {steps}\n  {}\n", test.endpoint, test.text))?;
@@ -156,7 +178,7 @@ async fn test(name: &str) -> anyhow::Result<ExitCode> {
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-async fn import(contexts: &Contexts) -> anyhow::Result<()> {
+async fn import(contexts: &Contexts, messages: &mut Vec<String>) -> anyhow::Result<()> {
     let found = contexts::found().await?;
     if found.is_empty() {
         bail!(
@@ -178,13 +200,22 @@ async fn import(contexts: &Contexts) -> anyhow::Result<()> {
         }
         contexts.save(&name, &context)?;
         let open = advice::connect(&name);
-        output::print(&format!("saved {name} from {origin}: {open} opens it\n"))?;
+        messages.push(format!("saved {name} from {origin}: {open} opens it"));
     }
     Ok(())
 }
 
-fn list(contexts: &Contexts) -> anyhow::Result<()> {
+fn list(contexts: &Contexts, as_json: bool) -> anyhow::Result<()> {
     let names = contexts.names()?;
+    if as_json {
+        let entry = |name: &String| match contexts.load(name) {
+            Ok(it) => {
+                json!({ "name": name, "endpoints": it.endpoints, "route": it.route_title(), "user": it.user, "write": it.write })
+            }
+            Err(error) => json!({ "name": name, "error": output::sentence(&error) }),
+        };
+        return output::print_json(&names.iter().map(entry).collect::<Vec<_>>());
+    }
     if names.is_empty() {
         let add = advice::context_add("prod");
         output::print(&format!("no context is saved yet: {add} saves one\n"))?;

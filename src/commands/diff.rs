@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use super::interrupt::{Interrupted, stop_signal};
 use super::open;
 use super::target::{Found, Prefix, Target};
-use crate::client_arguments::ClientArguments;
+
 use crate::output::{self, Meter};
 
 #[derive(Debug, Args)]
@@ -63,12 +63,9 @@ async fn compare_with_other(arguments: &Diff) -> anyhow::Result<ExitCode> {
                 .await
         }
         (None, Some(name)) => {
-            let client = ClientArguments::of_endpoints(Vec::new())
-                .with_timeouts_of(&arguments.target.client);
-            let client = ClientArguments { is_second: true, ..client };
-            let there = Target { cluster: None, context: None, client, route: Default::default() }
-                .find(Some(name))
-                .await?;
+            let mut there = Target::of_names(None, None);
+            there.client = there.client.with_timeouts_of(&arguments.target.client);
+            let there = there.find(Some(name)).await?;
             compare(arguments, context, Some(there)).await
         }
         (None, None) => compare(arguments, context, None).await,

@@ -21,6 +21,9 @@ pub struct Down {
     /// Every cluster of the state directory
     #[arg(long, conflicts_with_all = ["name", "by_option"])]
     pub all: bool,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
 }
 
 pub async fn run(home: &Home, arguments: &Down) -> anyhow::Result<ExitCode> {
@@ -29,7 +32,7 @@ pub async fn run(home: &Home, arguments: &Down) -> anyhow::Result<ExitCode> {
     }
     let name = arguments.cluster.name();
     let outcome = launch::down(home, name, arguments.now, arguments.purge).await?;
-    output::print_lines(&outcome)?;
+    output::print_messages(arguments.json, &outcome)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -48,6 +51,6 @@ async fn all(home: &Home, arguments: &Down) -> anyhow::Result<ExitCode> {
         }
     }
     // Not earlier: a closed output ends the program.
-    output::print_lines(&said)?;
+    output::print_messages(arguments.json, &said)?;
     Ok(status)
 }

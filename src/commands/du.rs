@@ -23,7 +23,7 @@ const TOP: usize = 10;
 
 #[derive(Debug, Args)]
 pub struct Du {
-    /// Local cluster, saved context, client URLs, snapshot file (also packed), or data directory
+    /// Local cluster, saved context, client URLs, snapshot file (may be compressed), or data directory
     #[arg(value_name = "CLUSTER|FILE")]
     pub what: Option<String>,
     /// Measure only the keys that begin with this

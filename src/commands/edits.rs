@@ -144,7 +144,7 @@ pub async fn seed(home: &Home, view: &ClusterView, file: &Path) -> anyhow::Resul
                 anyhow::bail!("{why}")
             }
             Some(EditUpdate::Refused(failure)) => anyhow::bail!("{failure}"),
-            _ => anyhow::bail!("the import of {} has ended early", file.display()),
+            _ => anyhow::bail!("the import of {} stopped early", file.display()),
         }
     }
 }
@@ -224,7 +224,76 @@ impl EditFlags {
     }
 }
 
-/// Plans an edit and makes it. A signal stops it after the transactions that are under way.
+/// The last update of an edit, and its plan if that was made.
+pub struct Executed(Option<EditUpdate>, Option<EditPreview>);
+
+impl Executed {
+    /// The plan of an edit that is no export, and its outcome if it was made.
+    pub fn of_change(self) -> anyhow::Result<(EditPreview, Option<EditOutcome>)> {
+        match self.0 {
+            Some(EditUpdate::Planned(preview)) => Ok((preview, None)),
+            Some(EditUpdate::Ended(outcome)) => Ok((self.1.unwrap_or_default(), Some(outcome))),
+            Some(EditUpdate::Refused(failure)) => anyhow::bail!("{failure}; nothing was changed"),
+            _ => Err(Interrupted("nothing was changed".to_owned()).into()),
+        }
+    }
+}
+
+/// Plans an edit, and makes it if `confirm` agrees. A signal stops it after the transactions that are
+/// under way.
+pub async fn execute(
+    context: EditContext,
+    request: EditRequest,
+    dry_run: bool,
+    confirm: impl AsyncFn(&EditPreview) -> anyhow::Result<()>,
+) -> anyhow::Result<Executed> {
+    let (sender, mut updates) = mpsc::channel(1);
+    let (planned, task) = context.plan_and_make(request, None, sender);
+    let mut running = JoinSet::new();
+    let mut planned = planned.with_task(running.spawn(task));
+    let (mut meter, mut preview, mut is_stopped) = (Meter::default(), None, false);
+    let mut signal = std::pin::pin!(stop_signal());
+    let ended = loop {
+        let update = tokio::select! {
+                    update = updates.recv() => update,
+                    () = &mut signal, if !is_stopped => {
+                        is_stopped = true;
+                        planned.stop();
+                        continue;
+                    }
+        };
+        match update {
+            Some(EditUpdate::Progress { done, total }) => {
+                meter.print(&progress(preview.is_some(), done, total))
+            }
+            Some(EditUpdate::Planned(it)) if !dry_run && it.total() > 0 => {
+                meter = Meter::default();
+                tokio::select! {
+                                    confirmed = confirm(&it) => if let Err(refusal) = confirmed { break Err(refusal) },
+                                    () = &mut signal, if !is_stopped => break Ok(None),
+                }
+                preview = Some(it);
+                planned.make();
+            }
+            other => break Ok(other),
+        }
+    };
+    // Removes the file of a plan that was not made.
+    running.shutdown().await;
+    Ok(Executed(ended?, preview))
+}
+
+pub fn print(
+    cluster: &str,
+    (preview, outcome): (&EditPreview, Option<&EditOutcome>),
+    dry_run: bool,
+    as_json: bool,
+) -> anyhow::Result<()> {
+    let document = json!({ "cluster": cluster, "dry_run": dry_run, "plan": preview, "outcome": outcome.cloned().unwrap_or_default() });
+    output::print_either(as_json, &document, &(lines(preview, outcome).join("\n") + "\n"))
+}
+
+/// Makes an edit, and prints its result.
 async fn carry_out(
     context: EditContext,
     cluster: &str,
@@ -233,71 +302,34 @@ async fn carry_out(
     as_json: bool,
 ) -> anyhow::Result<ExitCode> {
     let (title, is_last_undo) = (request.title.clone(), request.source == EditSource::Undo(None));
-    let (sender, mut updates) = mpsc::channel(1);
-    let (planned, task) = context.plan_and_make(request, None, sender);
-    let mut running = JoinSet::new();
-    let mut planned = planned.with_task(running.spawn(task));
-    let (mut meter, mut preview, mut is_stopped) = (Meter::default(), None, false);
-    let mut signal = std::pin::pin!(stop_signal());
-    let ended = loop {
-        tokio::select! {
-            update = updates.recv() => match update {
-                Some(EditUpdate::Progress { done, total }) => meter.print(&progress(preview.is_some(), done, total)),
-                Some(EditUpdate::Planned(it)) if !dry_run && it.total() > 0 => {
-                    preview = Some(it);
-                    planned.make();
-                }
-                other => break other,
-            },
-            () = &mut signal, if !is_stopped => {
-                is_stopped = true;
-                planned.stop();
-            }
-        }
-    };
-    drop(meter);
-    // Removes the file of a plan that was not made.
-    running.shutdown().await;
-    let (preview, outcome) = match ended {
-        Some(EditUpdate::Exported { keys, partial }) => {
-            match as_json {
-                true => output::print_json(
-                    &json!({ "cluster": cluster, "keys": keys, "partial": partial }),
-                )?,
-                false => output::print_lines(&[format!(
-                    "done: {title} ({}){}",
-                    text::keys(keys),
-                    if partial { UNREAD } else { "" }
-                )])?,
-            }
-            return Ok(ExitCode::from(if partial { 3 } else { 0 }));
-        }
-        Some(EditUpdate::Planned(preview)) => (preview, None),
-        Some(EditUpdate::Ended(outcome)) => (preview.unwrap_or_default(), Some(outcome)),
-        Some(EditUpdate::Refused(failure)) => anyhow::bail!("{failure}; nothing was changed"),
-        _ => return Err(Interrupted("nothing was changed".to_owned()).into()),
-    };
-    match as_json {
-        true => output::print_json(
-            &json!({ "cluster": cluster, "dry_run": dry_run, "plan": preview, "outcome": outcome.clone().unwrap_or_default() }),
-        )?,
-        false => output::print_lines(&lines(&preview, outcome.as_ref()))?,
+    let executed = execute(context, request, dry_run, async |_| Ok(())).await?;
+    if let Some(EditUpdate::Exported { keys, partial }) = executed.0 {
+        let text =
+            format!("done: {title} ({}){}\n", text::keys(keys), if partial { UNREAD } else { "" });
+        output::print_either(
+            as_json,
+            &json!({ "cluster": cluster, "keys": keys, "partial": partial }),
+            &text,
+        )?;
+        return Ok(ExitCode::from(if partial { 3 } else { 0 }));
     }
+    let (preview, outcome) = executed.of_change()?;
+    print(cluster, (&preview, outcome.as_ref()), dry_run, as_json)?;
     if is_last_undo && preview.total() == 0 {
         output::print_error("to get past this change, name an earlier one: --list shows their IDs");
     }
     exit_code(&preview, outcome.unwrap_or_default())
 }
 
-fn exit_code(preview: &EditPreview, outcome: EditOutcome) -> anyhow::Result<ExitCode> {
+pub fn exit_code(preview: &EditPreview, outcome: EditOutcome) -> anyhow::Result<ExitCode> {
     let is_partial = preview.partial || preview.refused.count + outcome.changed.count > 0;
     match outcome.failure {
         Some(failure) if outcome.done + outcome.unknown == 0 => {
             anyhow::bail!(
-                "it ended early: {failure}; nothing was changed, so there is nothing to undo"
+                "it stopped early: {failure}; nothing was changed, so there is nothing to undo"
             )
         }
-        Some(failure) => anyhow::bail!("it ended early: {failure}"),
+        Some(failure) => anyhow::bail!("it stopped early: {failure}"),
         None if outcome.stopped => {
             Err(Interrupted("what was done can be undone".to_owned()).into())
         }
@@ -321,12 +353,12 @@ fn progress(is_writing: bool, done: u64, total: u64) -> String {
 }
 
 /// What is planned, and what was done if the plan was made.
-fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String> {
+pub fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String> {
     let [created, replaced, deleted, same] =
         [preview.created, preview.replaced, preview.deleted, preview.same].map(text::number);
     let unread = if preview.partial { UNREAD } else { "" };
     let mut lines = vec![format!(
-        "{}: {created} to create, {replaced} to replace, {deleted} to delete, {same} already so{unread}",
+        "{}: {created} to create, {replaced} to replace, {deleted} to delete, {same} unchanged{unread}",
         preview.title
     )];
     if preview.found_none {
@@ -335,7 +367,7 @@ fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String> {
     lines.extend(preview.excerpt.then(|| EditPreview::EXCERPT.to_owned()));
     if preview.leases_gone > 0 {
         lines.push(format!(
-            "their lease has ended, so they do not expire: {}",
+            "their lease has expired, so they do not expire: {}",
             text::keys(preview.leases_gone)
         ));
     }
@@ -351,7 +383,7 @@ fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String> {
         return lines;
     };
     lines.extend((outcome.unknown > 0).then(|| {
-        format!("no answer, so it may or may not have been done: {}", text::keys(outcome.unknown))
+        format!("no response, so it may or may not have been done: {}", text::keys(outcome.unknown))
     }));
     lines.push(format!("done for {} of {}", text::number(outcome.done), text::keys(outcome.total)));
     lines

@@ -10,7 +10,7 @@ use playground::{Engine, PlaygroundError, Settings};
 /// What a node runs.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum EngineName {
-    /// The member that is part of this program
+    /// The member that is part of etcd-tui
     Builtin,
     /// An unmodified etcd, 3.4 or later
     Etcd,
@@ -28,7 +28,7 @@ impl From<EngineName> for Engine {
 /// What builtin nodes do when the leader dies.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum FailoverName {
-    /// Elect another at once, and finish the writes that were under way
+    /// Elect another at once, and finish the writes that were in flight
     Fast,
     /// Wait for the election timeout, and let those writes time out
     Etcd,
@@ -45,7 +45,7 @@ impl From<FailoverName> for Failover {
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct EngineArguments {
-    /// Program that the nodes of a new cluster run [default: builtin]
+    /// Binary that the nodes of a new cluster run [default: builtin]
     #[arg(long, value_name = "ENGINE")]
     pub engine: Option<EngineName>,
     /// Path of etcd [default: $ETCD_BIN, or the first etcd on the path]

@@ -51,6 +51,12 @@ fn plans(home: &Home) -> impl Iterator<Item = ClusterSpec> {
     names.filter_map(|name| ClusterSpec::load(&home.cluster(&name).spec()).ok())
 }
 
+/// Whether these are the endpoints that `env` prints for a cluster that runs.
+pub fn is_running_here(endpoints: &[String]) -> bool {
+    let Ok(home) = crate::state_dir::open() else { return false };
+    plans(&home).any(|spec| spec.endpoints() == endpoints && home.cluster(&spec.name).is_locked())
+}
+
 /// The variables that an earlier `env` has set. Those that the user has set stay.
 fn left_over(home: &Home) -> impl Iterator<Item = &'static str> {
     let is_ours = |name: &&str| {

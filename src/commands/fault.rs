@@ -31,5 +31,5 @@ pub async fn run(home: &Home, arguments: Fault) -> anyhow::Result<ExitCode> {
     arguments.nodes.selector.parse::<Selector>()?;
     let fault = arguments.parsed()?;
     let Nodes { selector, of } = arguments.nodes;
-    perform(home, &of.cluster, Request::Fault { selector, fault }).await
+    perform(home, &of.cluster, Request::Fault { selector, fault }, of.json).await
 }

@@ -22,19 +22,23 @@ pub struct Learn {
     /// Name of the cluster to practise on; it is created if it does not exist
     #[arg(default_value = CLUSTER)]
     pub name: String,
+    /// The same as a flag
+    #[arg(long, value_name = "NAME", conflicts_with = "name")]
+    pub cluster: Option<String>,
     #[command(flatten)]
     pub frame: Frame,
 }
 
 pub async fn run(home: &Home, arguments: Learn) -> anyhow::Result<ExitCode> {
+    let name = arguments.cluster.as_ref().unwrap_or(&arguments.name);
     let frame = tui_bridge::Frame::parse(arguments.frame.frame.as_deref())?;
     if frame.is_none() && !tui_bridge::has_terminal() {
         anyhow::bail!("the course needs a terminal; --frame 120x36 learn prints one frame");
     }
     let Some(frame) = frame else {
-        return home::follow(visit(home, &arguments.name).await?).await;
+        return home::follow(visit(home, name).await?).await;
     };
-    let up = start(home, &arguments.name).await?;
+    let up = start(home, name).await?;
     let progress = CourseProgress::load(home);
     tui_bridge::print_frame(home, up.client, frame, Some(progress), None).await
 }

@@ -13,10 +13,9 @@ use playground::{Home, PlaygroundError, link_selector::LinkSelector};
 use protocol::{ClusterView, LinkFault, LinkView, Request};
 
 use super::{
-    arguments::{ClusterName, ClusterOption},
-    supervisor,
+    arguments::{ClusterOption, Whole},
+    perform, print_result, supervisor,
 };
-use crate::output;
 
 #[derive(Debug, Subcommand)]
 pub enum NetworkFault {
@@ -29,7 +28,7 @@ pub enum NetworkFault {
     /// Cut, delay, slow down or break a single link: 'n1>n2' freeze
     Link(Link),
     /// Remove the faults of all links and calls
-    Heal(ClusterName),
+    Heal(Whole),
 }
 
 #[derive(Debug, Args)]
@@ -82,10 +81,8 @@ pub async fn run(home: &Home, command: NetworkFault) -> anyhow::Result<ExitCode>
             (of, LinkSelector::isolate(&selector)?, LinkFault::Freeze)
         }
         NetworkFault::Bridge(Bridge { sides, of }) => (of, bridge(&sides)?, LinkFault::Freeze),
-        NetworkFault::Heal(cluster) => {
-            let client = supervisor(home, cluster.name()).await?;
-            output::print_lines(&client.perform(Request::Heal).await?)?;
-            return Ok(ExitCode::SUCCESS);
+        NetworkFault::Heal(Whole { cluster, json }) => {
+            return perform(home, cluster.name(), Request::Heal, json).await;
         }
     };
     let client = match supervisor(home, &of.cluster).await {
@@ -102,15 +99,16 @@ pub async fn run(home: &Home, command: NetworkFault) -> anyhow::Result<ExitCode>
     for (from, to) in pairs {
         targets.entry(from).or_default().push(to);
     }
+    let mut messages = Vec::new();
     for (from, to) in targets {
         let request = Request::Link { from, to: to.join(","), fault };
-        output::print_lines(&client.perform(request).await?)?;
+        messages.extend(client.perform(request).await?);
     }
     if !earlier.is_empty() {
         let (links, heal) = (earlier.join(", "), advice::heal(&of.cluster));
-        output::print(&format!("earlier faults stay: {links} ({heal} removes all)\n"))?;
+        messages.push(format!("earlier faults stay: {links} ({heal} removes all)"));
     }
-    Ok(ExitCode::SUCCESS)
+    print_result(home, &of.cluster, &messages, of.json).await
 }
 
 /// Faults of links other than `pairs`. They stay, so the network then differs from what the command

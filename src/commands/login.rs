@@ -9,8 +9,7 @@ use client::User;
 use playground::Home;
 use protocol::Request;
 
-use super::{arguments::ClusterName, connect, supervisor};
-use crate::output;
+use super::{arguments::ClusterName, connect, perform};
 
 #[derive(Debug, Args)]
 pub struct Login {
@@ -19,11 +18,12 @@ pub struct Login {
     /// User with the role root; ETCDCTL_PASSWORD can hold the password
     #[arg(long, value_name = "NAME[:PASSWORD]")]
     pub user: String,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
 }
 
 pub async fn run(home: &Home, arguments: Login) -> anyhow::Result<ExitCode> {
     let User { name, password } = connect::user(&arguments.user)?;
-    let client = supervisor(home, arguments.cluster.name()).await?;
-    output::print_lines(&client.perform(Request::Login { name, password }).await?)?;
-    Ok(ExitCode::SUCCESS)
+    perform(home, arguments.cluster.name(), Request::Login { name, password }, arguments.json).await
 }

@@ -3,7 +3,7 @@
 //! On a terminal, lines are formatted for reading with local times, as on the log screen. A pipe or
 //! a file gets the lines as the nodes wrote them.
 
-use super::target::{POLL_EVERY, Target};
+use super::target::{Fallback, POLL_EVERY, Target};
 use operations::remote::Remote;
 use protocol::selector::{Eligible, Selector};
 use std::io::{IsTerminal as _, stdout};
@@ -25,6 +25,7 @@ const LINES: usize = 1000;
 const INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
+#[command(mut_arg("cluster", Fallback::Local.describe()))]
 pub struct Logs {
     /// Local cluster or saved context; or a node, of the default cluster or of the one that a flag names
     pub name: Option<String>,
@@ -39,17 +40,20 @@ pub struct Logs {
 
 pub async fn run(home: &Home, arguments: &Logs) -> anyhow::Result<ExitCode> {
     let Logs { name, node, target, .. } = arguments;
-    let (name, node) = match target.has_name() && node.is_none() {
-        true => (None, name.clone()),
-        false => (name.as_deref(), node.clone()),
-    };
-    let (view, node, remote) = match target.local_name(name)? {
+    let (name, node) =
+        match (target.has_name() || target.client.has_typed("endpoints")) && node.is_none() {
+            true => (None, name.clone()),
+            false => (name.as_deref(), node.clone()),
+        };
+    let target = target.with_cluster(name)?;
+    let (view, node, remote) = match target.local_name(None)? {
         Some(cluster) => {
             let (view, node) = find(home, cluster, node).await?;
+            let node = node.map(|node| by_role(&view, node));
             (view, node, None)
         }
         None => {
-            let remote = target.find(name).await?.controlled(POLL_EVERY).await?;
+            let remote = target.find(None).await?.controlled(POLL_EVERY).await?;
             if arguments.follow {
                 remote.mirror_logs();
             }
@@ -129,7 +133,7 @@ async fn find(
         return Ok((launch::view(home, name).await?, node));
     }
     let view = launch::view(home, default).await?;
-    if view.node(name).is_none() {
+    if view.node(&by_role(&view, name.to_owned())).is_none() {
         let ls = advice::ls();
         bail!("{name} is neither a cluster nor a node of cluster {default}: see {ls}");
     }

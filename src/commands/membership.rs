@@ -31,13 +31,27 @@ pub struct Resize {
     /// Number of nodes after the change [default: the next odd number]
     #[arg(short, long, value_name = "N", allow_negative_numbers = true)]
     pub nodes: Option<usize>,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
 }
 
 pub async fn replace(home: &Home, members: Members) -> anyhow::Result<ExitCode> {
-    match members.local(home, "replace", Eligible::Any).await? {
+    let local = match members.json && members.permission.dry_run {
+        // The plan is the only document.
+        true => members.target.local_name(None)?,
+        false => members.local(home, "replace", Eligible::Any).await?,
+    };
+    match local {
         Some(cluster) if members.permission.dry_run => rehearse_locally(&members, cluster).await,
         Some(cluster) => {
-            change(home, cluster, Request::Replace { selector: members.selector.clone() }).await
+            change(
+                home,
+                cluster,
+                Request::Replace { selector: members.selector.clone() },
+                members.json,
+            )
+            .await
         }
         None => replace_remotely(&members).await,
     }
@@ -50,7 +64,7 @@ async fn rehearse_locally(members: &Members, cluster: &str) -> anyhow::Result<Ex
         .selector
         .parse::<Selector>()?
         .resolve(&found.view.clone().unwrap_or_default(), Eligible::Any);
-    let flags = PlanFlags { force: false, json: false, permission: members.permission };
+    let flags = PlanFlags { force: false, json: members.json, permission: members.permission };
     for name in names.map_err(PlaygroundError::from)? {
         let plan =
             plan::open(&found, &PlanKind::Nodes(NodePlan::Replace(name)), None, false).await?;
@@ -92,7 +106,8 @@ async fn replace_remotely(members: &Members) -> anyhow::Result<ExitCode> {
         ..Default::default()
     };
     let names = Selector::parse_for(&members.selector, &view.nodes)?.resolve(&view, Eligible::Any);
-    let flags = PlanFlags { force: members.force, json: false, permission: members.permission };
+    let flags =
+        PlanFlags { force: members.force, json: members.json, permission: members.permission };
     for name in names.map_err(PlaygroundError::from)? {
         let id = view.node(&name).and_then(|node| node.member_id).unwrap_or(0);
         let kind = PlanKind::Members(MemberPlan::Replace(id));
@@ -109,19 +124,24 @@ async fn replace_remotely(members: &Members) -> anyhow::Result<ExitCode> {
 }
 
 pub async fn grow(home: &Home, arguments: Resize) -> anyhow::Result<ExitCode> {
-    let Resize { cluster, nodes } = arguments;
+    let Resize { cluster, nodes, json } = arguments;
     nodes.map(ClusterSpec::check_count).transpose()?;
-    change(home, cluster.name(), Request::Grow { nodes }).await
+    change(home, cluster.name(), Request::Grow { nodes }, json).await
 }
 
 pub async fn shrink(home: &Home, arguments: Resize) -> anyhow::Result<ExitCode> {
-    let Resize { cluster, nodes } = arguments;
+    let Resize { cluster, nodes, json } = arguments;
     nodes.map(ClusterSpec::check_count).transpose()?;
-    change(home, cluster.name(), Request::Shrink { nodes }).await
+    change(home, cluster.name(), Request::Shrink { nodes }, json).await
 }
 
 /// Performs a membership change and prints its progress.
-async fn change(home: &Home, cluster: &str, request: Request) -> anyhow::Result<ExitCode> {
+async fn change(
+    home: &Home,
+    cluster: &str,
+    request: Request,
+    as_json: bool,
+) -> anyhow::Result<ExitCode> {
     let client = supervisor(home, cluster).await?;
     let before = client.view().await?;
     let mut events = client.subscribe(before.event_seq).await?;
@@ -145,8 +165,7 @@ async fn change(home: &Home, cluster: &str, request: Request) -> anyhow::Result<
     if let Some(event) = latest.filter(|event| event.node.is_some()) {
         output::print_error(&line(&event));
     }
-    output::print_lines(&outcome?)?;
-    Ok(ExitCode::SUCCESS)
+    super::print_result(home, cluster, &outcome?, as_json).await
 }
 
 /// The message after Ctrl-C: the change continues, and how to undo it.

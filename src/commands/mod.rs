@@ -27,6 +27,7 @@ pub mod guard;
 pub mod home;
 pub mod interrupt;
 pub mod keeper;
+pub mod keys;
 pub mod learn;
 pub mod links;
 mod local_change;
@@ -53,7 +54,7 @@ pub mod wait;
 
 use std::process::ExitCode;
 
-use playground::{Client, Home, spec::ClusterSpec};
+use playground::{Client, Home, launch, spec::ClusterSpec};
 use protocol::Request;
 
 use crate::output;
@@ -71,8 +72,26 @@ async fn unwarned_supervisor(home: &Home, cluster: &str) -> anyhow::Result<Clien
 }
 
 /// Sends a request to the supervisor of a cluster and prints the answer.
-async fn perform(home: &Home, cluster: &str, request: Request) -> anyhow::Result<ExitCode> {
-    output::print_lines(&answer(home, cluster, request).await?)?;
+async fn perform(
+    home: &Home,
+    cluster: &str,
+    request: Request,
+    as_json: bool,
+) -> anyhow::Result<ExitCode> {
+    print_result(home, cluster, &answer(home, cluster, request).await?, as_json).await
+}
+
+/// Prints what was done to a local cluster; as JSON, with its state afterwards.
+async fn print_result(
+    home: &Home,
+    cluster: &str,
+    messages: &[String],
+    as_json: bool,
+) -> anyhow::Result<ExitCode> {
+    match as_json {
+        true => output::print_json(&ps::result(&launch::view(home, cluster).await?, messages))?,
+        false => output::print_lines(messages)?,
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -12,17 +12,21 @@ use playground::Home;
 use protocol::Request;
 use protocol::selector::Selector;
 
-use super::target::{POLL_EVERY, Permission, Target};
+use super::target::{Fallback, POLL_EVERY, Permission, Target};
 use super::{perform, plan, supervisor};
 use crate::output;
 
 #[derive(Debug, Args)]
+#[command(mut_arg("cluster", Fallback::Local.describe()))]
 pub struct Members {
     /// Nodes: n2 (or n1,n3), leader, follower, follower:2, followers, minority, majority, all
     pub selector: String,
     /// On a remote cluster, accept an outage without a prompt; no check is skipped
     #[arg(long)]
     pub force: bool,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
     #[command(flatten)]
     pub permission: Permission,
     #[command(flatten)]
@@ -43,7 +47,8 @@ impl Members {
         if self.permission.dry_run {
             let view = supervisor(home, cluster).await?.view().await?;
             let names = selector.resolve(&view, eligible).map_err(PlaygroundError::from)?;
-            output::print_lines(&[format!("· {verb} {}", names.join(", "))])?;
+            let line = format!("· {verb} {}", names.join(", "));
+            super::print_result(home, cluster, &[line], self.json).await?;
         }
         Ok(Some(cluster))
     }
@@ -61,7 +66,7 @@ pub enum NodeAction {
     Restart(Members),
     /// Freeze nodes with SIGSTOP
     Pause(Members),
-    /// Continue paused nodes
+    /// Resume paused nodes
     Resume(Members),
     /// Move the data of stopped nodes aside
     Wipe(Members),
@@ -86,8 +91,13 @@ pub async fn run(home: &Home, action: NodeAction) -> anyhow::Result<ExitCode> {
     match members.local(home, action.as_str(), Eligible::for_action(action)).await? {
         Some(_) if members.permission.dry_run => Ok(ExitCode::SUCCESS),
         Some(cluster) => {
-            perform(home, cluster, Request::Act { action, selector: members.selector.clone() })
-                .await
+            perform(
+                home,
+                cluster,
+                Request::Act { action, selector: members.selector.clone() },
+                members.json,
+            )
+            .await
         }
         None => remotely(action, &members).await,
     }
@@ -102,8 +112,11 @@ async fn remotely(action: protocol::NodeAction, members: &Members) -> anyhow::Re
     let targets: Vec<_> =
         nodes.iter().map(|node| cluster.target(node.member_id.unwrap_or(0))).collect();
     let effect = quorum::of_several(cluster.voters(), &targets, action);
-    let flags =
-        plan::PlanFlags { force: members.force, json: false, permission: members.permission };
+    let flags = plan::PlanFlags {
+        force: members.force,
+        json: members.json,
+        permission: members.permission,
+    };
     if members.permission.dry_run {
         return plan::run(remote.action(action, &nodes).await?, &found.title, flags, "").await;
     }
@@ -111,6 +124,10 @@ async fn remotely(action: protocol::NodeAction, members: &Members) -> anyhow::Re
         output::print_error(&effect.sentence);
     }
     let done = remote.act(action, &nodes, &mut plan::Terminal::new(&found.title, flags)).await;
-    output::print_lines(&done.map_err(PlaygroundError::from)?)?;
+    let messages = done.map_err(PlaygroundError::from)?;
+    match members.json {
+        true => output::print_json(&super::ps::result(&remote.view(), &messages))?,
+        false => output::print_lines(&messages)?,
+    }
     Ok(ExitCode::SUCCESS)
 }

@@ -102,16 +102,12 @@ impl Operator for Terminal<'_> {
     }
 
     fn confirms(&mut self, risks: &[Risk]) -> BoxFuture<'_, bool> {
-        let name = tui::typed_name(self.title);
-        let prompt = format!("{}.\nType {name} to go on: ", risk::describe(risks));
-        let (sender, typed) = tokio::sync::oneshot::channel();
-        // After Ctrl-C, the runtime would wait for a blocking task of its own.
-        std::thread::spawn(move || sender.send(output::ask(&prompt)));
+        let (risk, name) = (risk::describe(risks), tui::typed_name(self.title));
         Box::pin(async move {
             self.is_prompting = true;
-            let typed = typed.await;
+            let is_confirmed = output::confirms(&risk, &name).await;
             self.is_prompting = false;
-            typed == Ok(Some(name))
+            is_confirmed
         })
     }
 
@@ -175,10 +171,8 @@ pub async fn run(
     let dry_run = flags.permission.dry_run;
     let mut terminal = Terminal::new(title, flags);
     if let Some(next) = plan.next().filter(|_| plan.is_resumed()) {
-        terminal.print(&[format!(
-            "going on with step {} of the plan that was interrupted",
-            next + 1
-        )])?;
+        terminal
+            .print(&[format!("resuming at step {} of the plan that was interrupted", next + 1)])?;
     }
     if dry_run {
         plan.dry_run(&mut terminal).await;
@@ -187,7 +181,9 @@ pub async fn run(
             or_interrupted(carry_out(&mut plan, &mut terminal), || interrupted.to_owned()).await;
         plan.close().await;
         if terminal.is_prompting {
-            return Err(Interrupted("the step that needs consent has not run".to_owned()).into());
+            return Err(
+                Interrupted("the step that needs confirmation has not run".to_owned()).into()
+            );
         }
         ended?;
     }

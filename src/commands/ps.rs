@@ -8,12 +8,13 @@ use playground::{Client, Engine, Home, launch};
 use protocol::{ClusterView, LinkFault, LinkView, NodeState, NodeView, Role};
 use serde::Serialize;
 
-use super::target::{POLL_EVERY, Target};
+use super::target::{Fallback, Found, POLL_EVERY, Target};
 use crate::output;
 
 #[derive(Debug, Args)]
+#[command(mut_arg("cluster", Fallback::Local.describe()))]
 pub struct Ps {
-    /// Local cluster or saved context [default: the local cluster `default`]
+    /// The same as --cluster
     pub name: Option<String>,
     /// Print JSON
     #[arg(long)]
@@ -88,9 +89,9 @@ impl<'a> PsDocument<'a> {
 }
 
 pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
-    let (name, target) = (arguments.name.as_deref(), &arguments.target);
+    let target = arguments.target.with_cluster(arguments.name.as_deref())?;
     let mut call_faults = Vec::new();
-    let (view, is_lost) = match target.local_name(name)? {
+    let (view, is_lost) = match target.local_name(None)? {
         Some(name) => {
             let view = launch::view(home, name).await?;
             if view.clients.is_some() {
@@ -99,10 +100,7 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
             }
             (view, false)
         }
-        None => {
-            let cluster = target.find(name).await?.controlled(POLL_EVERY).await?.cluster();
-            (cluster.judged_view(), cluster.has_lost_quorum())
-        }
+        None => remote_view(&target.find(None).await?).await?,
     };
     if arguments.json {
         output::print_json(&PsDocument { call_faults, ..PsDocument::of(&view) })?;
@@ -131,6 +129,27 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The view, and whether the quorum is lost. Without a route, nothing is known about processes.
+async fn remote_view(found: &Found) -> anyhow::Result<(ClusterView, bool)> {
+    if found.connection.as_ref().is_some_and(|it| it.fleet.is_some()) {
+        let cluster = found.controlled(POLL_EVERY).await?.cluster();
+        return Ok((cluster.judged_view(), cluster.has_lost_quorum()));
+    }
+    let mut observer = found.observer();
+    observer.survey().await;
+    if let Some(failure) = observer.cluster.unreachable() {
+        anyhow::bail!("cannot reach {}: {failure}", found.title);
+    }
+    Ok((observer.cluster.view_of_members(&found.title), observer.cluster.has_lost_quorum()))
+}
+
+/// The `--json` of a command that changes a cluster: the document of `ps`, and what was done.
+pub fn result(view: &ClusterView, messages: &[String]) -> serde_json::Value {
+    let mut document = serde_json::json!(PsDocument::of(view));
+    document["messages"] = messages.into();
+    document
 }
 
 /// The nodes as a table, then a line for each fault and each node that failed by itself.

@@ -13,7 +13,7 @@ use clap::{Args, ValueEnum};
 use health::rules::RULES;
 use operations::checks::Survey;
 use operations::cluster::member_row::MemberRow;
-use operations::{readings, time};
+use operations::time;
 use serde::Serialize;
 use text::markup;
 
@@ -23,7 +23,7 @@ use crate::output::{self, Meter};
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exit codes: 0 the page was written, whatever it says; 1 it was not; 2 wrong usage."
+    after_help = "Exit codes: 0 the report was written, whatever it says; 1 it was not; 2 wrong usage."
 )]
 pub struct Report {
     /// Saved context, local cluster, or client URLs
@@ -32,7 +32,7 @@ pub struct Report {
     /// File to create [default: standard output]
     #[arg(short, long, value_name = "FILE")]
     pub output: Option<PathBuf>,
-    /// Format of the page [default: html for a file that ends in .html, or else markdown]
+    /// Format of the report [default: html for a file that ends in .html, or else markdown]
     #[arg(long, value_enum)]
     pub format: Option<PageFormat>,
     /// Print the same as JSON
@@ -100,7 +100,7 @@ impl PageMember {
             term: status.map(|it| it.term),
             lag: row.lag,
             db_size: status.map(|it| it.db_size),
-            db_size_in_use: status.map(|it| it.db_in_use),
+            db_size_in_use: status.and_then(|it| it.db_in_use),
             quota: status.and_then(|it| it.quota),
             name: row.name,
             endpoint: row.endpoint,
@@ -157,9 +157,7 @@ fn metrics_table(survey: &Survey) -> Vec<Vec<String>> {
     let measured =
         RULES.iter().filter(|rule| read.iter().any(|(_, it)| it.value(rule.metric).is_some()));
     let rows = measured.map(|rule| {
-        let values = read.iter().map(|(_, it)| {
-            or_unknown(it.value(rule.metric).map(|it| readings::show(rule.unit, it)))
-        });
+        let values = read.iter().map(|(_, it)| or_unknown(it.shown(rule)));
         std::iter::once(rule.title.to_owned()).chain(values).collect()
     });
     with_heading(&heading, rows)
@@ -249,7 +247,7 @@ pub async fn run(arguments: &Report) -> anyhow::Result<ExitCode> {
         anyhow::bail!("{} exists already: choose another name", file.display());
     }
     let mut meter = Meter::default();
-    meter.print("asking the members …");
+    meter.print("querying the members …");
     let (checked, survey) = arguments.scope.examine(found).await;
     drop(meter);
     let page = Page::new(checked, &survey);

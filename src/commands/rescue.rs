@@ -8,18 +8,19 @@ use clap::Args;
 use operations::plans::{Argument, PlanKind};
 
 use super::plan::{self, PlanFlags};
-use super::target::{Found, Target};
+use super::target::{Fallback, Found, Target};
 
 pub const GOES_ON: &str =
-    "the step that had begun runs to its end; the same command goes on from there";
+    "the step that had begun will finish; the same command resumes from there";
 
 #[derive(Debug, Args)]
 #[command(after_help = plan::EXIT_CODES)]
+#[command(mut_arg("cluster", Fallback::Local.describe()))]
 pub struct Rolling {
     /// Saved context, local cluster, or client URLs
     #[arg(value_name = "CLUSTER")]
     pub name: Option<String>,
-    /// Begin at the first step, also if this plan was interrupted in the last 24 hours
+    /// Begin at the first step, even if this plan was interrupted in the last 24 hours
     #[arg(long)]
     pub anew: bool,
     #[command(flatten)]

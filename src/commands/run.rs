@@ -45,7 +45,7 @@ pub const PASSED_ON: [Signal; 6] = [
 #[command(
     after_help = "The command finds the cluster in ETCDCTL_ENDPOINTS, and {endpoints} in its \
     arguments stands for the same. Commands of etcd-tui inside it address that cluster.\n\n\
-    Exit codes: that of the command, or 128 plus the signal that ended it; 2 wrong usage, 125 the \
+    Exit codes: that of the command, or 128 plus the signal that killed it; 2 wrong usage, 125 the \
     cluster did not start, 126 the command cannot be run, 127 it was not found."
 )]
 pub struct Run {
@@ -113,7 +113,7 @@ async fn execute(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> anyhow:
         }
     };
     if !status.success() && !home.cluster(&spec.name).is_locked() {
-        output::print_error("etcd-tui: the cluster had ended before the command failed");
+        output::print_error("etcd-tui: the cluster had stopped before the command failed");
     }
     let code = status.code().or(status.signal().map(|signal| 128 + signal));
     Ok(code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))

@@ -1,10 +1,12 @@
-//! The cluster of a command that works on any etcd: a saved context, a local cluster, or endpoints.
+//! Finds the cluster of a command: a local cluster, a saved context, or endpoints and a route.
 //!
-//! Invariant: a name that could mean two clusters is refused, and a remote cluster is changed only
-//! with `--write`.
+//! [`Target::resolve`] alone decides what a name means. Commands differ only in their [`Fallback`].
+//!
+//! Invariant: a name of both a local cluster and a context never chooses one silently, and a remote
+//! cluster is changed only with `--write`, after it was named on standard error.
 
 use crate::contexts::RouteArguments;
-use crate::output::Meter;
+use crate::output::{self, Meter};
 use operations::edits::{EditContext, ReachOther};
 use operations::remote::Remote;
 use std::sync::Arc;
@@ -27,14 +29,52 @@ use crate::state_dir;
 pub const POLL_EVERY: Duration = Duration::from_secs(1);
 const NAMED_TWICE: &str = "name the cluster once: as an argument, or with a flag";
 
+/// The cluster of a command that names none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fallback {
+    /// For commands about processes. They ignore `ETCDCTL_ENDPOINTS`, which `env` sets for a local cluster.
+    Local,
+    Any,
+    /// As in etcdctl.
+    Endpoints,
+}
+
+impl Fallback {
+    /// The help of `--cluster`.
+    fn help(self) -> String {
+        let default = match self {
+            Self::Local => {
+                "the local cluster $ETCD_TUI_CLUSTER, or `default`; $ETCDCTL_ENDPOINTS is ignored"
+            }
+            Self::Any => {
+                "$ETCDCTL_ENDPOINTS, then the local cluster $ETCD_TUI_CLUSTER or `default`, then 127.0.0.1:2379"
+            }
+            Self::Endpoints => "$ETCDCTL_ENDPOINTS, then 127.0.0.1:2379",
+        };
+        format!("Local cluster, saved context, or client URLs [default: {default}]")
+    }
+
+    /// For `mut_arg("cluster", …)`.
+    pub fn describe(self) -> impl FnOnce(clap::Arg) -> clap::Arg {
+        move |flag| flag.help(self.help())
+    }
+}
+
+/// What a command line names. A name that is unknown counts as local.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Named<'a> {
+    Local(&'a str),
+    Context(&'a str),
+    /// These URLs, or else those of the connection flags and the route.
+    Endpoints(Option<&'a str>),
+}
+
 /// The flags that name a cluster. A command without other arguments takes the name as one, too.
 #[derive(Clone, Debug, Args)]
 pub struct Target {
-    /// Local cluster, saved context, or client URLs [default: the endpoints, or else the local
-    /// cluster `default`; commands about processes ignore ETCDCTL_ENDPOINTS]
-    #[arg(long, value_name = "NAME|URL,URL…")]
+    #[arg(long, value_name = "NAME|URL,URL…", help = Fallback::Any.help())]
     pub cluster: Option<String>,
-    /// Saved context, also if a local cluster has the same name
+    /// Saved context, even if a local cluster has the same name
     #[arg(long, value_name = "NAME", conflicts_with = "cluster")]
     pub context: Option<String>,
     #[command(flatten)]
@@ -73,7 +113,11 @@ fn usage(text: String) -> anyhow::Error {
     PlaygroundError::Usage(text).into()
 }
 
-fn is_local(name: &str) -> bool {
+pub fn is_saved(name: &str) -> bool {
+    Contexts::open().and_then(|it| it.names()).is_ok_and(|all| all.iter().any(|it| it == name))
+}
+
+pub fn is_local(name: &str) -> bool {
     let names = state_dir::open().ok().and_then(|home| home.cluster_names().ok());
     names.is_some_and(|names| names.iter().any(|it| it == name))
 }
@@ -84,63 +128,122 @@ impl Target {
         self.cluster.is_some() || self.context.is_some() || self.route.is_set()
     }
 
-    /// For commands about processes: the name of the local cluster, unless a remote one is named.
-    /// Endpoints in a variable do not name one, since `env` sets them for a local cluster.
-    pub fn local_name<'a>(&'a self, argument: Option<&'a str>) -> anyhow::Result<Option<&'a str>> {
-        if argument.is_some() && self.cluster.is_some() {
-            return Err(usage(NAMED_TWICE.to_owned()));
-        }
-        let name = argument.or(self.cluster.as_deref());
-        let is_saved = |name: &str| {
-            Contexts::open()
-                .and_then(|it| it.names())
-                .is_ok_and(|all| all.iter().any(|it| it == name))
-        };
-        let is_remote = self.context.is_some()
-            || self.route.is_set()
-            || self.client.has_typed("endpoints")
-            || name.is_some_and(|name| !is_local(name) && (name.contains("://") || is_saved(name)));
-        Ok((!is_remote).then(|| name.unwrap_or(launch::default_name())))
+    /// Only `--cluster` and `--context`, without connection flags and variables.
+    pub fn of_names(cluster: Option<String>, context: Option<String>) -> Self {
+        let client =
+            ClientArguments { is_second: true, ..ClientArguments::of_endpoints(Vec::new()) };
+        Self { cluster, context, client, route: RouteArguments::default() }
     }
 
-    /// Finds the cluster. `argument` is its name as an argument of the command.
-    pub async fn find(&self, argument: Option<&str>) -> anyhow::Result<Found> {
-        if argument.is_some() && (self.cluster.is_some() || self.context.is_some()) {
-            return Err(usage(NAMED_TWICE.to_owned()));
+    /// Takes the argument of a command as `--cluster`, so that a local cluster has precedence.
+    pub fn with_cluster(&self, argument: Option<&str>) -> anyhow::Result<Self> {
+        self.check_once(argument)?;
+        Ok(Self { cluster: argument.map(str::to_owned).or(self.cluster.clone()), ..self.clone() })
+    }
+
+    pub fn check_once(&self, argument: Option<&str>) -> anyhow::Result<()> {
+        match argument.is_some() && (self.cluster.is_some() || self.context.is_some()) {
+            true => Err(usage(NAMED_TWICE.to_owned())),
+            false => Ok(()),
         }
+    }
+
+    fn has_typed_address(&self) -> bool {
+        self.route.is_set()
+            || self.client.has_typed("endpoints")
+            || self.client.has_typed("discovery_srv")
+    }
+
+    /// `argument` is the name of the cluster as an argument of the command.
+    pub fn resolve<'a>(
+        &'a self,
+        argument: Option<&'a str>,
+        fallback: Fallback,
+    ) -> anyhow::Result<Named<'a>> {
+        self.check_once(argument)?;
         if let Some(name) = &self.context {
-            return self.saved(name).await;
+            return Ok(Named::Context(name));
         }
-        let name = match argument.or(self.cluster.as_deref()) {
-            Some(name) => name,
-            None => match self.unnamed_local() {
-                Some(name) => return self.local(name).await,
-                None => return self.remote(Vec::new()).await,
-            },
+        let Some(name) = argument.or(self.cluster.as_deref()) else {
+            let local = match fallback {
+                _ if self.has_typed_address() => None,
+                Fallback::Local => Some(launch::default_name()),
+                Fallback::Any => self.unnamed_local(),
+                Fallback::Endpoints => None,
+            };
+            return Ok(local.map_or(Named::Endpoints(None), Named::Local));
         };
-        if !contexts::is_name(name) {
-            return self.remote(name.split(',').map(str::to_owned).collect()).await;
+        if name.contains(':') {
+            return Ok(Named::Endpoints(Some(name)));
         }
-        let is_saved = Contexts::open()?.names()?.iter().any(|it| it == name);
-        match (is_local(name), is_saved) {
-            (true, true) if argument.is_some() => Err(usage(format!(
-                "{name} is a local cluster and a context: write --cluster {name} or --context {name}"
-            ))),
-            (true, _) => self.local(name).await,
-            (false, true) => self.saved(name).await,
-            (false, false) => Err(usage(format!(
-                "there is no local cluster and no context {name}; a URL has a port, like \
-                 http://{name}:2379"
-            ))),
+        let both = format!("{name} is a local cluster and a context");
+        match (is_local(name), is_saved(name)) {
+            (true, true) if argument.is_some() => {
+                Err(usage(format!("{both}: write --cluster {name} or --context {name}")))
+            }
+            (true, true) => {
+                output::print_error(&format!(
+                    "warning: {both}: using the local one; --context {name} selects the other"
+                ));
+                Ok(Named::Local(name))
+            }
+            (false, true) => Ok(Named::Context(name)),
+            (_, false) => Ok(Named::Local(name)),
         }
+    }
+
+    /// For commands about processes: the name of the local cluster, unless a remote one is named.
+    pub fn local_name<'a>(&'a self, argument: Option<&'a str>) -> anyhow::Result<Option<&'a str>> {
+        match self.resolve(argument, Fallback::Local)? {
+            Named::Local(name) => self.check_no_address(name).map(|()| Some(name)),
+            _ => Ok(None),
+        }
+    }
+
+    fn check_no_address(&self, name: &str) -> anyhow::Result<()> {
+        match self.has_typed_address() {
+            true => Err(usage(format!(
+                "--endpoints and routes do not apply to the local cluster {name}"
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    /// Finds the cluster of a command that falls back to [`Fallback::Any`].
+    pub async fn find(&self, argument: Option<&str>) -> anyhow::Result<Found> {
+        match self.resolve(argument, Fallback::Any)? {
+            Named::Local(name)
+                if !is_local(name) && (argument.is_some() || self.cluster.is_some()) =>
+            {
+                Err(usage(format!(
+                    "there is no local cluster and no context {name}; a URL has a port, like http://{name}:2379"
+                )))
+            }
+            named => self.open(named).await,
+        }
+    }
+
+    pub async fn open(&self, named: Named<'_>) -> anyhow::Result<Found> {
+        match named {
+            Named::Local(name) => self.local(name).await,
+            Named::Context(name) => self.saved(name).await,
+            Named::Endpoints(urls) => {
+                Connection::open(None, self.client_for(urls), &self.route.context())
+                    .await
+                    .map(Found::from)
+            }
+        }
+    }
+
+    /// The connection flags for [`Named::Endpoints`].
+    pub fn client_for(&self, urls: Option<&str>) -> ClientArguments {
+        let urls = urls.into_iter().flat_map(|it| it.split(',')).map(str::to_owned);
+        self.route.client(self.client.clone(), urls.collect())
     }
 
     /// The local cluster of a command that names none. Inside `run` the variable with the endpoints
     /// names that cluster, too, unless the command has changed it.
     fn unnamed_local(&self) -> Option<&'static str> {
-        if self.route.is_set() || self.client.has_typed("endpoints") {
-            return None;
-        }
         if !self.client.names_members() {
             return launch::name_in_variable().or(Some(NAME_DEFAULT).filter(|it| is_local(it)));
         }
@@ -149,22 +252,13 @@ impl Target {
         spec.endpoints().iter().any(|url| self.client.endpoints.contains(url)).then_some(name)
     }
 
-    async fn remote(&self, urls: Vec<String>) -> anyhow::Result<Found> {
-        let client = self.route.client(self.client.clone(), urls);
-        Connection::open(None, client, &self.route.context()).await.map(Found::from)
-    }
-
     pub async fn saved(&self, name: &str) -> anyhow::Result<Found> {
         Connection::of_context_with(name, &self.client).await.map(Found::from)
     }
 
     /// As the user of the command line, or else with the rights of the cluster's owner.
     pub async fn local(&self, name: &str) -> anyhow::Result<Found> {
-        if self.client.has_typed("endpoints") || self.route.is_set() {
-            return Err(usage(format!(
-                "--endpoints and routes do not apply to the local cluster {name}"
-            )));
-        }
+        self.check_no_address(name)?;
         let home = state_dir::open()?;
         let mut found =
             Found::as_owner(&home, super::unwarned_supervisor(&home, name).await?.view().await?);
@@ -201,11 +295,23 @@ impl Found {
 
     /// Refuses a change of a remote cluster that was not allowed.
     pub fn permits(&self, permission: Permission) -> anyhow::Result<()> {
-        if self.view.is_some() || permission.write || permission.dry_run {
+        if self.view.is_some() || permission.dry_run {
+            return Ok(());
+        }
+        if permission.write {
+            self.announce();
             return Ok(());
         }
         let title = &self.title;
         Err(usage(format!("this changes {title}: --write allows it, --dry-run shows the plan")))
+    }
+
+    /// Names a remote cluster that is about to be changed.
+    pub fn announce(&self) {
+        let (title, endpoints) = (&self.title, self.endpoints.join(","));
+        let at =
+            if title.ends_with(&endpoints) { String::new() } else { format!(" ({endpoints})") };
+        output::print_error(&format!("cluster: {title}{at}"));
     }
 
     /// Begins to poll the members.
@@ -224,7 +330,7 @@ impl Found {
     pub async fn supervisor(&self, every: Duration) -> Option<Arc<Remote>> {
         let remote = self.connection.as_ref()?.supervise(every)?;
         let mut meter = Meter::default();
-        meter.print("asking the members and their hosts …");
+        meter.print("querying the members and their hosts …");
         remote.survey().await;
         Some(remote)
     }

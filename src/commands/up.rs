@@ -34,6 +34,9 @@ pub struct Up {
     /// Restart nodes that crash or are killed, and replace those that cannot return
     #[arg(long)]
     pub autopilot: bool,
+    /// Print the cluster as JSON; implies --detach
+    #[arg(long, conflicts_with = "frame")]
+    pub json: bool,
     #[command(flatten)]
     pub new: NewCluster,
     #[command(flatten)]
@@ -45,7 +48,7 @@ pub struct Up {
 pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
     let frame = tui_bridge::Frame::parse(arguments.frame.frame.as_deref())?;
     let user = arguments.keys.user.as_deref().map(connect::user).transpose()?;
-    let returns = arguments.detach || !tui_bridge::has_terminal();
+    let returns = arguments.detach || arguments.json || !tui_bridge::has_terminal();
     let mut order = arguments.new.order(arguments.cluster.name())?;
     order.request.ephemeral = arguments.ephemeral;
     order.request.tied = arguments.ephemeral && !returns && frame.is_none();
@@ -61,7 +64,7 @@ pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
         return tui_bridge::print_frame(home, up.client, frame, None, user).await;
     }
     if returns {
-        return report(home, &up).await;
+        return report(home, &up, arguments.json).await;
     }
     wait_for_screen(&up).await?;
     home::follow(open::local_cluster(home, up.client, None, user).await?).await
@@ -133,7 +136,7 @@ async fn start_if_all_are_down(up: &mut launch::Up) -> anyhow::Result<()> {
 }
 
 /// Waits until every node is ready, and prints the cluster instead of the terminal UI.
-async fn report(home: &Home, up: &launch::Up) -> anyhow::Result<ExitCode> {
+async fn report(home: &Home, up: &launch::Up, as_json: bool) -> anyhow::Result<ExitCode> {
     let view = match up.outcome {
         // Nodes that were killed on purpose do not make `up` fail, as long as there is a quorum.
         UpOutcome::Attached => {
@@ -146,16 +149,18 @@ async fn report(home: &Home, up: &launch::Up) -> anyhow::Result<ExitCode> {
         UpOutcome::Restarted => "is up again",
         UpOutcome::Attached => "runs already",
     };
-    output::print(&summary(&view, outcome))?;
     let spec = ClusterSpec::load(&home.cluster(&view.cluster).spec())?;
-    if spec.endpoints() != view.endpoints() {
+    let mut document = ps::result(&view, &[format!("cluster {} {outcome}", view.cluster)]);
+    document["endpoints"] = spec.endpoints().into();
+    output::print_either(as_json, &document, &summary(&view, outcome))?;
+    if !as_json && spec.endpoints() != view.endpoints() {
         output::print(&format!(
             "\nThe URLs above are the launcher's own. Applications use these:\n  {}\n",
             spec.endpoints().join(",")
         ))?;
     }
     let is_unasked = spec.engine == Engine::Builtin && spec.settings.failover.is_none();
-    if up.outcome == UpOutcome::Created && is_unasked && spec.nodes.len() > 1 {
+    if up.outcome == UpOutcome::Created && is_unasked && spec.nodes.len() > 1 && !as_json {
         output::print(
             "\nThese nodes replace a dead leader faster than etcd; with --failover etcd they do not.\n",
         )?;

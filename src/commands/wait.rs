@@ -6,8 +6,7 @@ use clap::Args;
 use drills::run::wait::{self, Awaited};
 use playground::{Home, PlaygroundError};
 
-use super::{arguments::ClusterOption, supervisor};
-use crate::output;
+use super::{arguments::ClusterOption, print_result, supervisor};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Exit codes: 0 the condition holds, 1 it did not in time, 2 wrong usage.")]
@@ -16,7 +15,7 @@ pub struct Wait {
     /// value KEY VALUE, no value KEY, caught-up n2, voters 5, alarm NOSPACE, logged n1 TEXT
     #[arg(required = true)]
     pub condition: Vec<String>,
-    /// How long to wait; 0 looks once
+    /// How long to wait; 0 checks once
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = text::parse::duration)]
     pub timeout: Duration,
     #[command(flatten)]
@@ -28,8 +27,9 @@ pub async fn run(home: &Home, arguments: &Wait) -> anyhow::Result<ExitCode> {
     let condition: Awaited = words.parse().map_err(PlaygroundError::Usage)?;
     let client = Arc::new(supervisor(home, &arguments.of.cluster).await?);
     match wait::until(client, &condition, arguments.timeout).await {
-        Ok(evidence) => output::print_lines(&[evidence])?,
-        Err(evidence) => anyhow::bail!("{words:?} did not come true in time: {evidence}"),
+        Ok(evidence) => {
+            print_result(home, &arguments.of.cluster, &[evidence], arguments.of.json).await
+        }
+        Err(evidence) => anyhow::bail!("{words:?} was not met in time: {evidence}"),
     }
-    Ok(ExitCode::SUCCESS)
 }

@@ -71,6 +71,7 @@ impl Connection {
         context.read_key |= given.has_typed("read_key");
         if given.has_typed("user") {
             client.user.clone_from(&given.user);
+            client.user_is_name = false;
             context.password_from = Default::default();
         }
         if given.has_typed("password") {

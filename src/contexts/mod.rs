@@ -64,6 +64,9 @@ pub struct SavedContext {
     pub key: Option<PathBuf>,
     pub insecure_skip_tls_verify: bool,
     pub user: Option<String>,
+    /// Whether a colon in `user` is part of the name, and does not begin a password.
+    #[serde(skip_serializing_if = "is_default")]
+    pub user_is_name: bool,
     pub password_from: PasswordSource,
     /// The colour of its name in the header.
     pub color: Option<ContextColor>,
@@ -108,17 +111,23 @@ impl SavedContext {
             file.map(std::path::absolute).transpose()
         };
         let user = client.user.as_ref().filter(|user| !user.is_empty());
-        let name = |user: &String| match (&client.password, user.split_once(':')) {
-            (None, Some((name, _))) => name.to_owned(),
+        let name = |user: &String| match (client.password.as_deref(), user.split_once(':')) {
+            (None | Some(""), Some((name, _))) if !client.user_is_name => name.to_owned(),
             _ => user.clone(),
         };
         Ok(Self {
-            endpoints: client.urls().await?,
+            endpoints: client
+                .urls()
+                .await?
+                .into_iter()
+                .map(with_absolute_socket)
+                .collect::<Result<_, _>>()?,
             cacert: path(&client.cacert)?,
             cert: path(&client.cert)?,
             key: path(&client.key)?,
             insecure_skip_tls_verify: client.insecure_skip_tls_verify,
             user: user.map(name),
+            user_is_name: user.is_some_and(|it| name(it).contains(':')),
             ..Self::default()
         })
     }
@@ -148,6 +157,9 @@ impl SavedContext {
             cert: path(&fields.cert),
             key: path(&fields.key),
             user: text(&fields.user),
+            user_is_name: before
+                .as_ref()
+                .is_some_and(|it| it.user_is_name && it.user == text(&fields.user)),
             insecure_skip_tls_verify: before
                 .as_ref()
                 .is_some_and(|before| before.insecure_skip_tls_verify),
@@ -203,9 +215,20 @@ impl SavedContext {
             key: self.key.clone(),
             insecure_skip_tls_verify: self.insecure_skip_tls_verify,
             user: self.user.clone(),
+            user_is_name: self.user_is_name,
             ..ClientArguments::of_endpoints(self.endpoints.clone())
         }
     }
+}
+
+/// A context is used from any directory. A socket that is not here may be behind a route.
+fn with_absolute_socket(url: String) -> std::io::Result<String> {
+    Ok(match url.split_once("://") {
+        Some((scheme @ ("unix" | "unixs"), path)) if Path::new(path).exists() => {
+            format!("{scheme}://{}", std::path::absolute(path)?.display())
+        }
+        _ => url,
+    })
 }
 
 /// Whether a word names a context. A URL has a port.
@@ -308,7 +331,14 @@ impl Contexts {
         let context = self.load(name)?;
         match context.user {
             Some(_) => Ok(()),
-            None => self.save(name, &SavedContext { user: Some(user.name.clone()), ..context }),
+            None => self.save(
+                name,
+                &SavedContext {
+                    user: Some(user.name.clone()),
+                    user_is_name: user.name.contains(':'),
+                    ..context
+                },
+            ),
         }
     }
 
@@ -470,6 +500,20 @@ mod tests {
             let client = ClientArguments::of_endpoints(vec![endpoint.into()]);
             let error = SavedContext::of_arguments(&client).await.unwrap_err().to_string();
             assert!(error.contains(fix) && !error.contains("secret"), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_saved_user_and_socket_mean_what_was_typed() {
+        for (password, name) in [("secret", "system:etcd"), ("", "system")] {
+            let mut client = ClientArguments::of_endpoints(vec!["unix://Cargo.toml".to_owned()]);
+            (client.user, client.password) =
+                (Some("system:etcd".to_owned()), Some(password.to_owned()));
+            let file =
+                toml::to_string(&SavedContext::of_arguments(&client).await.unwrap()).unwrap();
+            let saved: SavedContext = toml::from_str(&file).unwrap();
+            assert_eq!(saved.arguments().user_without_password(), Some(name));
+            assert!(saved.endpoints[0].starts_with("unix:///"), "{file}");
         }
     }
 }

@@ -113,6 +113,7 @@ impl Opening<'_> {
     /// Gives `client` the route, and the endpoints and certificates that it lacks. Returns what controls
     /// the members, if anything does.
     pub async fn open(&self, client: &mut ClientArguments) -> anyhow::Result<Option<Arc<Fleet>>> {
+        client.drop_empty();
         let Some(way) = self.context.way() else { return Ok(None) };
         hosts::raise_timeout(client.command_timeout()?.unwrap_or_default());
         let memory =

@@ -46,7 +46,7 @@ impl DrillRunner {
             return Err(PlaygroundError::Refused("another drill is running: ! stops it".into()));
         }
         let Some(drill) = self.drills.iter().find(|drill| drill.id == id).cloned() else {
-            return Err(PlaygroundError::Usage(format!("there is no drill {id}")));
+            return Err(PlaygroundError::Usage(format!("unknown drill {id}")));
         };
         let program = std::env::current_exe().map_err(|error| {
             PlaygroundError::Refused(format!("cannot locate the etcd-tui executable: {error}"))

@@ -1,35 +1,17 @@
-//! The load that the screen Cluster starts and stops: `bench mixed` at a moderate rate.
+//! The load that the screen Cluster starts and stops: [`bench::demo`].
 //!
-//! It gives the charts something to show while members and links fail. It ends with the session at
-//! the latest, and deletes its keys.
+//! It ends with the session at the latest, and deletes its keys.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use bench::{BenchError, Options, Progress, Report, Stage, Target, Workload};
+use bench::demo::{self, Update, Verdict};
+use operations::level::Level;
 use playground::Client;
 use tokio::{
     sync::{mpsc, watch},
     task::JoinHandle,
 };
 use tui::SupervisorUpdate;
-
-/// A load that is forgotten adds about 30 MB of history.
-const OPTIONS: Options = Options {
-    workload: Workload::Mixed,
-    duration: Duration::from_secs(15 * 60),
-    rate: Some(1_000),
-    clients: 30,
-    keys: 100,
-    value_size: 256,
-    range_keys: 1,
-    serializable: false,
-    timeout: Duration::from_secs(1),
-    connections: CONNECTIONS,
-    sender: bench::Sender::Library,
-    upkeep: None,
-};
-/// At least one for each member.
-const CONNECTIONS: u32 = 9;
 
 /// The load of one session.
 #[derive(Default)]
@@ -43,12 +25,9 @@ impl Load {
         }
         let (stop, stopped) = watch::channel(false);
         let task = tokio::spawn(async move {
-            let failure = match run(&client, stopped, &updates).await {
-                Ok(report) => report.keys_left.map(|(prefix, why)| {
-                    format!("the keys of the load below {prefix} could not be deleted: {why}")
-                }),
-                Err(error) => Some(format!("the load cannot start: {error}")),
-            };
+            // The channel is full only while the UI is suspended.
+            let tell = |update| drop(updates.try_send(shown(update)));
+            let failure = demo::run(&client, stopped, &tell).await.err().map(|it| it.to_string());
             // These fail only when the UI has ended.
             if let Some(text) = failure {
                 let _ = updates.send(SupervisorUpdate::CommandFailed(text)).await;
@@ -74,37 +53,11 @@ impl Load {
     }
 }
 
-async fn run(
-    client: &Client,
-    mut stopped: watch::Receiver<bool>,
-    updates: &mpsc::Sender<SupervisorUpdate>,
-) -> Result<Report, BenchError> {
-    let target = Target::local(client, CONNECTIONS).await?;
-    // A full channel drops the line; the next one replaces it.
-    let mut show =
-        |it: Progress| drop(updates.try_send(SupervisorUpdate::Load(Some(brief(it.stage)))));
-    bench::run(OPTIONS, &target, &mut stopped, &mut show).await
-}
-
-/// The progress of `bench` without its clock and its latency, which the timeline shows.
-fn brief(stage: Stage) -> String {
-    match stage {
-        Stage::Sending { rate, errors, .. } => {
-            format!("{} calls/s, {}", text::number(rate), text::count_with_commas(errors, "error"))
-        }
-        stage => stage.to_string(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_progress_has_the_rate_and_the_errors() {
-        let (elapsed, length) = (Duration::from_secs(6), OPTIONS.duration);
-        let sending = Stage::Sending { elapsed, length, rate: 992, p99_us: 1.32e6, errors: 0 };
-        assert_eq!(brief(sending), "992 calls/s, 0 errors");
-        assert_eq!(brief(Stage::Preparing), "connecting, creating keys");
+fn shown(update: Update) -> SupervisorUpdate {
+    match update {
+        Update::Progress(text) => SupervisorUpdate::Load(Some(text)),
+        Update::Result(Verdict::Kept, text) => SupervisorUpdate::LoadResult(Level::Good, text),
+        Update::Result(Verdict::Unchecked, text) => SupervisorUpdate::LoadResult(Level::Warn, text),
+        Update::Result(Verdict::Lost, text) => SupervisorUpdate::LoadResult(Level::Bad, text),
     }
 }

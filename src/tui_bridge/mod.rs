@@ -93,7 +93,7 @@ pub async fn open_local(
 ) -> anyhow::Result<UiExit> {
     if !has_terminal() {
         let ps = advice::ps(&client.cluster);
-        bail!("the terminal UI needs a terminal; {ps} and --frame 120x36 cluster do without");
+        bail!("the terminal UI needs a terminal; {ps} and --frame 120x36 cluster work without one");
     }
     let cluster = client.cluster.clone();
     // Only `learn` opens the course again.
@@ -116,7 +116,7 @@ pub async fn open_local(
     };
     let said = match leave {
         None if !dirs.is_locked() => {
-            vec![format!("cluster {cluster} has ended: {} starts it again", advice::up(&cluster))]
+            vec![format!("cluster {cluster} has stopped: {} starts it again", advice::up(&cluster))]
         }
         None => vec![format!(
             "cluster {cluster} keeps running: {} shows it again, {} stops it",
@@ -194,7 +194,7 @@ pub async fn open(session: tui::Session, frame: Option<&Frame>) -> anyhow::Resul
     match frame {
         Some(frame) => return print(session, frame).await.map(UiExit::Shell),
         None if !has_terminal() => {
-            bail!("the terminal UI needs a terminal; --frame 120x36 cluster does without");
+            bail!("the terminal UI needs a terminal; --frame 120x36 cluster works without one");
         }
         None => Ok(match tui::run(session).await? {
             tui::Outcome::OpenFile(file) => UiExit::OpenFile(file),

@@ -321,3 +321,35 @@ fn metrics_of_etcd_3_7_explain_slow_writes_and_a_dead_member() {
         metrics_explain_slow_writes_and_a_dead_member(Engine::Etcd37);
     }
 }
+
+#[test(Timed)]
+fn the_first_demonstration_shows_fault_tolerance() {
+    let machine = crate::support::machine::Machine::new();
+    machine.ok(&["up", "c", "-d"]);
+    let home = machine.home.path().to_str().unwrap();
+    let variables = ["ETCD_TUI_HOME", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME"].map(|it| (it, home));
+    let mut terminal = Terminal::run(50, 160, &variables, &["attach", "c"]);
+    terminal.shows("Press K");
+    terminal.press("b");
+    terminal.shows("calls/s");
+    terminal.press("K");
+    terminal.press_until("y", "Press s to restart");
+    terminal.wait("result", |screen| {
+        ["killed: n", "leads after", "writes are there", " 0 failed"]
+            .iter()
+            .all(|it| screen.contents().contains(it))
+    });
+    terminal.press("s");
+    terminal.shows("Press R");
+    machine.ok(&["kill", "majority", "--cluster", "c"]);
+    terminal.shows("writes have stopped");
+    terminal.shows("type `start all`");
+    machine.ok(&["start", "all", "--cluster", "c"]);
+    terminal.press("b");
+    crate::support::eventually("no keys", || {
+        match machine.run(&["get", "", "--prefix", "--count-only", "--cluster", "c"]) {
+            (0, count) if count == "0\n" => Ok(()),
+            (_, said) => Err(said),
+        }
+    });
+}

@@ -72,6 +72,11 @@ pub fn log_reader() -> impl Fn(&str) -> String {
     move |line| screens::logs::readable(line, offset_s).into_iter().map(|(_, text)| text).collect()
 }
 
+/// A value as the screen Keys shows it, without wrapping its lines.
+pub fn decoded(value: &[u8]) -> String {
+    values::lines(value, usize::MAX).join("\n")
+}
+
 /// Checks the name of a theme. The error is a sentence for the user.
 pub fn check_theme(name: &str) -> Result<(), String> {
     if name == colors::AUTO {

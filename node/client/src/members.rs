@@ -23,9 +23,10 @@ pub struct MemberStatus {
     pub version: String,
     pub leader: u64,
     pub commit_index: u64,
-    pub applied_index: u64,
+    /// etcd reports it from 3.4 on, like `db_in_use`.
+    pub applied_index: Option<u64>,
     pub db_size: i64,
-    pub db_in_use: i64,
+    pub db_in_use: Option<i64>,
     /// The size at which the member refuses writes. etcd reports it from 3.6 on.
     pub quota: Option<i64>,
     pub learner: bool,
@@ -33,6 +34,16 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
+    /// The applied index, or else the commit index.
+    pub fn progress(&self) -> u64 {
+        self.applied_index.unwrap_or(self.commit_index)
+    }
+
+    /// The bytes in use, or else the size of the whole file.
+    pub fn in_use_at_most(&self) -> i64 {
+        self.db_in_use.unwrap_or(self.db_size)
+    }
+
     /// Whether it knows of the alarm CORRUPT of this member. Unlike the list of alarms, this needs no quorum.
     pub fn reports_corrupt(&self, member: u64) -> bool {
         let words = [format!("memberID:{member}"), "alarm:CORRUPT".to_owned()];
@@ -149,6 +160,8 @@ pub fn member_status(answer: StatusResponse) -> Result<MemberStatus, Failure> {
         let text = "something responds there, but not as an etcd v3 server";
         return Err(Failure::new(FailureKind::NotEtcd, text));
     };
+    // Protobuf does not tell a missing field from 0.
+    let is_detailed = answer.raft_applied_index > 0 || answer.db_size_in_use > 0;
     Ok(MemberStatus {
         cluster_id: header.cluster_id,
         member_id: header.member_id,
@@ -157,9 +170,9 @@ pub fn member_status(answer: StatusResponse) -> Result<MemberStatus, Failure> {
         version: answer.version,
         leader: answer.leader,
         commit_index: answer.raft_index,
-        applied_index: answer.raft_applied_index,
+        applied_index: is_detailed.then_some(answer.raft_applied_index),
         db_size: answer.db_size,
-        db_in_use: answer.db_size_in_use,
+        db_in_use: is_detailed.then_some(answer.db_size_in_use),
         quota: Some(answer.db_size_quota).filter(|quota| *quota > 0),
         learner: answer.is_learner,
         errors: answer.errors,
@@ -198,4 +211,22 @@ pub async fn alarms(pool: &Pool) -> Result<Vec<Alarm>, Failure> {
         },
     });
     Ok(alarms.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_etcd_3_3_does_not_report_is_not_zero() {
+        let old = StatusResponse {
+            header: Some(Default::default()),
+            raft_index: 5_000,
+            db_size: 9,
+            ..Default::default()
+        };
+        let status = member_status(old).unwrap();
+        assert_eq!((status.applied_index, status.db_in_use, status.quota), (None, None, None));
+        assert_eq!((status.progress(), status.in_use_at_most()), (5_000, 9));
+    }
 }

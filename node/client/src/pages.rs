@@ -7,7 +7,7 @@ use crate::key_walk::KeyWalk;
 use crate::keys::kv;
 use crate::{Failure, Pool};
 use prost::Message;
-use proto::etcdserverpb::RangeRequest;
+use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use proto::mvccpb::KeyValue;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -33,6 +33,9 @@ pub struct Pages {
     keys_most: i64,
     bytes: usize,
     serializable: bool,
+    keys_only: bool,
+    /// That of the first page.
+    pub header: Option<ResponseHeader>,
 }
 
 impl Pages {
@@ -50,7 +53,22 @@ impl Pages {
             keys_most: PAGE_KEYS_MOST,
             bytes: PAGE_BYTES,
             serializable: false,
+            keys_only: false,
+            header: None,
         }
+    }
+
+    /// The pages of a request that neither sorts nor filters. The caller stops at its limit.
+    pub fn of_request(request: &RangeRequest) -> Self {
+        let all = Self::new(
+            vec![KeyRange::of_permission(&request.key, &request.range_end)],
+            request.revision,
+        );
+        let keys_most =
+            if request.limit > 0 { request.limit.min(all.keys_most) } else { all.keys_most };
+        let RangeRequest { serializable, keys_only, .. } = *request;
+        // Ten values of etcd's largest size still make a small page.
+        Self { keys_most, limit: keys_most.min(10), serializable, keys_only, ..all }
     }
 
     /// For a cluster that may be in trouble: pages of at most this many keys and about this many bytes,
@@ -89,6 +107,7 @@ impl Pages {
                 limit: self.limit,
                 revision: self.revision,
                 serializable: self.serializable,
+                keys_only: self.keys_only,
                 ..RangeRequest::default()
             };
             let request = &request;
@@ -100,6 +119,7 @@ impl Pages {
                 }
                 answer => answer.map_err(|it| it.of_read_at(0))?,
             };
+            self.header = self.header.or(answer.header);
             if self.revision == 0 {
                 self.revision = answer.header.map_or(0, |header| header.revision);
             }

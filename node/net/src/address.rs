@@ -45,6 +45,12 @@ impl fmt::Display for SocketAddress {
     }
 }
 
+/// The host without brackets, unless it is an IPv6 address. Go accepts them around any host.
+pub fn plain_host(host: &str) -> &str {
+    let inner = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    inner.filter(|it| !it.is_empty() && !it.contains(':')).unwrap_or(host)
+}
+
 impl Url {
     /// Parses a URL.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
@@ -60,7 +66,7 @@ impl Url {
                 if host.is_empty() || host.contains('/') || port.parse::<u16>().is_err() {
                     return Err(wrong());
                 }
-                (scheme == "https", SocketAddress::Tcp(address.to_owned()))
+                (scheme == "https", SocketAddress::Tcp(format!("{}:{port}", plain_host(host))))
             }
             "unix" | "unixs" => (scheme == "unixs", SocketAddress::Unix(PathBuf::from(rest))),
             _ => return Err(wrong()),

@@ -17,7 +17,7 @@ pub mod sniff;
 pub mod tls;
 pub mod tunnel;
 
-pub use address::{AddressError, SocketAddress, Url, merge};
+pub use address::{AddressError, SocketAddress, Url, merge, plain_host};
 pub use connection::{Connection, Socket};
 pub use dial::{DialError, DialStep, Dialer, Dialling, Route, Routing};
 pub use listener::{ListenError, Listener, SocketOptions, bind};

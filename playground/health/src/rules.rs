@@ -168,7 +168,7 @@ pub static RULES: [Rule; METRICS] = [
     ),
     shown(
         M::SlowApplies,
-        "Slow applies/min",
+        "Slow applies",
         U::Count,
         "requests that took it over 0.1 s to apply",
     )
@@ -205,10 +205,10 @@ pub static RULES: [Rule; METRICS] = [
             "it is {} entries behind the leader",
             "reads from it are late: look for a slow disk, a busy CPU or a slow network",
         ),
-    shown(M::LeaderChanges, "Leader changes/15m", U::Count, "new leaders in the last 15 minutes")
+    shown(M::LeaderChanges, "Leader changes", U::Count, "new leaders, over at most 15 minutes")
         .alarm(4.0, "etcdHighNumberOfLeaderChanges", 5)
         .say(
-            "the leader has changed {} times in 15 minutes",
+            "the leader has changed {} times within 15 minutes",
             "writes stop during an election: look for slow disks, busy CPUs and lost connections",
         ),
     shown(M::Quota, "Quota used", U::Percent, "how much of its quota the database file takes")

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bench::{Options, Sender, Upkeep, Workload};
 use clap::{Args, Subcommand, value_parser};
 
-use crate::client_arguments::ClientArguments;
 use crate::commands::engine_arguments::EngineArguments;
+use crate::commands::target::{Fallback, Target};
 
 const CLIENTS_MAX: u32 = 100_000;
 const KEYS_MAX: u32 = 10_000_000;
@@ -28,36 +28,29 @@ pub enum Command {
     Watch(Run),
     /// Renew leases, one for each client
     Lease(Run),
-    /// Put, and measure how long writes stop: with --cluster the leader is killed and started again
-    /// and again, with --endpoints you cause the failure
+    /// Put, and measure how long writes stop: on a local cluster the leader is killed and started again
+    /// and again, on a remote one you cause the failure
     Failover(Run),
-    /// Measure a local cluster of this program and one of etcd, in alternating pairs of runs
+    /// Measure a local cluster of etcd-tui and one of etcd, in alternating pairs of runs
     Compare(Compare),
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("cluster", Fallback::Endpoints.describe()))]
 pub struct Run {
     #[command(flatten)]
     pub load: Load,
-    /// Let any member answer reads without asking the others
+    /// Let any member serve reads locally, without a quorum
     #[arg(long)]
     pub serializable: bool,
     /// Print JSON
     #[arg(long)]
     pub json: bool,
-    /// Measure this local cluster instead of --endpoints
-    #[arg(long, value_name = "NAME")]
-    pub cluster: Option<String>,
-    /// Allow writing to the cluster of --endpoints: keys below etcd-tui-bench/, deleted at the end
+    /// Allow writing to a remote cluster: keys below etcd-tui-bench/, deleted at the end
     #[arg(long)]
     pub write: bool,
     #[command(flatten)]
-    pub client: ClientArguments,
-    /// Saved context
-    #[arg(long, value_name = "NAME", conflicts_with = "cluster")]
-    pub context: Option<String>,
-    #[command(flatten)]
-    pub route: crate::contexts::RouteArguments,
+    pub target: Target,
 }
 
 #[derive(Debug, Args)]
@@ -72,7 +65,7 @@ pub struct Load {
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = value_parser!(u32).range(1..=10_000))]
     pub connections: u32,
     /// Calls per second at planned times, from which latency counts; for watch, puts [default: each
-    /// client sends its next call after an answer]
+    /// client sends its next call after a response]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1_000_000))]
     pub rate: Option<u32>,
     /// Number of keys
@@ -108,13 +101,13 @@ pub struct Compare {
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u32).range(1..=100))]
     pub pairs: u32,
     /// Load both clusters at the same time, so that a stall of the machine hits both in the same second;
-    /// needs --rate, or each would take processors from the other
+    /// needs --rate, or each would take CPU time from the other
     #[arg(long, requires = "rate")]
     pub together: bool,
     /// What sends the calls: light (writes HTTP/2 itself) or library (tonic, as an application does, and as failover always does)
     #[arg(long, value_name = "NAME", default_value = "light")]
     pub generator: Sender,
-    /// Compact the history so often during a run
+    /// Compact the history at this interval during a run
     #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
     pub compact_every: Option<Duration>,
     /// Defragment the members after each compaction, one after the other; needs --compact-every

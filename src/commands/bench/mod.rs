@@ -6,7 +6,7 @@
 
 pub mod arguments;
 
-use crate::contexts;
+use super::target::{Fallback, Named};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -40,14 +40,15 @@ pub async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
 
 async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
     let client;
-    let target = match &arguments.cluster {
-        Some(name) => {
+    let named = arguments.target.resolve(None, Fallback::Endpoints)?;
+    let target = match named {
+        Named::Local(name) => {
             client = supervisor(&state_dir::open()?, name).await?;
             Target::local(&client, arguments.load.connections).await?
         }
-        None => remote(arguments).await?,
+        _ => remote(arguments, named).await?,
     };
-    let timeout = arguments.client.command_timeout()?.unwrap_or(TIMEOUT);
+    let timeout = arguments.target.client.command_timeout()?.unwrap_or(TIMEOUT);
     let options = arguments.load.options(workload, arguments.serializable, timeout);
     let mut meter = output::Meter::default();
     let mut tell = |progress: Progress| meter.print(&progress.to_string());
@@ -55,14 +56,14 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
     drop(meter);
     let report = report.map_err(|error| match error {
         BenchError::Member { failure, .. } if failure.kind == FailureKind::NoSpace => {
-            anyhow::anyhow!(full_database_advice(arguments))
+            anyhow::anyhow!(full_database_advice(named))
         }
         error => explained(error),
     })?;
     let json = || serde_json::to_string_pretty(&report).map(|json| json + "\n");
     output::print(&if arguments.json { json()? } else { report.text() })?;
     if report.is_full {
-        output::print_error(&format!("etcd-tui: {}", full_database_advice(arguments)));
+        output::print_error(&format!("etcd-tui: {}", full_database_advice(named)));
     }
     Ok(match report.interrupted {
         true => ExitCode::from(130),
@@ -72,29 +73,18 @@ async fn run(workload: Workload, arguments: &Run) -> anyhow::Result<ExitCode> {
 }
 
 /// Deleting the keys does not help: their history stays, and so does the alarm.
-fn full_database_advice(arguments: &Run) -> String {
-    let command = match &arguments.cluster {
-        Some(name) => advice::free_space(name),
+fn full_database_advice(named: Named<'_>) -> String {
+    let command = match named {
+        Named::Local(name) => advice::free_space(name),
         // No line to paste: without the route and the credentials, it could reach another cluster.
-        None => "the command free-space with the same connection flags and --write".to_owned(),
+        _ => "the command free-space with the same connection flags and --write".to_owned(),
     };
     format!("the database is full, and the cluster refuses writes until you run {command}")
 }
 
-async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
-    let (client, route) = (&arguments.client, &arguments.route);
-    let found = match &arguments.context {
-        Some(name) => contexts::Connection::of_context_with(name, client).await?,
-        None => {
-            contexts::Connection::open(
-                None,
-                route.client(client.clone(), Vec::new()),
-                &route.context(),
-            )
-            .await?
-        }
-    };
-    let urls = found.endpoints;
+async fn remote(arguments: &Run, named: Named<'_>) -> anyhow::Result<Target<'static>> {
+    let found = arguments.target.open(named).await?;
+    let urls = &found.endpoints;
     if !arguments.write {
         let why = format!(
             "a benchmark writes to {}, below etcd-tui-bench/, and deletes these keys at the end: add \
@@ -103,6 +93,7 @@ async fn remote(arguments: &Run) -> anyhow::Result<Target<'static>> {
         );
         return Err(PlaygroundError::Usage(why).into());
     }
+    found.announce();
     let client::Credentials { connector, session, .. } = found.credentials;
     let urls = urls.iter().cycle().take(arguments.load.connections as usize);
     let connections = urls.map(|url| {
@@ -121,7 +112,7 @@ async fn compare(arguments: Compare) -> anyhow::Result<ExitCode> {
     }
     let mut other = arguments.engine.choice()?;
     if other.engine == Some(Engine::Builtin) {
-        let why = "--engine names the engine to compare with this program: omit it, or use etcd";
+        let why = "--engine names the engine to compare with etcd-tui: omit it, or use etcd";
         return Err(PlaygroundError::Usage(why.to_owned()).into());
     }
     other.engine = Some(Engine::Etcd);

@@ -29,7 +29,7 @@ pub struct Clients {
 #[derive(Debug, Args)]
 pub struct Selection {
     /// Only calls of this client; a process has the name in its variable ETCD_TUI_CLIENT, or that of
-    /// its program
+    /// its binary
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
     /// Only calls of this method, e.g. Put, Txn, LeaseKeepAlive
@@ -79,7 +79,5 @@ pub async fn inject(home: &Home, arguments: ClientFault) -> anyhow::Result<ExitC
         arguments;
     let rule = CallRule { fault, client, method, prefix, at, times };
     rule.check()?;
-    let supervisor = supervisor(home, &of.cluster).await?;
-    output::print_lines(&supervisor.perform(Request::CallFault(rule)).await?)?;
-    Ok(ExitCode::SUCCESS)
+    super::perform(home, &of.cluster, Request::CallFault(rule), of.json).await
 }

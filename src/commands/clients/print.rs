@@ -10,7 +10,7 @@ pub fn clients(view: &ClientsView) -> String {
     if parts.is_empty() {
         parts.push("no client has connected yet\n".to_owned());
     }
-    parts.extend(view.faults.iter().map(|rule| format!("fault in force: {rule}\n")));
+    parts.extend(view.faults.iter().map(|rule| format!("active fault: {rule}\n")));
     parts.join("\n")
 }
 

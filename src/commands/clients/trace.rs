@@ -11,17 +11,21 @@ use playground::{Home, PlaygroundError, client_proxies::ClientProxies as _, spec
 use protocol::call::{Call, CallPage};
 
 use super::{Selection, print};
-use crate::commands::{interrupt, supervisor, target::Target};
+use crate::commands::{
+    interrupt, supervisor,
+    target::{Fallback, Target},
+};
 use crate::output;
 
 const POLL_EVERY: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A local cluster needs proxies: up --proxy, run --proxy. Ctrl-C ends the trace."
+    after_help = "A local cluster needs proxies: up --proxy, run --proxy. Ctrl-C stops the trace."
 )]
+#[command(mut_arg("cluster", Fallback::Local.describe()))]
 pub struct Trace {
-    /// Name of a local cluster [default: default]
+    /// The same as --cluster
     #[arg(conflicts_with = "to")]
     pub name: Option<String>,
     /// Listen on loopback, and forward to this saved context or these client URLs
@@ -30,7 +34,7 @@ pub struct Trace {
     /// First port to listen on for a remote cluster, one for each endpoint [default: free ports]
     #[arg(long, value_name = "P")]
     pub port: Option<u16>,
-    /// Print the latest calls of a local cluster, and end
+    /// Print the latest calls of a local cluster, and exit
     #[arg(long, conflicts_with = "to")]
     pub recent: bool,
     /// Print a line of JSON for each call
@@ -47,11 +51,11 @@ pub async fn run(home: &Home, arguments: &Trace) -> anyhow::Result<ExitCode> {
     if let Some(Err(why)) = arguments.selection.method.as_deref().map(client_proxy::check_method) {
         output::print_error(&format!("etcd-tui: {why}"));
     }
-    let (target, name) = (&arguments.target, arguments.name.as_deref());
-    let found = match (&arguments.to, target.local_name(name)?) {
+    let target = arguments.target.with_cluster(arguments.name.as_deref())?;
+    let found = match (&arguments.to, target.local_name(None)?) {
         (None, Some(name)) => return local(home, name, arguments).await,
-        (Some(to), _) if !to.contains("://") => target.saved(to).await?,
-        (to, _) => target.find(to.as_deref().or(name)).await?,
+        (Some(to), _) if !to.contains(':') => target.saved(to).await?,
+        (to, _) => target.find(to.as_deref()).await?,
     };
     // Mistakes in the address or the certificates are named now, not at the application's first call.
     if let Err(failure) = found.observer().connect().await {

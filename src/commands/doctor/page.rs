@@ -83,9 +83,9 @@ fn verdict(cluster: &[&Examined]) -> String {
     let mut text = match cluster.iter().find(|it| it.is_best) {
         Some(best) if newest.is_best => format!("{} is best.\n", best.path),
         Some(best) => {
-            format!("{} is the best whole one, but {} has a newer log.\n", best.path, newest.path)
+            format!("{} is the best intact one, but {} has a newer log.\n", best.path, newest.path)
         }
-        None => format!("None is known to be whole; {} has the newest log.\n", newest.path),
+        None => format!("None is known to be intact; {} has the newest log.\n", newest.path),
     };
     for one in cluster.iter().filter(|it| !std::ptr::eq(**it, **newest)) {
         let difference = match one.lacks {
@@ -136,9 +136,9 @@ mod tests {
         assert_eq!(of(&[(9, 9, true), (9, 9, false)]), "b is best.\n  a has the same log\n");
         assert_eq!(
             of(&[(9, 9, true), (8, 8, false)]),
-            "b is the best whole one, but a has a newer log.\n  b lacks 1 entry of that log\n"
+            "b is the best intact one, but a has a newer log.\n  b lacks 1 entry of that log\n"
         );
         assert!(of(&[(3, 9, true), (8, 8, false)]).ends_with("is newer: it has entry 9\n"));
-        assert!(of(&[(3, 3, true), (8, 8, true)]).starts_with("None is known to be whole; b has"));
+        assert!(of(&[(3, 3, true), (8, 8, true)]).starts_with("None is known to be intact; b has"));
     }
 }

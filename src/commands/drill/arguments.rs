@@ -19,7 +19,11 @@ pub enum Command {
     /// Run drills; exits 0 pass, 1 fail, 3 aborted, 4 skipped, 5 unsafe
     Run(Box<Run>),
     /// Undo what an interrupted drill left behind on its cluster
-    Rollback,
+    Rollback {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
     /// Compare two JSON reports of a drill, or all reports of several runs in a table
     Compare(Compare),
 }
@@ -50,24 +54,25 @@ pub struct Show {
 }
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("named").args(["cluster", "context"]))]
 pub struct Run {
     /// Names of drills, or paths of your own drill files
     #[arg(required_unless_present_any = ["all", "suite"])]
     pub drills: Vec<String>,
-    /// Run all drills that come with the program
+    /// Run all drills that come with etcd-tui
     #[arg(long, conflicts_with = "drills")]
     pub all: bool,
     /// Run all drills of a suite
     #[arg(long, conflicts_with_all = ["drills", "all", "cluster", "context"], requires = "command")]
     pub suite: Option<Suite>,
-    /// Run on this cluster [default: a temporary cluster for each drill]
+    /// Run on this local cluster or saved context [default: a temporary cluster for each drill]
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
     /// Run on this remote cluster, whose context allows changes and reaches its hosts
     #[arg(long, value_name = "NAME", conflicts_with = "cluster")]
     pub context: Option<String>,
     /// Allow drills to break the remote cluster
-    #[arg(long, requires = "context")]
+    #[arg(long, requires = "named")]
     pub write: bool,
     #[command(flatten)]
     pub engine: EngineArguments,
@@ -83,13 +88,13 @@ pub struct Run {
     pub seed: Vec<String>,
     #[command(flatten)]
     pub like: LikeProduction,
-    /// A line of sh that must exit with 0 after each drill
+    /// A shell command that must exit with 0 after each drill
     #[arg(long, value_name = "COMMAND", conflicts_with = "context")]
     pub check: Option<String>,
     /// Instances of your program, named a, b, …
     #[arg(long, value_name = "N", default_value_t = 1, requires = "command", value_parser = clap::value_parser!(u8).range(1..=drills::format::program::INSTANCES_MAX as i64))]
     pub instances: u8,
-    /// Start your program again when it ends, as a service manager does
+    /// Restart your program when it exits, as a service manager does
     #[arg(long, requires = "command")]
     pub restart: bool,
     /// How long your program may take to recover; all waits for it change in proportion
@@ -101,6 +106,9 @@ pub struct Run {
     /// Print one line for each drill, and write the summary of a GitHub Actions step
     #[arg(long)]
     pub ci: bool,
+    /// Print the reports as a JSON array
+    #[arg(long)]
+    pub json: bool,
     /// Write the reports here, each as JSON, Markdown, HTML and JUnit
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,

@@ -42,7 +42,12 @@ pub async fn dispatch(home: &Home, command: Command) -> anyhow::Result<ExitCode>
         }
         Command::Show(arguments) => show(&arguments)?,
         Command::Run(arguments) => return run_all(home, *arguments).await,
-        Command::Rollback => return roll_back(home).await,
+        Command::Rollback { json } => {
+            let mut messages = Vec::new();
+            let outcome = roll_back(home, &mut messages).await;
+            output::print_messages(json, &messages)?;
+            outcome?;
+        }
         Command::Compare(arguments) => compare(&arguments)?,
     }
     Ok(ExitCode::SUCCESS)
@@ -61,7 +66,7 @@ fn find(name: &str) -> anyhow::Result<(Drill, String)> {
     }
     if !name.ends_with(".toml") && !name.contains('/') {
         let why = format!(
-            "there is no drill {name}: {} shows all; the name of your own file must end in .toml",
+            "unknown drill {name}: {} shows all; the name of your own file must end in .toml",
             advice::drill_list()
         );
         return Err(PlaygroundError::Usage(why).into());
@@ -106,6 +111,7 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
     }
     let (stop, is_over) = (on_signal(), std::cell::Cell::new(false));
     let style = match arguments.ci {
+        _ if arguments.json => Style::Json,
         true => Style::Line,
         false if arguments.suite.is_some() || arguments.jobs > 1 => Style::Findings,
         false => Style::Steps,
@@ -134,7 +140,9 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
     if arguments.ci {
         print::step_summary(&reports)?;
     }
-    if reports.len() > 1 {
+    if arguments.json {
+        output::print_json(&reports)?;
+    } else if reports.len() > 1 {
         output::print(&(print::advice(&reports) + &print::summary(&reports)))?;
     }
     Ok(ExitCode::from(status(&reports)))
@@ -156,6 +164,8 @@ fn on_signal() -> watch::Receiver<bool> {
 /// How much is printed about a drill.
 #[derive(Clone, Copy, PartialEq)]
 enum Style {
+    /// A line on standard error.
+    Json,
     Line,
     /// A line, and what is wrong with the user's program.
     Findings,
@@ -196,6 +206,10 @@ async fn one(
     } else {
         print::report(&report)
     };
+    if style == Style::Json {
+        output::print_error(text.trim_end());
+        return report;
+    }
     // A closed output is not an error: the cluster is already rolled back.
     let _ = output::print(&text);
     report
@@ -235,17 +249,16 @@ pub fn status(reports: &[Report]) -> u8 {
     }
 }
 
-async fn roll_back(home: &Home) -> anyhow::Result<ExitCode> {
+async fn roll_back(home: &Home, messages: &mut Vec<String>) -> anyhow::Result<()> {
     let (interrupted, running) = run_lock::found(home);
     for mark in &running {
-        output::print(&format!(
-            "drill {} still runs on cluster {} and rolls it back itself\n",
+        messages.push(format!(
+            "drill {} still runs on cluster {} and rolls it back itself",
             mark.drill, mark.cluster
-        ))?;
+        ));
     }
     if interrupted.is_empty() {
-        output::print("no drill was interrupted\n")?;
-        return Ok(ExitCode::SUCCESS);
+        messages.push("no drill was interrupted".to_owned());
     }
     for mark in interrupted {
         let name = &mark.cluster;
@@ -276,12 +289,9 @@ async fn roll_back(home: &Home) -> anyhow::Result<ExitCode> {
             deleted.map_or(done.clone(), |deleted| format!("{done}; {deleted}"))
         };
         run_lock::forget(home, name);
-        output::print(&format!(
-            "drill {} on cluster {name} is rolled back: {outcome}\n",
-            mark.drill
-        ))?;
+        messages.push(format!("drill {} on cluster {name} is rolled back: {outcome}", mark.drill));
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 fn compare(arguments: &Compare) -> anyhow::Result<()> {
@@ -316,7 +326,7 @@ fn read_report(path: &Path) -> anyhow::Result<Report> {
     if version.schema_version != report::SCHEMA_VERSION {
         let (found, known) = (version.schema_version, report::SCHEMA_VERSION);
         let why = format!(
-            "the report has schema version {found}, and this program reads {known}: run the drill \
+            "the report has schema version {found}, and etcd-tui reads {known}: run the drill \
              again"
         );
         return Err(wrong(why).into());

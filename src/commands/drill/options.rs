@@ -3,13 +3,14 @@
 use std::{path::PathBuf, sync::Arc};
 
 use drills::program::{PATIENCE, ProgramOptions};
-use drills::run::{Extras, Fill, RunOptions};
+use drills::run::{Extras, Fill, RunOptions, Supervisor};
 use playground::spec::{ClusterSpec, Failover};
 use playground::{Home, PlaygroundError};
 
 use super::{arguments::Run, staging};
 use crate::commands::edits;
 use crate::commands::new_cluster::{LikeProduction, NewCluster, Order};
+use crate::commands::target::{Fallback, Named, Target};
 use crate::output;
 
 fn usage(why: &str) -> anyhow::Error {
@@ -47,13 +48,7 @@ pub async fn of(home: &Home, arguments: &Run) -> anyhow::Result<(RunOptions, Opt
         }
     };
     order.request.access.check()?;
-    if let Some(name) = &arguments.cluster {
-        ClusterSpec::check_name(name)?;
-    }
-    let remote = match &arguments.context {
-        Some(name) => Some(staging::open(name, arguments.write).await?),
-        None => None,
-    };
+    let remote = if cluster.is_some() { remote(arguments).await? } else { None };
     let extras = Extras {
         user_program: (!arguments.command.is_empty()).then(|| ProgramOptions {
             command: arguments.command.clone(),
@@ -81,6 +76,19 @@ pub async fn of(home: &Home, arguments: &Run) -> anyhow::Result<(RunOptions, Opt
         extras,
     };
     Ok((options, arguments.failover.map(Into::into).or(order.request.settings.failover)))
+}
+
+/// The named cluster, unless it is local.
+async fn remote(arguments: &Run) -> anyhow::Result<Option<Arc<dyn Supervisor>>> {
+    let target = Target::of_names(arguments.cluster.clone(), arguments.context.clone());
+    match target.resolve(None, Fallback::Local)? {
+        Named::Local(name) => Ok(ClusterSpec::check_name(name).map(|()| None)?),
+        Named::Context(_) if arguments.check.is_some() || !arguments.command.is_empty() => {
+            Err(usage("--check and your own program need a local cluster"))
+        }
+        Named::Context(name) => staging::open(name, arguments.write).await.map(Some),
+        Named::Endpoints(_) => Err(usage(crate::help::DRILLS_NEED_A_CONTEXT)),
+    }
 }
 
 fn fill(home: &Home, file: PathBuf) -> Fill {

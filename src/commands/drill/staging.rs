@@ -36,8 +36,9 @@ pub async fn open(name: &str, write: bool) -> anyhow::Result<Arc<dyn Supervisor>
         ),
         (true, false) => format!("drills kill and replace members of {name}: --write allows it"),
         (true, true) => {
-            let remote =
-                Found::from(Connection::of_context(name).await?).controlled(POLL_EVERY).await?;
+            let found = Found::from(Connection::of_context(name).await?);
+            found.announce();
+            let remote = found.controlled(POLL_EVERY).await?;
             remote.mirror_logs();
             return Ok(Arc::new(Staging(remote, Mutex::default())));
         }

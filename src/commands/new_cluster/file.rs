@@ -70,7 +70,7 @@ impl ClusterFile {
                 Value::Boolean(yes) => yes.to_string(),
                 _ => {
                     return Err(format!(
-                        "the flag {name} needs a text, a whole number, true or false"
+                        "the flag {name} needs a string, an integer, true or false"
                     ));
                 }
             };
@@ -82,7 +82,7 @@ impl ClusterFile {
         }
         match delicate.filter(|_| !is_named) {
             Some(key) => Err(format!(
-                "{key} names a program, a path or an address: if you trust the file, add --file {NAME}"
+                "{key} names a binary, a path or an address: if you trust the file, add --file {NAME}"
             )),
             None => Ok(file),
         }
@@ -142,7 +142,7 @@ mod tests {
             ("nodes = -1", "line 1"),
             ("flags.data-dir = 'x'", "the launcher decides --data-dir"),
             ("flags.max_txn_ops = 1", "is not a flag of etcd"),
-            ("flags.cors = []", "needs a text"),
+            ("flags.cors = []", "needs a string"),
         ] {
             let error = ClusterFile::parse(text, true).unwrap_err();
             assert!(error.contains(said), "{error}");

@@ -49,10 +49,10 @@ pub struct NewCluster {
 /// The options that drills have too.
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 pub struct LikeProduction {
-    /// Serve clients with TLS and require their certificates, from an authority of the cluster
+    /// Serve clients with TLS and require their certificates, from the cluster's own CA
     #[arg(long)]
     pub tls: bool,
-    /// Put a proxy before each node, which shows the calls of clients and injects faults into them
+    /// Put a proxy in front of each node, which shows the calls of clients and injects faults into them
     #[arg(long)]
     pub proxy: bool,
     /// Serve clients at this address of this machine, e.g. 172.17.0.1 for containers
@@ -153,7 +153,7 @@ impl NewCluster {
                 "read" => user.read.push(prefix.to_owned()),
                 "write" => user.write.push(prefix.to_owned()),
                 "readwrite" => user.readwrite.push(prefix.to_owned()),
-                _ => return Err(wrong("a right is read, write or readwrite")),
+                _ => return Err(wrong("a permission is read, write or readwrite")),
             }
         }
         users::check(&users).map(|()| users)

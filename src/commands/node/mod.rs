@@ -95,7 +95,7 @@ pub fn tie_to_parent(parent: i32) -> Result<(), String> {
         .map_err(|error| format!("cannot tie this process to its parent: {error}"))?;
     match nix::unistd::getppid().as_raw() {
         actual if actual == parent => Ok(()),
-        _ => Err(format!("the process {parent} that started this node has ended")),
+        _ => Err(format!("the process {parent} that started this node has exited")),
     }
 }
 

@@ -36,7 +36,7 @@ use viewer::{Source, Viewer};
 
 #[derive(Debug, Args)]
 pub struct Open {
-    /// Snapshot file, also packed, the database member/snap/db of an etcd, or its data directory, which adds the writes in its log
+    /// Snapshot file (may be compressed), the database member/snap/db of an etcd, or its data directory, which adds the writes in its log
     pub file: PathBuf,
     #[command(flatten)]
     pub frame: Frame,
@@ -45,7 +45,7 @@ pub struct Open {
 pub async fn run(home: &Home, arguments: Open) -> anyhow::Result<ExitCode> {
     let frame = tui_bridge::Frame::parse(arguments.frame.frame.as_deref())?;
     if frame.is_none() && !tui_bridge::has_terminal() {
-        bail!("the terminal UI needs a terminal; --frame 120x36 keys does without");
+        bail!("the terminal UI needs a terminal; --frame 120x36 keys works without one");
     }
     let viewer = open(home, &arguments.file).await?;
     match show(viewer, &arguments.file, None, frame.as_ref()).await? {

@@ -82,7 +82,7 @@ impl Viewer {
         let mut interval = tokio::time::interval(REPORT_INTERVAL);
         loop {
             tokio::select! {
-                opened = &mut finish => return opened.context("the work has ended early")?,
+                opened = &mut finish => return opened.context("the work has stopped early")?,
                 _ = interval.tick() => {
                     let done = progress.0.bytes() * 100;
                     let step = match *stage.borrow() {
@@ -138,7 +138,7 @@ impl Viewer {
         let server = runtime()?.block_on(async {
             let mut server = Server::start(config).await?;
             if let Some(ready) = server.take_ready() {
-                ready.await.context("the member that shows the file has ended")?;
+                ready.await.context("the member that shows the file has exited")?;
             }
             anyhow::Ok(server)
         })?;

@@ -4,7 +4,7 @@
 //! (`--skip-hash-check=false`).
 
 use crate::commands::engine_arguments::EngineName;
-use crate::commands::target::Target;
+use crate::commands::target::{Fallback, Target};
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, Subcommand, ValueEnum};
@@ -29,9 +29,13 @@ pub enum Command {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("cluster", Fallback::Endpoints.describe()))]
 pub struct Save {
     /// Snapshot file; an existing one is replaced
     pub file: PathBuf,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
     #[command(flatten)]
     pub target: Target,
 }
@@ -47,16 +51,19 @@ pub enum Format {
 
 #[derive(Debug, Args)]
 pub struct Status {
-    /// Snapshot file; it may be packed with zip, gzip, zstd or tar
+    /// Snapshot file; it may be compressed or archived with zip, gzip, zstd or tar
     pub file: PathBuf,
     /// Output format
     #[arg(short, long, value_enum, default_value = "simple")]
     pub write_out: Format,
+    /// The same as -w json
+    #[arg(long, conflicts_with = "write_out")]
+    pub json: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct Restore {
-    /// Snapshot file; it may be packed with zip, gzip, zstd or tar
+    /// Snapshot file; it may be compressed or archived with zip, gzip, zstd or tar
     pub file: PathBuf,
     /// Data directory to create; it must be empty or missing [default: NAME.etcd]
     #[arg(long, value_name = "DIR")]
@@ -87,7 +94,7 @@ pub struct Restore {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_value_t = false, default_missing_value = "true")]
     pub mark_compacted: bool,
-    /// Program that is to run on the directory; etcd's is made by etcdutl [default: builtin]
+    /// Engine that will run on the directory; etcd's is made by etcdutl [default: builtin]
     #[arg(long, value_name = "ENGINE")]
     pub engine: Option<EngineName>,
     /// Path of etcd's etcdutl; implies --engine etcd [default: the first on the path]
@@ -96,6 +103,9 @@ pub struct Restore {
     /// Accept a file without a SHA-256, but verify one that is there
     #[arg(long)]
     pub allow_missing_hash: bool,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
     /// Accepted for compatibility, without effect
     #[arg(long, hide = true)]
     pub initial_memory_map_size: Option<u64>,
@@ -120,4 +130,7 @@ pub struct Export {
     /// File format
     #[arg(long, value_enum, default_value = "etcd")]
     pub format: ExportFormat,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
 }

@@ -19,6 +19,7 @@ use node::bootstrap::initial_cluster::InitialCluster;
 use playground::dirs::ClusterDirs;
 use playground::spec::ClusterSpec;
 use playground::{Engine, PlaygroundError};
+use serde_json::json;
 
 use crate::etcd_flags::{self, NodeOptions, Request};
 use crate::output;
@@ -38,6 +39,9 @@ pub async fn run(command: Command) -> anyhow::Result<ExitCode> {
 fn file(command: &FileCommand) -> anyhow::Result<()> {
     match command {
         FileCommand::Status(arguments) => status(arguments),
+        FileCommand::Restore(arguments) if arguments.json => {
+            output::print_json(&restore(arguments)?.json())
+        }
         FileCommand::Restore(arguments) => Ok(output::print(&restore(arguments)?.sentences())?),
     }
 }
@@ -51,7 +55,8 @@ fn open(named: &Path, room: &Path) -> anyhow::Result<SnapshotFile> {
 fn status(arguments: &Status) -> anyhow::Result<()> {
     let file = open(&arguments.file, &std::env::temp_dir())?;
     let status = backup::status(&file.path, &Progress::default())?;
-    output::print(&print::status(&status, arguments.write_out))?;
+    let format = if arguments.json { arguments::Format::Json } else { arguments.write_out };
+    output::print(&print::status(&status, format))?;
     // Afterwards, because the figures of a damaged file tell whether it is worth a rescue.
     if file.hash()? == Hash::Check {
         backup::file::verify(&file.path, &Progress::default())?;
@@ -66,6 +71,18 @@ enum Made {
 }
 
 impl Made {
+    fn json(&self) -> serde_json::Value {
+        match self {
+            Self::Ours(data_dir, it) => json!({
+                "engine": "builtin", "data_dir": data_dir.to_string_lossy(), "revision": it.revision,
+                "member_id": text::member_id(it.member_id), "cluster_id": text::member_id(it.cluster_id),
+            }),
+            Self::Etcds(data_dir) => {
+                json!({ "engine": "etcd", "data_dir": data_dir.to_string_lossy() })
+            }
+        }
+    }
+
     fn sentences(&self) -> String {
         match self {
             Self::Ours(data_dir, restored) => format!(
@@ -226,12 +243,15 @@ fn export(arguments: &Export) -> anyhow::Result<()> {
     let wal_dir = arguments.wal_dir.as_deref();
     let exported = backup::export_member(&arguments.data_dir, wal_dir, &arguments.file)
         .with_context(|| format!("cannot export {}", arguments.data_dir.display()))?;
-    output::print(&format!(
-        "exported revision {} to {}, {} bytes\n",
-        exported.revision,
-        arguments.file.display(),
-        exported.size,
-    ))?;
+    let (file, revision, size) =
+        (arguments.file.to_string_lossy(), exported.revision, exported.size);
+    let document =
+        json!({ "file": file, "revision": revision, "size": size, "complete": !exported.left_out });
+    output::print_either(
+        arguments.json,
+        &document,
+        &format!("exported revision {revision} to {file}, {size} bytes\n"),
+    )?;
     if exported.left_out {
         output::print_error(&format!(
             "etcd-tui: the file lacks the end of the log after entry {}, which this member does not \

@@ -4,7 +4,7 @@
 //! A member that is cut off sends old data without an error. So the member first answers a linearizable
 //! read, or the user is warned.
 
-use crate::commands::target::{Found, Target};
+use crate::commands::target::{Fallback, Found, Target};
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
@@ -20,13 +20,14 @@ use crate::output;
 struct Source {
     url: String,
     wire: Wire,
+    connector: client::Connector,
     /// Whether it has all writes that the cluster has acknowledged.
     is_current: bool,
 }
 
 /// Saves a snapshot of one member.
 pub async fn save(arguments: &Save) -> anyhow::Result<()> {
-    let Source { url, wire, is_current } = source(&arguments.target).await?;
+    let Source { url, wire, connector, is_current } = source(&arguments.target).await?;
     let part = Part::of(&arguments.file);
     let report: tui::ReportStep = Arc::new(|_| {});
     let fetch = fetch(wire, &part, &report);
@@ -43,9 +44,14 @@ pub async fn save(arguments: &Save) -> anyhow::Result<()> {
     std::fs::rename(&part.0, &arguments.file)
         .with_context(|| format!("cannot create {}", arguments.file.display()))?;
     sync_directory(&arguments.file)?;
-    output::print(&format!("Snapshot saved at {}\n", arguments.file.display()))?;
-    if !version.is_empty() {
-        output::print(&format!("Server version {version}\n"))?;
+    let file = arguments.file.to_string_lossy();
+    let mut text = format!("Snapshot saved at {file}\n");
+    text.extend((!version.is_empty()).then(|| format!("Server version {version}\n")));
+    let size = std::fs::metadata(&arguments.file)?.len();
+    let document = serde_json::json!({ "file": file, "size": size, "endpoint": url, "version": version, "current": is_current });
+    output::print_either(arguments.json, &document, &text)?;
+    if client::v2::has_keys(&connector, &url).await {
+        output::print_error(client::v2::SNAPSHOT_WARNING);
     }
     if !is_current {
         output::print_error(&old_snapshot_warning(&url));
@@ -70,7 +76,12 @@ async fn best_member(found: &Found) -> anyhow::Result<Source> {
     let chosen =
         current.map(|at| &members[at]).or_else(|| members.iter().rev().max_by_key(revision));
     let (url, wire) = chosen.ok_or_else(client::pool::no_endpoint)?.clone();
-    Ok(Source { url, wire, is_current: current.is_some() })
+    Ok(Source {
+        url,
+        wire,
+        connector: found.credentials.connector.clone(),
+        is_current: current.is_some(),
+    })
 }
 
 /// A member of a named cluster, or else the endpoint, of which there must be exactly one.
@@ -78,19 +89,17 @@ async fn source(target: &Target) -> anyhow::Result<Source> {
     if target.has_name() {
         return best_member(&target.find(None).await?).await;
     }
-    let client = &target.client;
-    let urls = client.urls().await?;
-    let [url] = urls.as_slice() else {
-        let given = client.endpoints.join(" ");
+    let found = target.open(target.resolve(None, Fallback::Endpoints)?).await?;
+    let [url] = found.endpoints.as_slice() else {
+        let given = target.client.endpoints.join(" ");
         bail!(
             "snapshot must be requested to one selected node, not multiple [{given}]; with \
              --cluster URL,URL a member is chosen"
         );
     };
-    let session = client.session()?;
-    let channel = client.connector()?.channel(url);
-    let channel = channel.with_context(|| format!("cannot connect to {url}"))?;
+    let client::Credentials { connector, session, .. } = found.credentials;
+    let channel = connector.channel(url).with_context(|| format!("cannot connect to {url}"))?;
     let wire = Wire::new(channel, session);
     let is_current = first_current(vec![wire.clone()]).await.is_some();
-    Ok(Source { url: url.clone(), wire, is_current })
+    Ok(Source { url: url.clone(), wire, connector, is_current })
 }

@@ -74,7 +74,24 @@ fn no_json_field_is_lost() {
         run(&machine, &format!("link --cluster c leader>rest {fault}"));
         add("ps", "c --json");
     }
-    run(&machine, "kill n1 --cluster c");
+    for line in [
+        "heal",
+        "wait healthy",
+        "up",
+        "backup",
+        "put k v",
+        "get k",
+        "del k",
+        "replace n1 --dry-run",
+        "kill n1",
+    ] {
+        add(line, "--cluster c --json");
+    }
+    add("snapshot save", &format!("{file} --cluster c --json"));
+    add("context add", &format!("p {url} --json"));
+    for line in ["context list", "context test p", "config", "app list", "drill rollback"] {
+        add(line, "--json");
+    }
     let data = |node| format!("{}/nodes/{node}/data", machine.directory("c").display());
     add("doctor", &format!("{} {} --json", data("n1"), data("n2")));
     // These reports have outages and an application, which a short drill would lack.

@@ -11,6 +11,7 @@ pub mod edits;
 pub mod exchange;
 pub mod history;
 pub mod journal;
+pub mod keys;
 pub mod level;
 pub mod maintenance;
 pub mod observer;

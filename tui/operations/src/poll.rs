@@ -42,6 +42,7 @@ enum Question {
         linearizable: bool,
     },
     Alarms,
+    V2Keys,
 }
 
 /// How far the cluster has come. Only a restore takes it back.
@@ -54,7 +55,7 @@ struct Progress {
 impl Progress {
     fn is_ahead_of(self, status: &MemberStatus) -> bool {
         // A member may report its index a little late. A restore begins a new log.
-        let index = status.commit_index.max(status.applied_index);
+        let index = status.commit_index.max(status.progress());
         status.revision < self.revision || index + index / 4 + 2 < self.index
     }
 }
@@ -67,6 +68,7 @@ struct Poller {
     /// The endpoints that are asked for the members after their next status, in whichever round it comes.
     wants_members: HashSet<String>,
     wants_alarms: bool,
+    wants_v2_keys: bool,
     /// The errors in the last status of each endpoint. They change with the alarms.
     errors: HashMap<String, Vec<String>>,
     progress: Progress,
@@ -132,6 +134,7 @@ impl Poller {
             round: 0,
             wants_members: HashSet::new(),
             wants_alarms: true,
+            wants_v2_keys: true,
             errors: HashMap::new(),
             progress: Progress::default(),
         }
@@ -174,6 +177,14 @@ impl Poller {
         let (url, from) = (endpoint.clone(), status.member_id);
         let errors = self.errors.insert(url.clone(), status.errors.clone());
         self.wants_alarms |= errors.is_some_and(|errors| errors != status.errors);
+        if std::mem::take(&mut self.wants_v2_keys) {
+            let (connector, url) = (self.pool.credentials().connector.clone(), url.clone());
+            self.ask(Question::V2Keys, async move {
+                Vec::from_iter(
+                    client::v2::has_keys(&connector, &url).await.then_some(PollResult::HasV2Keys),
+                )
+            });
+        }
         if self.wants_members.remove(&url) {
             let (pool, url) = (self.pool.clone(), url.clone());
             self.ask(Question::Members(url.clone()), async move {

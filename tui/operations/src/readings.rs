@@ -37,6 +37,8 @@ pub struct Readings {
     values: [Option<f64>; METRICS],
     history: [Samples; METRICS],
     round_trips: Vec<f64>,
+    /// Whether the member has the clock of this machine, so that its age is known.
+    pub is_local: bool,
 }
 
 impl Readings {
@@ -114,6 +116,39 @@ impl Readings {
         &self.round_trips
     }
 
+    /// The value with its unit. A number of events names the time that it covers: `1 in 42s`.
+    pub fn shown(&self, rule: &Rule) -> Option<String> {
+        let value = show(rule.unit, self.value(rule.metric)?);
+        Some(match self.count(rule.metric) {
+            Some((_, seconds @ ..100.0)) => format!("{value} in {seconds:.0}s"),
+            Some((_, seconds)) => format!("{value} in {:.0}m", seconds / 60.0),
+            None => value,
+        })
+    }
+
+    /// A number of events, and the seconds in which they were counted.
+    fn count(&self, metric: Metric) -> Option<(f64, f64)> {
+        match metric {
+            Metric::SlowApplies => self.growth(MINUTE_MS, |page| page.slow_applies),
+            Metric::LeaderChanges => {
+                let seen = self.growth(KEPT_MS, |page| page.leader_changes);
+                self.leaders_since_start()
+                    .filter(|(_, age)| seen.is_none_or(|(_, seconds)| seconds < *age))
+                    .or(seen)
+            }
+            _ => None,
+        }
+    }
+
+    /// The counter of a young member also covers the time before the first page. Its first leader is no change.
+    fn leaders_since_start(&self) -> Option<(f64, f64)> {
+        let (now, page) = self.pages.back().filter(|_| self.is_local)?;
+        let age = now.unix_ms as f64 / 1_000.0 - page.started?;
+        (0.0..KEPT_MS as f64 / 1_000.0)
+            .contains(&age)
+            .then_some(((page.leader_changes? - 1.0).max(0.0), age))
+    }
+
     fn measure(&self, metric: Metric, lag: Option<u64>) -> Option<f64> {
         let (_, page) = self.pages.back()?;
         match metric {
@@ -121,9 +156,7 @@ impl Readings {
             Metric::DiskSync => self.p99(|page| &page.disk_sync),
             Metric::BackendCommit => self.p99(|page| &page.backend_commit),
             Metric::RoundTrip => self.round_trips.last().copied(),
-            Metric::SlowApplies => {
-                self.growth(MINUTE_MS, |page| page.slow_applies).map(|(it, _)| it)
-            }
+            Metric::SlowApplies | Metric::LeaderChanges => self.count(metric).map(|(it, _)| it),
             // It is 0 until the first change after a start, and then the index in the log.
             Metric::Committed => self.rate(RATE_MS, |page| page.committed.filter(|it| *it > 0.0)),
             Metric::Pending => page.pending,
@@ -133,9 +166,7 @@ impl Readings {
                 Some(lag) => Some(lag as f64),
                 None => Some((page.committed? - page.applied?).max(0.0)),
             },
-            Metric::LeaderChanges => {
-                self.growth(KEPT_MS, |page| page.leader_changes).map(|(it, _)| it)
-            }
+
             Metric::Quota => {
                 Some(page.database? * 100.0 / page.quota.filter(|quota| *quota > 0.0)?)
             }
@@ -156,7 +187,8 @@ impl Readings {
 
     /// The percentage of failures, of the kind of request that fails most.
     fn failed_requests(&self) -> Option<f64> {
-        let (_, last) = self.pages.back().filter(|_| self.has_rates())?;
+        let (_, last) =
+            self.pages.back().filter(|(_, it)| self.has_rates() && !it.requests.is_empty())?;
         let percentage = |method: &String| {
             let grown = |get: fn(&Requests) -> f64| {
                 let pages = self.window(ROUND_TRIP_MS);
@@ -349,5 +381,21 @@ mod tests {
         readings.fail();
         assert!(RULES.iter().all(|rule| readings.value(rule.metric).is_none()));
         assert_eq!(readings.history(Metric::Memory).last(), Some(Sample::Failed));
+    }
+
+    #[test]
+    fn a_count_names_the_time_that_it_covers() {
+        for (is_local, expected) in [(false, "0 in 2s"), (true, "1 in 62s")] {
+            let mut readings = Readings { is_local, ..Readings::default() };
+            for ms in [60_000, 62_000] {
+                let page = MetricsPage {
+                    leader_changes: Some(2.0),
+                    started: Some(0.0),
+                    ..MetricsPage::default()
+                };
+                readings.add(Now { mono_ms: ms, unix_ms: ms }, page, None);
+            }
+            assert_eq!(readings.shown(Metric::LeaderChanges.rule()).unwrap(), expected);
+        }
     }
 }

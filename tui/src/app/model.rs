@@ -93,6 +93,13 @@ impl Model {
         }
     }
 
+    /// Whether its tab leaves this session for the course, which has a cluster of its own.
+    pub fn leads_to_course(&self, screen: &dyn Screen) -> bool {
+        screen.title() == "Learn"
+            && self.shared.session.knows_clusters
+            && self.absence(screen).is_some()
+    }
+
     /// Whether an action that is the same on all screens is of use in this session.
     pub fn offers(&self, action: Action) -> bool {
         let session = &self.shared.session;

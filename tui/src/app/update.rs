@@ -9,11 +9,12 @@ use super::model::{Model, Overlay, Toast};
 use super::palette::Palette;
 use crate::cluster::shared::Shared;
 use crate::commands::dialog::{Confirm, Purpose, Question, Subject};
-use crate::commands::{Command, Outbox};
+use crate::commands::{ClusterCommand, Command, Outbox};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::Key;
 use crate::messages::access::Identity;
+use crate::messages::clusters::Place;
 use crate::messages::effect::{Effect, Outcome};
 use crate::messages::msg::Msg;
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
@@ -160,7 +161,10 @@ impl Model {
                 self.shared.drills.on_progress(*progress);
                 Vec::new()
             }
-            SupervisorUpdate::Load(progress) => return self.on_load(progress),
+            SupervisorUpdate::Load(progress) => return self.shared.on_load(progress),
+            SupervisorUpdate::LoadResult(level, text) => {
+                return self.shared.on_load_result(level, text);
+            }
             SupervisorUpdate::Clients(report) => {
                 return self.screens.clients.take(&self.shared, report);
             }
@@ -179,14 +183,6 @@ impl Model {
             }
         };
         self.follow(polling);
-    }
-
-    fn on_load(&mut self, progress: Option<String>) {
-        if progress.is_some() != self.shared.load.is_some() {
-            let action = if progress.is_some() { "load" } else { "end of load" };
-            self.shared.cluster.history.note_action(action.to_owned());
-        }
-        self.shared.load = progress;
     }
 
     fn on_drill_ended(&mut self, report: DrillOutcome) {
@@ -349,6 +345,9 @@ impl Model {
     pub(super) fn show(&mut self, title: &str) {
         let Some(index) = self.index_of(title) else { return };
         let screen = self.screens.all()[index];
+        if self.leads_to_course(screen) {
+            return self.out.run(Command::Clusters(ClusterCommand::Visit(Place::Learn)));
+        }
         if let Some(reason) = self.absence(screen) {
             return self.out.notify(Tone::Warn, reason);
         }
@@ -381,11 +380,11 @@ impl Model {
     }
 
     fn on_key(&mut self, key: Key) {
+        let action = self.keymap.action(self.mode(), key);
         // Wherever the user is.
-        if self.keymap.action(Mode::Global, key) == Some(Action::Suspend) {
+        if action.or(self.keymap.action(Mode::Global, key)) == Some(Action::Suspend) {
             return self.suspend();
         }
-        let action = self.keymap.action(self.mode(), key);
         self.on_action(key, action);
     }
 

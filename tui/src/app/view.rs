@@ -201,8 +201,8 @@ fn tabs(model: &Model, canvas: &mut Canvas<'_>, row: Rect) {
     for (number, screen) in model.numbered() {
         let tone = match model.absence(screen) {
             _ if screen.title() == shown => Tone::TabOn,
-            Some(_) => Tone::Dim,
-            None => Tone::Text,
+            Some(_) if !model.leads_to_course(screen) => Tone::Dim,
+            _ => Tone::Text,
         };
         tabs.push(Tab { number: Some(number), name: screen.title(), tone });
     }

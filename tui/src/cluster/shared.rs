@@ -7,6 +7,7 @@ use super::drills::Drills;
 use crate::messages::access::Identity;
 use crate::widgets::theme::ContextColor;
 use operations::cluster::Cluster;
+use operations::level::Level;
 use operations::plans::Situation;
 use operations::time::Now;
 
@@ -19,6 +20,9 @@ pub struct Shared {
     pub drills: Drills,
     /// The progress of the load, while it runs.
     pub load: Option<String>,
+    /// What it has measured after the last fault.
+    pub load_result: Option<(Level, String)>,
+
     pub now: Now,
     /// Whether the user has asked to see secrets.
     pub shows_secrets: bool,
@@ -153,6 +157,20 @@ impl Shared {
     pub fn offers_recovery(&self) -> bool {
         let is_wiped = || self.cluster.sites.iter().any(|site| site.start_refusal().is_some());
         self.cluster.has_lost_quorum() && (!self.session.local || is_wiped())
+    }
+
+    pub fn on_load(&mut self, progress: Option<String>) {
+        if progress.is_some() != self.load.is_some() {
+            let action = if progress.is_some() { "load" } else { "end of load" };
+            self.cluster.history.note_action(action.to_owned());
+            self.load_result = None;
+        }
+        self.load = progress;
+    }
+
+    pub fn on_load_result(&mut self, level: Level, text: String) {
+        self.cluster.note(self.now, level, text.clone());
+        self.load_result = Some((level, text));
     }
 
     /// What plans decide by.

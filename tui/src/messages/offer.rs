@@ -11,10 +11,22 @@ pub enum Offer {
     SampleKeys,
     Load,
     KillLeader,
+    Start,
+    Replace,
+    LoseQuorum,
+    RegainQuorum,
 }
 
 impl Offer {
-    pub const ALL: [Self; 3] = [Self::SampleKeys, Self::Load, Self::KillLeader];
+    pub const ALL: [Self; 7] = [
+        Self::SampleKeys,
+        Self::Load,
+        Self::KillLeader,
+        Self::Start,
+        Self::Replace,
+        Self::LoseQuorum,
+        Self::RegainQuorum,
+    ];
 
     pub fn was_done(self, state_directory: &Path) -> bool {
         self.file(state_directory).exists()
@@ -31,6 +43,10 @@ impl Offer {
             Self::SampleKeys => "sample-keys",
             Self::Load => "load",
             Self::KillLeader => "kill-leader",
+            Self::Start => "start",
+            Self::Replace => "replace",
+            Self::LoseQuorum => "lose-quorum",
+            Self::RegainQuorum => "regain-quorum",
         })
     }
 }
@@ -43,7 +59,10 @@ mod tests {
     fn each_is_remembered_alone_and_a_damaged_directory_remembers_nothing() {
         let [state, damaged] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
         Offer::Load.remember(state.path()).expect("a file");
-        assert_eq!(Offer::ALL.map(|offer| offer.was_done(state.path())), [false, true, false]);
+        assert_eq!(
+            Offer::ALL.map(|offer| offer.was_done(state.path())),
+            [false, true, false, false, false, false, false]
+        );
         fs::write(damaged.path().join("tried"), "no directory").expect("a file");
         assert!(Offer::Load.remember(damaged.path()).is_err());
         assert!(!Offer::Load.was_done(damaged.path()));

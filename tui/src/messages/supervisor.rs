@@ -45,6 +45,8 @@ pub enum SupervisorUpdate {
     DrillEnded(Box<DrillOutcome>),
     /// The progress of the load in one line; `None` when it has ended.
     Load(Option<String>),
+    /// What the load has measured after a fault.
+    LoadResult(operations::level::Level, String),
     /// Something that happened to the cluster, possibly before this session.
     Event(ClusterEvent),
     /// What the supervisor measured before this session, oldest first, one for each second.

@@ -143,7 +143,7 @@ impl Session {
 
     /// Makes the next request log in. A token names a raft index, and etcd holds a request until
     /// it has applied that: another cluster may never refuse it.
-    pub(crate) fn forget_token(&self) {
+    pub fn forget_token(&self) {
         if self.user.read().is_some() {
             self.login.send_replace(Login::Wanted);
         }

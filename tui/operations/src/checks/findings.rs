@@ -126,12 +126,16 @@ fn quota(survey: &Survey) -> Found {
 fn lag(cluster: &Cluster) -> Found {
     let lags: Vec<(String, u64)> =
         cluster.rows().into_iter().filter_map(|row| Some((row.name, row.lag?))).collect();
-    let most = lags.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
+    let Some(most) = lags.iter().map(|(_, lag)| *lag).max() else {
+        return vec![(Verdict::Unknown, "no member reports its index".to_owned())];
+    };
+    let is_old = cluster.answers().any(|it| it.applied_index.is_none());
+    let basis = if is_old { " (committed ones; this etcd reports no applied index)" } else { "" };
     let behind = lags.iter().filter(|(_, lag)| *lag >= LAG_HIGH);
     let behind = behind.map(|(name, lag)| {
         (Verdict::Warning, format!("{name} is {} entries behind", text::number(*lag)))
     });
-    or_fine(behind.collect(), format!("entries behind: at most {}", text::number(most)))
+    or_fine(behind.collect(), format!("entries behind: at most {}{basis}", text::number(most)))
 }
 
 fn hashes(survey: &Survey) -> Found {
@@ -175,6 +179,13 @@ fn members(survey: &Survey) -> Found {
         found.push((Verdict::Critical, format!("{first} and {name} list different members")));
     }
     for row in cluster.rows().into_iter().filter(|row| row.id.is_some() && !row.healthy()) {
+        if row.named && row.endpoint.is_none() && row.node.is_none() {
+            found.push((
+                Verdict::Unknown,
+                format!("{} was not queried: it has no address of its own", row.name),
+            ));
+            continue;
+        }
         let why =
             row.failure.as_ref().map_or_else(|| row.state_label().to_owned(), |it| it.text.clone());
         found.push((Verdict::Warning, format!("{} does not respond: {why}", row.name)));

@@ -69,7 +69,7 @@ fn each_fault_is_found_by_its_check() {
         with(MemberStatus { version: "3.6.1".into(), ..status(3) }),
         [("versions", Verdict::Warning)]
     );
-    let ahead = MemberStatus { commit_index: 5_000, applied_index: 5_000, ..status(3) };
+    let ahead = MemberStatus { commit_index: 5_000, applied_index: Some(5_000), ..status(3) };
     assert_eq!(with(ahead), [("lag", Verdict::Warning); 2]);
     let other = problems(&survey(Err(Failure::new(FailureKind::OtherCluster, "another"))));
     assert!(other.contains(&("members", Verdict::Critical)), "{other:?}");

@@ -43,10 +43,10 @@ fn node(site: &Site, row: Option<&MemberRow>) -> NodeView {
         peer_url: site.member.peer_urls.first().cloned().unwrap_or_default(),
         member_id: Some(site.member.id).filter(|id| *id != 0),
         term: status.map(|it| it.term),
-        applied_index: status.map(|it| it.applied_index),
+        applied_index: status.and_then(|it| it.applied_index),
         commit_index: status.map(|it| it.commit_index),
         db_size: status.map(|it| it.db_size),
-        db_size_in_use: status.map(|it| it.db_in_use),
+        db_size_in_use: status.and_then(|it| it.db_in_use),
         revision: status.map(|it| it.revision),
         version: status.map(|it| it.version.clone()),
         cluster_id: status.map(|it| it.cluster_id),
@@ -95,6 +95,25 @@ impl Cluster {
             nodes,
             capabilities,
             ..ClusterView::default()
+        }
+    }
+
+    /// The view of a cluster whose hosts are not reached.
+    pub fn view_of_members(&self, title: &str) -> ClusterView {
+        let of_row = |row: MemberRow| {
+            let listed = self.members.iter().find(|it| Some(it.id) == row.id);
+            let member = listed.map(on_host).unwrap_or_default();
+            let mut site = Site::default();
+            (site.name, site.member, site.is_listed) = (row.name.clone(), member, true);
+            let why = row.failure.as_ref().map(ToString::to_string);
+            NodeView { host: None, why, ..node(&site, Some(&row)) }
+        };
+        let nodes = self.rows().into_iter().map(of_row).collect();
+        ClusterView {
+            cluster: title.to_owned(),
+            engine: "unknown".to_owned(),
+            nodes,
+            ..self.judged_view()
         }
     }
 

@@ -192,7 +192,7 @@ impl Cluster {
                 _ => Role::Unknown,
             };
             if let (Some(status), Some(commit), true) = (&row.status, commit, answers) {
-                row.lag = Some(commit.saturating_sub(status.applied_index));
+                row.lag = Some(commit.saturating_sub(status.progress()));
             }
         }
         rows

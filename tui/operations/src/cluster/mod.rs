@@ -133,6 +133,8 @@ pub struct Cluster {
     pub alarms: Vec<Alarm>,
     /// How the last question for the alarms has ended.
     pub alarms_asked: Option<Result<(), Failure>>,
+    /// Whether a member has shown keys of the v2 API.
+    pub has_v2_keys: bool,
     /// Empty until they were read, and without TLS.
     pub certificates: Vec<Certificate>,
     /// The supervisor's view; empty for a remote cluster whose hosts are not known.
@@ -242,7 +244,9 @@ impl Cluster {
         let rows = self.rows_without_roles();
         let voters = || rows.iter().filter(|row| row.voter);
         let led = self.leader().is_some();
-        Voters { total: voters().count(), healthy: voters().filter(|row| row.serves(led)).count() }
+        let (total, healthy) = (voters().count(), voters().filter(|row| row.serves(led)).count());
+        let is_hidden = healthy < health::quorum(total) && self.health().state == State::Working;
+        Voters { total, healthy, is_hidden }
     }
 
     /// What clients can do. For a local cluster this is the supervisor's verdict, the same as in
@@ -338,7 +342,17 @@ impl Cluster {
     }
 
     fn facts(&self) -> Facts {
-        let led = self.leader().is_some();
+        let facts = self.facts_if(self.leader().is_some());
+        // The winner of an election may report it before its voters do.
+        let is_voting = || self.answers().any(|it| it.leader == 0 && !it.learner);
+        if facts.health().state == State::NoQuorum && is_voting() {
+            self.facts_if(false)
+        } else {
+            facts
+        }
+    }
+
+    fn facts_if(&self, led: bool) -> Facts {
         let rows = self.rows_without_roles();
         let voter = |row: &MemberRow| Voter { name: row.name.clone(), seen: row.seen(led) };
         let alarm = |alarm: &Alarm| health::Alarm {

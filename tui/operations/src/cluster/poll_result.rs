@@ -7,6 +7,8 @@ use client::members::{Alarm, Member, MemberStatus};
 /// One result of polling the members.
 #[derive(Clone, Debug, PartialEq)]
 pub enum PollResult {
+    /// A member has keys of the v2 API.
+    HasV2Keys,
     Status {
         endpoint: String,
         rtt_us: u64,

@@ -11,6 +11,8 @@ use text::count;
 pub struct Voters {
     pub total: usize,
     pub healthy: usize,
+    /// Whether a quorum responds although too few voters are seen, as behind a load balancer.
+    pub is_hidden: bool,
 }
 
 impl Voters {
@@ -20,6 +22,22 @@ impl Voters {
 
     pub fn has_quorum(self) -> bool {
         self.healthy >= self.quorum()
+    }
+
+    /// Why a change of the members is refused, if too few voters are seen to serve.
+    fn refusal(self) -> &'static str {
+        if self.is_hidden { HIDDEN } else { NO_QUORUM }
+    }
+
+    /// `2 of 3 voters serve`
+    pub fn summary(self) -> String {
+        let Self { total, healthy, is_hidden } = self;
+        match is_hidden {
+            true => format!(
+                "a quorum serves, but only {healthy} of {total} voters can be seen from here"
+            ),
+            false => format!("{healthy} of {total} voters serve"),
+        }
     }
 
     /// How many healthy voters may fail before the quorum is lost.
@@ -110,6 +128,12 @@ fn lose(voters: Voters, target: Target, action: MemberAction) -> Consequence {
     if !target.voter {
         return harmless("a learner does not vote: writes continue".to_owned());
     }
+    if voters.is_hidden {
+        return Consequence::new(
+            Severity::Outage,
+            format!("{}: writes may stop", voters.summary()),
+        );
+    }
     if !target.healthy {
         return lose_again(voters, action);
     }
@@ -161,6 +185,8 @@ fn lose_again(voters: Voters, action: MemberAction) -> Consequence {
     }
 }
 
+const HIDDEN: &str =
+    "too few voters can be seen from here to judge this: connect to the members directly";
 const NO_QUORUM: &str = "there is no quorum: members can be changed when more voters are back";
 
 /// A replacement removes the old member first; etcd checks the voters that remain.
@@ -192,10 +218,11 @@ fn without(voters: Voters, target: Target, when: &str, narrow: &str) -> Conseque
         return refused("it is the only voter: removing it would delete all data");
     }
     if !voters.has_quorum() {
-        return refused(NO_QUORUM);
+        return refused(voters.refusal());
     }
     let lost = usize::from(target.healthy);
-    let after = Voters { total: voters.total - 1, healthy: voters.healthy.saturating_sub(lost) };
+    let after =
+        Voters { total: voters.total - 1, healthy: voters.healthy.saturating_sub(lost), ..voters };
     let change = format!("{}{when}", resize(voters, after));
     if !after.has_quorum() {
         return refused(&format!("{change}: fewer than the quorum of {}", after.quorum()));
@@ -210,16 +237,16 @@ fn without(voters: Voters, target: Target, when: &str, narrow: &str) -> Conseque
 pub fn addition(voters: Voters) -> Consequence {
     match voters.has_quorum() {
         true => Consequence::new(Severity::Harmless, "a learner does not vote: writes continue"),
-        false => Consequence::new(Severity::Refused, NO_QUORUM),
+        false => Consequence::new(Severity::Refused, voters.refusal()),
     }
 }
 
 /// The effect of making a learner that has the data a voter.
 pub fn promotion(voters: Voters) -> Consequence {
     if !voters.has_quorum() {
-        return Consequence::new(Severity::Refused, NO_QUORUM);
+        return Consequence::new(Severity::Refused, voters.refusal());
     }
-    let after = Voters { total: voters.total + 1, healthy: voters.healthy + 1 };
+    let after = Voters { total: voters.total + 1, healthy: voters.healthy + 1, ..voters };
     let margin = match after.spare() {
         0 => "one more failure stops writes".to_owned(),
         spare => format!("{spare} may fail"),
@@ -231,7 +258,8 @@ pub fn promotion(voters: Voters) -> Consequence {
 pub fn relocation(voters: Voters, target: Target) -> Consequence {
     let until = "the others reach it there from now on";
     let lost = Voters { healthy: voters.healthy.saturating_sub(1), ..voters };
-    if !target.voter || !target.healthy || !voters.has_quorum() || lost.has_quorum() {
+    let is_safe = !target.healthy || !voters.has_quorum() || lost.has_quorum();
+    if !target.voter || is_safe && !voters.is_hidden {
         return Consequence::new(Severity::Harmless, format!("{until}; writes continue"));
     }
     let sentence = format!("{until}; if it does not listen there, writes stop");
@@ -280,7 +308,7 @@ mod tests {
     const DEAD: Target = Target { voter: true, healthy: false, leader: false };
 
     fn v(total: usize, healthy: usize) -> Voters {
-        Voters { total, healthy }
+        Voters { total, healthy, is_hidden: false }
     }
 
     #[test]
@@ -374,6 +402,25 @@ mod tests {
                     assert_eq!(effect.severity == Severity::Outage, goes, "{before:?} {action:?}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_quorum_that_is_hidden_is_neither_lost_nor_safe() {
+        let voters = Voters { is_hidden: true, ..v(3, 1) };
+        let target = Target { voter: true, healthy: false, leader: false };
+        let kill = consequence(voters, target, MemberAction::Node(NodeAction::Kill));
+        for effect in [
+            removal(voters, target),
+            addition(voters),
+            promotion(voters),
+            relocation(voters, target),
+            kill,
+        ] {
+            assert!(
+                effect.severity >= Severity::Outage && !effect.sentence.contains("no quorum"),
+                "{effect:?}"
+            );
         }
     }
 }

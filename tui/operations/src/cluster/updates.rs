@@ -114,6 +114,7 @@ impl Cluster {
                 }
             }
             PollResult::Certificates(found) => self.certificates = found,
+            PollResult::HasV2Keys => self.has_v2_keys = true,
             PollResult::RoundEnded => self.on_round_ended(),
         }
         Vec::new()
@@ -295,7 +296,7 @@ impl Cluster {
             self.revision_times.observe(revision, now.unix_ms);
         }
         // All members store the same, and differ in their free pages.
-        if let Some(in_use) = self.answers().map(|status| status.db_in_use).max() {
+        if let Some(in_use) = self.answers().filter_map(|status| status.db_in_use).max() {
             self.growth.observe(now, in_use);
         }
         self.writes.push(writes);
@@ -490,8 +491,8 @@ impl Cluster {
         match self.leader() {
             Some((leader, _)) if answer(leader).is_some() => leader == from,
             _ => {
-                let most = self.answers().map(|status| status.applied_index).max();
-                answer(from).is_some_and(|status| Some(status.applied_index) >= most)
+                let most = self.answers().map(|status| status.progress()).max();
+                answer(from).is_some_and(|status| Some(status.progress()) >= most)
             }
         }
     }
@@ -505,9 +506,9 @@ fn status_of(node: &NodeView, leader: u64) -> Option<MemberStatus> {
         version: node.version.clone().unwrap_or_default(),
         leader: if node.role == Role::Unknown { 0 } else { leader },
         commit_index: node.commit_index?,
-        applied_index: node.applied_index?,
+        applied_index: Some(node.applied_index?),
         db_size: node.db_size?,
-        db_in_use: node.db_size_in_use?,
+        db_in_use: node.db_size_in_use,
         learner: node.role == Role::Learner,
         ..MemberStatus::default()
     })

@@ -271,7 +271,8 @@ impl EditContext {
             (EditSource::Undo(_) | EditSource::Export(..), _) => return Err(no_directory()),
         }
         entry.command = planner.first.command(&edit.source);
-        let (file, preview) = planner.finish().await?;
+        let (file, mut preview) = planner.finish().await?;
+        preview.entry.clone_from(&entry.id);
         entry.keys = preview.total();
         Ok((Plan { cluster: header.cluster_id, entry, file, first }, preview))
     }
@@ -373,6 +374,15 @@ impl EditContext {
         let _ = tokio::task::spawn_blocking(write).await;
     }
 
+    /// The versions that the edit with this entry has replaced.
+    pub fn replaced(
+        &self,
+        entry: &str,
+    ) -> io::Result<impl Iterator<Item = io::Result<proto::mvccpb::KeyValue>> + use<>> {
+        let journal = self.journal.as_ref().ok_or(io::ErrorKind::NotFound)?;
+        Ok(Reader::open(&journal.saved_file(entry))?.map(|change| Ok(change?.before)))
+    }
+
     /// The entries of this cluster, oldest first.
     pub async fn entries(self) -> Result<Vec<JournalEntry>, Failure> {
         let journal = self.journal.as_ref().ok_or_else(no_directory)?;
@@ -458,11 +468,16 @@ async fn send(pool: &Pool, request: TxnRequest) -> Result<TxnResponse, Failure> 
 }
 
 /// The id and the revision of the cluster.
-async fn header(pool: &Pool) -> Result<ResponseHeader, Failure> {
-    let channel = pool.any()?;
-    let mut client = MaintenanceClient::new(channel);
-    let status = pool.within(ANSWER_WITHIN, client.status(StatusRequest {})).await?;
-    Ok(status.header.unwrap_or_default())
+pub async fn header(pool: &Pool) -> Result<ResponseHeader, Failure> {
+    let mut client = MaintenanceClient::new(pool.any()?);
+    let header = match pool.within(ANSWER_WITHIN, client.status(StatusRequest {})).await {
+        // Some versions of etcd show their status to root only.
+        Err(failure) if failure.kind == client::FailureKind::Denied => {
+            send(pool, TxnRequest::default()).await?.header
+        }
+        status => status?.header,
+    };
+    Ok(header.unwrap_or_default())
 }
 
 fn no_directory() -> Failure {

@@ -156,6 +156,9 @@ pub struct EditPreview {
     /// Whether there were no keys to put back.
     #[serde(skip)]
     pub found_none: bool,
+    /// The id that its entry in the journal will have.
+    #[serde(skip)]
+    pub entry: String,
     /// The first keys that change.
     pub first: Vec<String>,
 }
@@ -163,6 +166,11 @@ pub struct EditPreview {
 impl EditPreview {
     /// The warning about an `excerpt`.
     pub const EXCERPT: &str = "the file has only the first keys: run `etcdctl get` without --limit";
+
+    /// Whether so many keys lose their values that the user must confirm it by typing a name.
+    pub fn is_large(&self) -> bool {
+        self.deleted + self.replaced > AT_ONCE_MOST as u64
+    }
 
     /// How many keys change.
     pub fn total(&self) -> u64 {

@@ -167,7 +167,7 @@ fn size(url: &str, status: &MemberStatus) -> DatabaseSize {
     DatabaseSize {
         endpoint: Some(url.to_owned()),
         size: status.db_size,
-        in_use: Some(status.db_in_use).filter(|bytes| *bytes > 0),
+        in_use: status.db_in_use.filter(|bytes| *bytes > 0),
         quota: status.quota,
     }
 }

@@ -93,7 +93,11 @@ fn lines(screen: &BackupScreen, shared: &Shared, chosen: Option<&MemberRow>) -> 
                     text::size(i64::try_from(saved.bytes).unwrap_or(i64::MAX)),
                 ),
             ),
-            (Tone::Text, String::new()),
+            (
+                Tone::Warn,
+                if shared.cluster.has_v2_keys { client::v2::SNAPSHOT_WARNING } else { "" }
+                    .to_owned(),
+            ),
             (Tone::Text, "Press enter to see its keys, and q there to come back.".to_owned()),
         ],
         State::Failed(why) => vec![

@@ -118,7 +118,8 @@ fn unseen(row: &MemberRow) -> (Tone, String) {
         (Seen::Unseen(why), Some(failure)) if failure.kind.is_about_rights() => {
             return (Tone::Dim, format!("this user may not query its state ({why})"));
         }
-        (Seen::Unseen(why), _) if row.has_no_route() => {
+
+        (Seen::Unseen(why), _) if row.has_no_route() || row.endpoint.is_none() => {
             format!("it is unreachable, but may be healthy: {why}")
         }
         (Seen::Unseen(why), _) => match row.status {
@@ -142,8 +143,8 @@ fn learner(row: &MemberRow) -> &'static str {
 
 /// A full database, or one that will be full soon.
 fn space(shared: &Shared, status: &MemberStatus) -> Option<(Tone, String)> {
-    let free = status.db_size - status.db_in_use;
-    let left = status.quota.map(|quota| quota - status.db_in_use);
+    let free = status.db_size - status.in_use_at_most();
+    let left = status.quota.map(|quota| quota - status.in_use_at_most());
     let full_in = left.and_then(|left| shared.cluster.growth.seconds_for(left));
     let soon = full_in.filter(|seconds| *seconds < SOON_S);
     let growth = soon.map(|seconds| format!(", full in {} at this rate", text::duration(seconds)));
@@ -176,7 +177,7 @@ fn identity(row: &MemberRow, status: &MemberStatus) -> String {
         _ => "follows the leader",
     };
     let at = row.endpoint.as_deref().unwrap_or_default();
-    let in_use = text::size(status.db_in_use);
+    let in_use = status.db_in_use.map_or("?".to_owned(), text::size);
     let host = row.process.as_ref().and_then(|node| Some((node.host.as_ref()?, &node.why)));
     let host = host.map(|(host, why)| match why {
         Some(why) => format!("; no control: {why}"),

@@ -59,11 +59,12 @@ impl Row for MemberLine {
             .priority(6)
             .always(),
         Column::<Self>::number("TERM", |it| Some(it.status()?.term as i64)).priority(5),
-        Column::<Self>::number("APPLIED", |it| Some(it.status()?.applied_index as i64)).priority(2),
+        Column::<Self>::number("APPLIED", |it| Some(it.status()?.applied_index? as i64))
+            .priority(2),
         Column::<Self>::number("COMMIT", |it| Some(it.status()?.commit_index as i64)).priority(7),
         Column::<Self>::number("LAG", |it| Some(it.row.lag? as i64)).cell(lag_cell).priority(2),
         Column::<Self>::size("DB", |it| Some(it.status()?.db_size)).priority(3),
-        Column::<Self>::size("IN USE", |it| Some(it.status()?.db_in_use)).priority(7),
+        Column::<Self>::size("IN USE", |it| it.status()?.db_in_use).priority(7),
         Column::<Self>::size("QUOTA", |it| it.status()?.quota)
             .cell(|it| quota_cell(&it.row))
             .priority(4),
@@ -138,7 +139,7 @@ fn quota_cell(row: &MemberRow) -> (Tone, String) {
     // Rounded up, so that a little is visible, and full only when it is.
     let cells = |bytes: i64| (bytes as f64 / quota as f64 * BAR as f64).ceil() as usize;
     let size = cells(status.db_size).min(if percent < 100 { BAR - 1 } else { BAR });
-    let in_use = cells(status.db_in_use).min(size);
+    let in_use = cells(status.in_use_at_most()).min(size);
     let bar = ["■".repeat(in_use), "□".repeat(size - in_use), "·".repeat(BAR - size)].concat();
     let tone = match percent {
         ..QUOTA_HIGH => Tone::Text,
@@ -181,6 +182,9 @@ pub fn reason(shared: &Shared, row: &MemberRow) -> String {
             parts.push("press s to start it again".to_owned())
         }
         (_, Some(failure)) => parts.push(failure.text.clone()),
+        (None, None) if row.endpoint.is_none() && row.named => {
+            parts.push("it has no address of its own, as behind a load balancer".to_owned())
+        }
         (None, None) if row.endpoint.is_none() => {
             parts.push("added, but has not joined yet: start its process".to_owned());
         }

@@ -32,7 +32,7 @@ use member_table::MemberLine;
 use operations::cluster::member_row::MemberRow;
 use operations::cluster::quorum::MemberAction;
 use operations::plans::PlanKind;
-use protocol::{NodeAction, NodeState};
+use protocol::{NodeAction, NodeState, Role};
 use ratatui::layout::Rect;
 use snapshots::Snapshots;
 use text::order::Order as _;
@@ -81,6 +81,17 @@ impl ClusterScreen {
         }
     }
 
+    /// So that the next key starts or replaces the member that was killed.
+    fn select_leader(&mut self, shared: &Shared) {
+        let (area, rows) = (view::members_area(self, shared), self.members.rows().len());
+        self.members.step(-(rows as i64), area);
+        for _ in 1..rows {
+            if self.current_member().is_some_and(|row| row.role != Role::Leader) {
+                self.members.step(1, area);
+            }
+        }
+    }
+
     fn scroll_events(&mut self, shared: &Shared, back: i64) {
         let most = shared.cluster.events.len().saturating_sub(1) as i64;
         self.events_scroll = (self.events_scroll as i64 + back).clamp(0, most) as usize;
@@ -107,6 +118,20 @@ fn member_action(action: Action, member: &MemberRow) -> Option<MemberAction> {
         Action::MoveLeader => MemberAction::MoveLeader,
         _ => return None,
     })
+}
+
+fn is_down(row: &MemberRow) -> bool {
+    row.process.as_ref().is_some_and(|node| !node.state.is_live())
+}
+
+/// Whether an action is of use for a member in this state.
+fn fits(action: Action, row: &MemberRow) -> bool {
+    match action {
+        Action::Start => is_down(row),
+        Action::Kill | Action::Stop | Action::Restart | Action::Pause => !is_down(row),
+        Action::MoveLeader => row.role == Role::Follower,
+        _ => true,
+    }
 }
 
 fn toggle_load(shared: &Shared, out: &mut Outbox) {
@@ -151,10 +176,10 @@ impl Screen for ClusterScreen {
                 Action::Kill,
                 Action::Stop,
                 Action::Start,
+                Action::Replace,
+                Action::Load,
                 Action::Restart,
                 Action::Pause,
-                Action::Load,
-                Action::Replace,
                 Action::MoveLeader,
                 Action::Backup,
                 Action::MemberLogs,
@@ -187,10 +212,13 @@ impl Screen for ClusterScreen {
             (false, true) => vec![Action::Explain, Action::Backup, Action::FreeSpace],
         };
         hints.insert(1, Action::Picture);
-        // A narrow terminal shows only the first ones.
-        let is_down = |row: MemberRow| row.process.is_some_and(|node| !node.state.is_live());
-        if self.current_member().is_some_and(is_down) {
-            hints.order_by_key(|it| !matches!(it, Action::Start | Action::Replace));
+        if let Some(row) = self.current_member() {
+            hints.retain(|action| fits(*action, &row));
+            // A narrow terminal shows only the first ones.
+            hints.order_by_key(|it| match it {
+                Action::Start | Action::Replace => !is_down(&row),
+                _ => member_action(*it, &row) != Some(MemberAction::Node(NodeAction::Resume)),
+            });
         }
         hints.push(Action::DiskUsage);
         if !shared.cluster.certificates.is_empty() {
@@ -235,7 +263,10 @@ impl Screen for ClusterScreen {
                 return out.notify(Tone::Text, "this key is for a cluster that was started here");
             }
             Action::SampleKeys => return self.offers.write_sample_keys(out),
-            Action::KillLeader => return offers::kill_leader(shared, out),
+            Action::KillLeader => {
+                self.select_leader(shared);
+                return offers::kill_leader(shared, out);
+            }
             Action::FreeSpace => return out.run(Command::OpenPlan(PlanKind::FreeSpace)),
             Action::Explain | Action::Open => {
                 if let Some(member) = self.current_member() {

@@ -1,4 +1,5 @@
-//! The lines that offer a new user what to try next: sample keys, a load, and killing the leader.
+//! The lines that offer a new user what to try next: sample keys, a load, and then one fault or repair
+//! after the other.
 //!
 //! Invariant: a line names the key that is bound to its action, and it goes for good when that was done.
 
@@ -47,6 +48,10 @@ fn describe(offer: Offer) -> (Action, &'static str) {
         Offer::SampleKeys => (Action::SampleKeys, "to write some sample keys"),
         Offer::Load => (Action::Load, "to start a load, and see the writes in the timeline"),
         Offer::KillLeader => (Action::KillLeader, "to kill the leader, and see another take over"),
+        Offer::Start => (Action::Start, "to restart the dead member, and see it catch up"),
+        Offer::Replace => (Action::Replace, "to replace the selected member, as after a lost disk"),
+        Offer::LoseQuorum => (Action::Palette, "and type `kill majority`, and see the writes stop"),
+        Offer::RegainQuorum => (Action::Palette, "and type `start all` to get the quorum back"),
     }
 }
 
@@ -66,14 +71,37 @@ impl Offers {
         if self.open.is_empty() || shared.supervisor_refusal().is_some() {
             return Vec::new();
         }
-        let works =
-            |offer: Offer| offer != Offer::KillLeader || shared.cluster.voters().spare() > 0;
-        self.open.iter().copied().filter(|(offer, _)| works(*offer)).collect()
+        let (cluster, voters) = (&shared.cluster, shared.cluster.voters());
+        let has_dead = cluster.nodes().iter().any(|node| !node.state.is_live());
+        let works = |offer: Offer| match offer {
+            _ if cluster.view.operation.is_some() => false,
+            Offer::Start => has_dead && voters.has_quorum(),
+            Offer::RegainQuorum => has_dead && !voters.has_quorum(),
+            _ => voters.spare() > 0,
+        };
+        let (mut shown, faults): (Vec<_>, Vec<_>) = self
+            .open
+            .iter()
+            .copied()
+            .partition(|(it, _)| matches!(it, Offer::SampleKeys | Offer::Load));
+        shown.extend(faults.into_iter().find(|(offer, _)| works(*offer)));
+        shown
     }
 
-    pub(super) fn draw(&self, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
+    pub(super) fn draw(
+        &self,
+        shared: &Shared,
+        is_on_dead: bool,
+        canvas: &mut Canvas<'_>,
+        area: Rect,
+    ) {
         for (row, (offer, key)) in area.rows().zip(self.shown(shared)) {
-            let (action, text) = describe(offer);
+            let (action, text) = match offer {
+                Offer::Start if !is_on_dead => {
+                    (Action::Right, "on the dead member to restart it; the arrows select it")
+                }
+                _ => describe(offer),
+            };
             let head = if row.y == area.y { " Try next  " } else { "           " };
             let pieces = [
                 (Tone::Accent, head.to_owned()),
@@ -95,14 +123,26 @@ impl Offers {
 
     /// Closes the offers that the effects in the outbox carry out, whichever key or command has caused them.
     pub(super) fn observe(&mut self, shared: &Shared, out: &mut Outbox) {
-        let kills_leader = |request: &Request| {
-            let Request::Act { action: NodeAction::Kill, selector } = request else { return false };
-            leader(shared).is_some_and(|leader| selector.split(',').any(|name| name == leader))
+        let voters = || shared.cluster.voters();
+        let offer_of = |request: &Request| match request {
+            Request::Act { action: NodeAction::Kill, selector }
+                if selector.split(',').count() > voters().spare() =>
+            {
+                Some(Offer::LoseQuorum)
+            }
+            Request::Act { action: NodeAction::Kill, selector } => leader(shared)
+                .filter(|it| selector.split(',').any(|name| name == it))
+                .and(Some(Offer::KillLeader)),
+            Request::Act { action: NodeAction::Start | NodeAction::Restart, .. } => {
+                Some(if voters().has_quorum() { Offer::Start } else { Offer::RegainQuorum })
+            }
+            Request::Replace { .. } => Some(Offer::Replace),
+            _ => None,
         };
         let done = out.effects.iter().find_map(|effect| match effect {
             Effect::Supervisor(SupervisorCommand::StartLoad) => Some(Offer::Load),
             Effect::Supervisor(SupervisorCommand::Perform(requests)) => {
-                requests.iter().any(kills_leader).then_some(Offer::KillLeader)
+                requests.iter().find_map(offer_of)
             }
             _ => None,
         });
@@ -142,7 +182,7 @@ impl Offers {
             }
             Ok(_) => (Tone::Text, format!("{SAMPLE_PREFIX} exists already: press 2 to see it")),
             Err(failure) if failure.kind.may_have_applied() => {
-                (Tone::Bad, "no answer: the sample keys may or may not be written".to_owned())
+                (Tone::Bad, "no response: the sample keys may or may not be written".to_owned())
             }
             Err(failure) => (Tone::Bad, format!("no sample keys were written: {}", failure.text)),
         };

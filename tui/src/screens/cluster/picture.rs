@@ -179,7 +179,7 @@ fn log(cluster: &Cluster, row: &MemberRow, width: u16) -> Vec<Piece> {
     else {
         return vec![(Tone::Dim, "log ?".to_owned())];
     };
-    let lag = commit.saturating_sub(status.applied_index);
+    let lag = commit.saturating_sub(status.progress());
     let tone = match lag {
         _ if !row.healthy() || is_unseen(row) || row.leaderless() => Tone::Dim,
         LAG_HIGH.. => Tone::Warn,

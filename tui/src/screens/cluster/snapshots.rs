@@ -37,7 +37,7 @@ pub struct Snapshots(HashMap<String, Source>);
 fn may_need_one(row: &MemberRow) -> bool {
     match (row.lag, &row.status, &row.node) {
         _ if row.role == Role::Leader || row.id.is_none() => false,
-        (Some(lag), Some(status), _) => lag >= LAG_HIGH || lag > status.applied_index,
+        (Some(lag), Some(status), _) => lag >= LAG_HIGH || lag > status.progress(),
         (.., Some(node)) => node.state.is_live() && node.state != NodeState::Paused,
         _ => row.failure.as_ref().is_none_or(|failure| failure.kind != FailureKind::Refused),
     }

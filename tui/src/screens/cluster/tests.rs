@@ -79,7 +79,8 @@ fn a_member_that_was_never_seen_is_neither_a_filled_seat_nor_an_empty_one() {
 fn cards_show_faults_of_links_and_how_far_a_log_is_behind() {
     let mut scene = small(linked(3));
     links(&mut scene, 3, &[(2, 1, LinkFault::Freeze)]);
-    let text = scene.report(3, Ok(MemberStatus { applied_index: 34, ..status(3, 1, 3) })).text();
+    let text =
+        scene.report(3, Ok(MemberStatus { applied_index: Some(34), ..status(3, 1, 3) })).text();
     assert!(text.contains("✗ frozen ↔ n1") && text.contains("┄  -1,200"), "{text}");
 }
 
@@ -122,7 +123,7 @@ fn reads_page(effect: &Effect) -> Option<RequestId> {
 }
 
 fn far_behind(scene: &mut Scene) -> &mut Scene {
-    scene.report(3, Ok(MemberStatus { applied_index: 0, ..status(3, 1, 3) }))
+    scene.report(3, Ok(MemberStatus { applied_index: Some(0), ..status(3, 1, 3) }))
 }
 
 #[test]
@@ -210,4 +211,24 @@ fn a_narrow_header_names_a_cluster_of_many_endpoints_by_the_first() {
     session.endpoints = (1..=3).map(crate::testing::url).collect();
     session.title = session.endpoints.join(",");
     assert!(scene.text().contains(" 127.0.0.1:23790 +2 REMOTE"), "{}", scene.text());
+}
+
+#[test]
+fn the_footer_fits_the_selected_member() {
+    let mut scene = Scene::local(3);
+    scene.model.shared.size = (130, 36);
+    let footer = |scene: &Scene| scene.text().lines().last().unwrap().to_owned();
+    let running = footer(&scene);
+    assert!(running.contains("R replace") && !running.contains("s start"), "{running}");
+    scene.model.shared.cluster.view.nodes[0].state = NodeState::Exited;
+    let dead = footer(scene.round());
+    assert!(dead.contains("s start") && !dead.contains("X kill"), "{dead}");
+}
+
+#[test]
+fn the_tab_learn_opens_the_course() {
+    let mut scene = Scene::local(3);
+    scene.model.shared.session.knows_clusters = true;
+    let visit = Effect::Quit(crate::Outcome::Visit(crate::Place::Learn));
+    assert!(scene.press(&["0"]).effects.contains(&visit));
 }

@@ -13,10 +13,11 @@ use health::rules::QUOTA_HIGH;
 use operations::certificates::urgent;
 
 use operations::cluster::EndpointState;
-use protocol::NodeState;
+
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
+const V2_KEYS: &str = "there are keys of the v2 API: screens and snapshots have only those of v3";
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The health sentence and all other problems together.
 const HEALTH_LINES_MAX: usize = 6;
@@ -113,7 +114,12 @@ pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
         time_axis::draw(shared, canvas, parts.time_axis);
     }
     events(screen.events_scroll, shared, canvas, parts.events);
-    screen.offers.draw(shared, canvas, parts.offers);
+    screen.offers.draw(
+        shared,
+        screen.current_member().is_some_and(|it| super::is_down(&it)),
+        canvas,
+        parts.offers,
+    );
 }
 
 /// The health sentence and all other problems, wrapped to `width`.
@@ -191,6 +197,7 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
                 .to_owned(),
         ));
     }
+    found.extend(cluster.has_v2_keys.then(|| (Tone::Warn, V2_KEYS.to_owned())));
     for plan in &cluster.saved_plans {
         found.push((Tone::Accent, format!("{}: not finished, `:continue` opens it", plan.title)));
     }
@@ -204,18 +211,11 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
     }
     let autopilot = cluster.view.autopilot.iter().filter(|_| !cluster.supervisor_gone);
     found.extend(autopilot.map(|status| (Tone::Accent, format!("autopilot: {status}"))));
-    found.extend(load(shared));
+    found.extend(
+        shared.load.iter().map(|it| (Tone::Accent, format!("load: {it} · press b to stop it"))),
+    );
+    found.extend(shared.load_result.clone().map(|(level, text)| (level.into(), text)));
     found
-}
-
-/// The progress of the load. Each of its clients stays with one member, and fails with it.
-fn load(shared: &Shared) -> Option<Piece> {
-    let (progress, cluster) = (shared.load.as_ref()?, &shared.cluster);
-    let why = match cluster.nodes().iter().find(|node| node.state != NodeState::Running) {
-        Some(node) if cluster.has_quorum() => format!(" (calls to {} fail)", node.name),
-        _ => String::new(),
-    };
-    Some((Tone::Accent, format!("load: {progress}{why} · press b to stop it")))
 }
 
 fn events(scroll: usize, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {

@@ -19,9 +19,7 @@ use crate::widgets::canvas::Canvas;
 use crate::widgets::text_input::TextInput;
 use crate::widgets::theme::Tone;
 use client::Failure;
-use operations::edits::{
-    AT_ONCE_MOST, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate,
-};
+use operations::edits::{EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate};
 use operations::time::Now;
 
 /// How long the preview must be on the screen without input before a key confirms it.
@@ -67,9 +65,9 @@ impl Edit {
         if let EditSource::PutBack { into: Some(cluster), .. } = &self.request.source {
             return (preview.total() > 0).then(|| typed_name(cluster));
         }
-        let is_small = preview.deleted + preview.replaced <= AT_ONCE_MOST as u64;
+
         if preview.of_kubernetes == 0
-            && (is_small || matches!(self.request.source, EditSource::Undo(_)))
+            && (!preview.is_large() || matches!(self.request.source, EditSource::Undo(_)))
         {
             return None;
         }

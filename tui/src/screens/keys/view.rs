@@ -206,6 +206,9 @@ fn empty_text(tree: &Tree, shared: &Shared) -> (Tone, String) {
         _ if tree.readable.is_some() => {
             (Tone::Dim, format!("nothing here; this user may read: {}", readable(tree)))
         }
+        _ if tree.root.is_empty() && shared.cluster.has_v2_keys => {
+            (Tone::Warn, "only v2 keys, which are not shown here".to_owned())
+        }
         _ if tree.root.is_empty() && shared.session.read_only => {
             (Tone::Dim, "there are no keys".to_owned())
         }

@@ -1,8 +1,9 @@
 //! The screen Metrics: what the members measure about themselves, why writes are slow, and what is wrong
 //! with a member.
 //!
-//! The pages `/metrics` are read every two seconds while the screen is shown. A member whose page cannot
-//! be read is shown as unknown, with the reason. The limits are in [`health::rules`].
+//! The pages `/metrics` are read every two seconds while the screen is shown, and always on a local
+//! cluster. A member whose page cannot be read is shown as unknown, with the reason.
+//! The limits are in [`health::rules`].
 
 mod explain;
 #[cfg(test)]
@@ -114,6 +115,7 @@ impl MetricsScreen {
                     _ => row.endpoint.as_deref() == Some(url),
                 };
                 let lag = shared.cluster.rows().into_iter().find(is_its).and_then(|row| row.lag);
+                source.readings.is_local = shared.session.local;
                 source.readings.add(shared.now, page, lag);
             }
             Err(failure) => {
@@ -329,7 +331,7 @@ impl Screen for MetricsScreen {
     }
 
     fn polled(&mut self, shared: &Shared, out: &mut Outbox) {
-        if self.is_shown {
+        if self.is_shown || shared.session.local {
             self.read(shared, out);
         }
     }

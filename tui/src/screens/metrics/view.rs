@@ -242,7 +242,7 @@ fn cell(
     let (tone, symbol, text) = match value {
         Some(value) => {
             let (tone, symbol) = style(rule.level(value));
-            (tone, symbol, show(rule.unit, value))
+            (tone, symbol, source.and_then(|it| it.readings.shown(rule)).unwrap_or_default())
         }
         None => (Tone::Dim, " ", if is_unknown { "?" } else { "–" }.to_owned()),
     };
@@ -268,7 +268,9 @@ fn selected(
     let source = screen.source(shared, row);
     let value = source.and_then(|source| source.readings.value(rule.metric));
     let mut title = vec![(Tone::Title, format!("{}  {} ", row.name, rule.title))];
-    title.extend(value.map(|value| (style(rule.level(value)).0, show(rule.unit, value))));
+    title.extend(
+        value.and_then(|value| Some((style(rule.level(value)).0, source?.readings.shown(rule)?))),
+    );
     let inner = canvas.frame(area, &title, false);
     let width = inner.width.saturating_sub(2);
     let text = meaning(rule, value, source.is_some());
@@ -300,9 +302,7 @@ fn meaning(rule: &Rule, value: Option<f64>, is_known: bool) -> String {
         None if is_known && rule.metric == Metric::RoundTrip => {
             format!("{}; etcd measures it every 30 s", text::capitalized(rule.about))
         }
-        _ if matches!(rule.metric, Metric::LeaderChanges | Metric::SlowApplies) => {
-            format!("{}, as far as this screen has seen them", text::capitalized(rule.about))
-        }
+
         _ => text::capitalized(rule.about),
     }
 }

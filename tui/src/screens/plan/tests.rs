@@ -136,7 +136,7 @@ fn after_a_lost_connection_the_size_shows_whether_the_member_was_defragmented() 
 #[test]
 fn a_full_member_is_defragmented_even_if_it_reports_no_free_pages() {
     let mut scene = compacted();
-    let stale = MemberStatus { db_size: 26 * MIB, db_in_use: 26 * MIB, ..status(2, 1, 3) };
+    let stale = MemberStatus { db_size: 26 * MIB, db_in_use: Some(26 * MIB), ..status(2, 1, 3) };
     scene.report(2, Ok(stale)).press(&["enter"]);
     assert_eq!(requests(&scene), [defragment(2)]);
 }
@@ -225,7 +225,7 @@ fn history_is_removed_only_after_the_name_was_typed() {
 #[test]
 fn a_follower_that_reports_no_free_pages_is_defragmented_and_a_refusing_learner_left_out() {
     let mut scene = Scene::remote(3, false);
-    let stale = MemberStatus { db_size: 26 * MIB, db_in_use: 26 * MIB, ..status(2, 1, 3) };
+    let stale = MemberStatus { db_size: 26 * MIB, db_in_use: Some(26 * MIB), ..status(2, 1, 3) };
     opened(scene.report(2, Ok(stale)));
     scene.press(&["s"]).now = scene.now.plus_ms(1_000);
     assert_eq!(requests(scene.press(&["a"])), [defragment(2)]);

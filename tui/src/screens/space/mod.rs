@@ -55,7 +55,7 @@ pub struct SpaceScreen {
 }
 
 fn in_use(shared: &Shared) -> i64 {
-    shared.cluster.answers().map(|status| status.db_in_use).max().unwrap_or(0)
+    shared.cluster.answers().map(|status| status.in_use_at_most()).max().unwrap_or(0)
 }
 
 impl SpaceScreen {

@@ -415,7 +415,7 @@ fn full() -> Scene {
     const MIB: i64 = 1024 * 1024;
     let mut scene = Scene::remote(3, false);
     for node in 1..=3 {
-        let (db_size, db_in_use) = ((1_900 + 50 * node as i64) * MIB, 1_800 * MIB);
+        let (db_size, db_in_use) = ((1_900 + 50 * node as i64) * MIB, Some(1_800 * MIB));
         let quota = Some(2_048 * MIB);
         scene.report(node, Ok(MemberStatus { db_size, db_in_use, quota, ..status(node, 1, 3) }));
     }

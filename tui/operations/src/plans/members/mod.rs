@@ -213,12 +213,13 @@ impl Plan for ChangeMembers {
     fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
         let voters = seen.cluster.voters();
         let spare = match (voters.has_quorum(), voters.spare()) {
+            _ if voters.is_hidden => "how many may fail is unknown".to_owned(),
             (false, _) => "there is no quorum".to_owned(),
             (true, 0) => "one more failure stops writes".to_owned(),
             (true, spare) => format!("{spare} may fail"),
         };
         let level = if voters.spare() > 0 { Level::Good } else { Level::Warn };
-        let now = format!("Now {} of {} voters serve: {spare}.", voters.healthy, voters.total);
+        let now = format!("Now {}: {spare}.", voters.summary());
         let mut facts = vec![(level, now)];
         if matches!(self.kind, MemberPlan::Replace(_)) {
             let old = self.old_name();

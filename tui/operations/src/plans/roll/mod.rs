@@ -64,13 +64,7 @@ impl Plan for Roll {
         let voters = seen.cluster.voters();
         let level = if voters.spare() > 0 { Level::Good } else { Level::Warn };
         let versions = text::printable(&versions.join(" and "));
-        vec![(
-            level,
-            format!(
-                "Now {} of {} voters serve, with etcd {versions}.",
-                voters.healthy, voters.total
-            ),
-        )]
+        vec![(level, format!("Now {}, with etcd {versions}.", voters.summary()))]
     }
 
     fn steps(&self, _seen: &Situation<'_>) -> Vec<Box<dyn Step>> {

@@ -121,7 +121,9 @@ impl Intent {
                 let witness = evidence.member(*id)?;
                 (
                     witness,
-                    Need::Defragment { bytes: witness.status.as_ref()?.db_in_use.max(0) as u64 },
+                    Need::Defragment {
+                        bytes: witness.status.as_ref()?.in_use_at_most().max(0) as u64,
+                    },
                 )
             }
             Self::MoveAside(it) if !it.has_successor(evidence) => {

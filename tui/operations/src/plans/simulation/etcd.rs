@@ -241,7 +241,7 @@ impl Etcd {
             version: self.hosts[at].version.clone(),
             leader: self.hosts[at].leader,
             commit_index: log.tip.1,
-            applied_index: log.tip.1,
+            applied_index: Some(log.tip.1),
             learner: log.find(*member).is_some_and(|it| it.learner),
             errors: log
                 .alarms

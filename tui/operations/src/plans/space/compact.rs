@@ -130,7 +130,10 @@ impl Compact {
         let falls = now < self.last - self.last / 100;
         self.still = if falls { 0 } else { self.still + 1 };
         self.last = now;
-        let change = format!("in use {} → {}", text::size(self.before), text::size(now));
+        let change = match now {
+            0 => "no member reports the bytes in use".to_owned(),
+            _ => format!("in use {} → {}", text::size(self.before), text::size(now)),
+        };
         match self.still >= ROUNDS_STILL {
             true => Next::Done(change),
             false => self.ask(change),
@@ -140,7 +143,7 @@ impl Compact {
 
 /// Bytes in use on the members that answer, without their free pages.
 fn in_use(seen: &Situation<'_>) -> i64 {
-    seen.cluster.answers().map(|status| status.db_in_use).max().unwrap_or(0)
+    seen.cluster.answers().filter_map(|status| status.db_in_use).max().unwrap_or(0)
 }
 
 impl Step for Compact {

@@ -98,7 +98,7 @@ impl Defragment {
             ),
             Phase::Moving if status.leader != 0 && !leads => self.write(context),
             Phase::Moving => Next::Wait("waiting for another leader".to_owned()),
-            Phase::Lost if free(status) > worth(status) => Next::Failed(format!(
+            Phase::Lost if is_fragmented(status, self.before) => Next::Failed(format!(
                 "the connection broke, and the database still has {}",
                 text::size(status.db_size)
             )),
@@ -111,7 +111,7 @@ impl Defragment {
             self.enter(context, Phase::CatchingUp);
         }
         let commit = context.seen.cluster.answers().map(|it| it.commit_index).max();
-        let lag = commit.unwrap_or(0).saturating_sub(status.applied_index);
+        let lag = commit.unwrap_or(0).saturating_sub(status.progress());
         if status.leader == 0 {
             return Next::Wait("waiting until it finds the leader".to_owned());
         }
@@ -167,8 +167,11 @@ impl Defragment {
     }
 }
 
-fn free(status: &MemberStatus) -> i64 {
-    status.db_size - status.db_in_use
+/// Whether the database has its free pages still. If it does not report them, whether it has not shrunk.
+fn is_fragmented(status: &MemberStatus, before: i64) -> bool {
+    status
+        .db_in_use
+        .map_or(status.db_size >= before, |in_use| status.db_size - in_use > worth(status))
 }
 
 fn worth(status: &MemberStatus) -> i64 {
@@ -249,6 +252,12 @@ fn effect(seen: &Situation<'_>, row: &MemberRow) -> Consequence {
     if voters.total == 1 {
         let text = "the only member: all clients wait meanwhile";
         return Consequence::new(Severity::Outage, text);
+    }
+    if voters.is_hidden {
+        return Consequence::new(
+            Severity::Outage,
+            format!("{}: clients may have to wait", voters.summary()),
+        );
     }
     if !after.has_quorum() {
         let text = format!(

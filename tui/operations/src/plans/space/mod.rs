@@ -79,7 +79,7 @@ impl Space {
     /// What helps if the data in use is close to the quota.
     fn advice(&self, seen: &Situation<'_>) -> Option<&'static str> {
         let mut members = seen.cluster.answers();
-        members.find(|it| it.quota.is_some_and(|quota| it.db_in_use > quota / 10 * 9))?;
+        members.find(|it| it.quota.is_some_and(|quota| it.db_in_use > Some(quota / 10 * 9)))?;
         Some(match self.keep {
             Keep::Last(0) => {
                 "Nearly full. If the steps do not change that, delete keys or raise --quota-backend-bytes."
@@ -127,7 +127,7 @@ impl Space {
             }
             _ => (Level::Text, "quota unknown".to_owned()),
         };
-        let in_use = text::size(status.db_in_use);
+        let in_use = status.db_in_use.map_or("?".to_owned(), text::size);
         (level, format!("{}: {size}, {in_use} in use; {quota}", row.name))
     }
 }
@@ -195,7 +195,7 @@ impl Plan for Space {
         let revisions = seen.cluster.revision().unwrap_or(0) - compacted;
         self.history = Some((revisions, keys));
 
-        self.in_use = seen.cluster.answers().map(|it| it.db_in_use).max().unwrap_or(0);
+        self.in_use = seen.cluster.answers().filter_map(|it| it.db_in_use).max().unwrap_or(0);
         if !matches!(self.kind, PlanKind::Compact(Some(_))) {
             self.keep = Keep::default_for(seen, compacted);
         }

@@ -1,9 +1,13 @@
 //! The commands for scripts, and the client below them, on our node and on etcd.
 
+mod keys;
+mod naming;
+
 use crate::support::cluster::Cluster;
 use crate::support::etcdctl::Etcdctl;
 use crate::support::machine::Machine;
 use crate::support::tools::{self, Ctl, Engine};
+use keys::*;
 use serde_json::{Value, json};
 
 /// A cluster that is saved as the context `prod`.
@@ -429,5 +433,8 @@ on_engines!(
     a_prefix_comes_back_from_a_snapshot,
     no_call_goes_to_another_cluster,
     a_user_with_some_rights_is_told_what_is_missing,
-    a_member_that_cannot_take_a_login_is_not_called_dead
+    a_member_that_cannot_take_a_login_is_not_called_dead,
+    keys_are_printed_as_by_etcdctl,
+    put_and_del_are_guarded_and_can_be_undone,
+    a_watch_survives_its_member
 );
