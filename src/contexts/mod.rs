@@ -388,7 +388,7 @@ mod tests {
         assert!(text.contains("alice") && !text.contains("secret"), "{text}");
         contexts.remove("prod").unwrap();
         let error = contexts.load("prod").unwrap_err().to_string();
-        assert!(error.contains("but a.b@c"), "{error}");
+        assert!(error.contains("known: a.b@c"), "{error}");
         assert!(contexts.remove("prod").is_err());
     }
 

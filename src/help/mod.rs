@@ -132,7 +132,9 @@ pub fn improved(mut error: Error) -> Error {
         let meant = meant.iter().map(ToString::to_string).collect();
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(meant));
     }
-    if error.kind() != ErrorKind::UnknownArgument || !NAMING_FLAGS.contains(&&*flag) {
+    // `fault` takes an unknown flag for its amount, which may begin with a hyphen.
+let is_remote = reason(ONLY_LOCAL).is_some() && std::env::args_os().any(|word| NAMING_FLAGS[1..].iter().any(|it| word == *it));
+if error.kind() != ErrorKind::UnknownArgument || !(is_remote || NAMING_FLAGS.contains(&&*flag)) {
         return error;
     }
     refusal(match (reason(ONLY_LOCAL), reason(UNNAMED)) {

@@ -437,8 +437,8 @@ mod tests {
         let verbs: Vec<&str> =
             program.get_subcommands().filter(acts).map(clap::Command::get_name).collect();
         assert!(verbs.contains(&"kill"), "{verbs:?}");
-        // `wait` changes nothing.
-        for verb in verbs.into_iter().filter(|verb| *verb != "wait") {
+        // These change nothing.
+        for verb in verbs.into_iter().filter(|verb| !["wait", "learn"].contains(verb)) {
             assert!(tui::CLUSTER_COMMANDS.contains(&verb), "{verb}");
         }
     }

@@ -133,7 +133,7 @@ fn health_lines(shared: &Shared, width: usize) -> Vec<Vec<Piece>> {
         let head = if index == 0 { label.clone() } else { " ".repeat(label.width()) };
         lines.push(vec![(tone, head), (Tone::Text, part)]);
     }
-    for (tone, problem) in problems(shared) {
+    for (tone, problem) in problems(shared).into_iter().chain(load(shared)) {
         for part in text::wrap(&problem, width) {
             lines.push(vec![(tone, part)]);
         }
@@ -211,11 +211,12 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
     }
     let autopilot = cluster.view.autopilot.iter().filter(|_| !cluster.supervisor_gone);
     found.extend(autopilot.map(|status| (Tone::Accent, format!("autopilot: {status}"))));
-    found.extend(
-        shared.load.iter().map(|it| (Tone::Accent, format!("load: {it} · press b to stop it"))),
-    );
-    found.extend(shared.load_result.clone().map(|(level, text)| (level.into(), text)));
-    found
+    found }
+
+/// The progress of the load, and its result after the last fault.
+fn load(shared: &Shared) -> impl Iterator<Item = Piece> {
+let progress = shared.load.iter().map(|it| (Tone::Accent, format!("load: {it} · press b to stop it")));
+progress.chain(shared.load_result.clone().map(|(level, text)| (level.into(), text)))
 }
 
 fn events(scroll: usize, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {

@@ -166,7 +166,7 @@ fn the_screen_cluster_opens_the_explanation_of_its_member() {
     scene.press(&["6", "enter", "esc"]);
     assert!(scene.text().contains("ALARM"), "back to the table");
     scene.press(&[":"]).write("explain n2").press(&["enter"]);
-    assert!(scene.text().contains("It is well"), "{}", scene.text());
+    assert!(scene.text().contains("It is healthy"), "{}", scene.text());
 }
 
 /// What the screens Cluster and Metrics say comes from the same facts.
@@ -175,9 +175,9 @@ fn a_member_that_does_not_serve_is_never_well() {
     let mut scene = measured(0.002);
     assert!(scene.text().contains("● healthy"));
     scene.press(&[":"]).write("explain n2").press(&["enter"]);
-    assert!(scene.text().contains("It is well"), "{}", scene.text());
+    assert!(scene.text().contains("It is healthy"), "{}", scene.text());
     scene.report(2, Err(refused()));
     let text = scene.text();
     assert!(text.contains("It does not respond any more (connection refused)"), "{text}");
-    assert!(!text.contains("It is well"), "{text}");
+    assert!(!text.contains("It is healthy"), "{text}");
 }
