@@ -35,7 +35,9 @@ pub fn visible(text: &str) -> Cow<'_, str> {
 /// Prints a line to standard error.
 pub fn print_error(line: &str) {
     tui::release_terminal();
-    eprintln!("{}", visible(line));
+    // One write, so that the lines of several processes do not mix.
+    let line = visible(line) + "\n";
+    eprint!("{line}");
 }
 
 /// Prints a text. If the output is closed, as by `etcd-tui ps | head -1`, the program ends with

@@ -17,8 +17,8 @@ pub struct FreeSpace {
     /// Saved context, local cluster, or client URLs
     #[arg(value_name = "CLUSTER")]
     pub name: Option<String>,
-    /// History to keep: a number of revisions, or `from REVISION` [default: a tenth of it up to 1000
-    /// revisions; none from 80 % of the quota on]
+    /// History to keep: a number of revisions, or `from REVISION` [default: the last tenth, at most 1000
+    /// revisions; none if 80 % of the quota is used]
     #[arg(long, value_name = "REVISIONS")]
     pub keep: Option<String>,
     #[command(flatten)]

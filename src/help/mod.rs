@@ -66,7 +66,7 @@ const GUESSES: &[(&[&str], &[&str])] = &[
     (&["read", "keys", "cat"], &["get"]),
     (&["delete", "rm", "remove"], &["del", "down"]),
     (&["list"], &["ls", "get"]),
-    (&["lease", "user", "role", "auth", "move-leader", "ui"], &["connect", "attach"]),
+    (&["ui", "tui"], &["connect", "attach"]),
 ];
 
 /// Adds the sections of [`DETAILS`] to the `--help` of their commands.
@@ -133,8 +133,15 @@ pub fn improved(mut error: Error) -> Error {
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(meant));
     }
     // `fault` takes an unknown flag for its amount, which may begin with a hyphen.
-let is_remote = reason(ONLY_LOCAL).is_some() && std::env::args_os().any(|word| NAMING_FLAGS[1..].iter().any(|it| word == *it));
-if error.kind() != ErrorKind::UnknownArgument || !(is_remote || NAMING_FLAGS.contains(&&*flag)) {
+    let is_remote = reason(ONLY_LOCAL).is_some()
+        && std::env::args_os().any(|word| NAMING_FLAGS[1..].iter().any(|it| word == *it));
+    if is_first && ["lease", "user", "role", "auth", "move-leader"].contains(&&*command) {
+        return refusal(format!(
+            "there is no command `{command}`: use the terminal UI (`connect`, `attach`) or etcdctl"
+        ));
+    }
+    if error.kind() != ErrorKind::UnknownArgument || !(is_remote || NAMING_FLAGS.contains(&&*flag))
+    {
         return error;
     }
     refusal(match (reason(ONLY_LOCAL), reason(UNNAMED)) {

@@ -1,6 +1,6 @@
 //! `put` and `del`, with the guards and the journal of the terminal UI.
 //!
-//! Invariant: Kubernetes' keys, and more than 100 keys, change only with `--force` or a typed name.
+//! Invariant: Kubernetes' keys, all keys, and more than 100 keys change only with `--force` or a typed name.
 
 use std::io::{IsTerminal as _, Read as _, stdin};
 use std::os::unix::ffi::OsStrExt as _;
@@ -37,7 +37,9 @@ impl Change {
             || output::confirms(&text::capitalized(risk), &tui::typed_name(cluster)).await
         {
             true => Ok(()),
-            false => Err(usage(&format!("nothing was changed: {risk}; --force confirms it"))),
+            false => Err(usage(&format!(
+                "nothing was changed: {risk}; confirm it with the cluster's name at the prompt, or with --force"
+            ))),
         }
     }
 }
@@ -103,14 +105,16 @@ pub async fn put(arguments: &Put) -> anyhow::Result<ExitCode> {
 
 pub async fn del(Del { range, is_range, change }: &Del) -> anyhow::Result<ExitCode> {
     let ((start, end), dry_run) = (range.ends()?, change.permission.dry_run);
+    if range.range_end.is_some() && !(*is_range || change.force || dry_run) {
+        return Err(usage(
+            "two arguments mean all keys from the first up to the second: --range confirms that",
+        ));
+    }
     let (keys, context) = (KeyRange::of_permission(&start, &end), change.open().await?);
     let mut header = header(&context.pool).await?;
-    let may_mean_two = range.range_end.is_some() && !is_range;
-    if may_mean_two {
-        output::print_error(&format!("warning: two arguments mean the range {keys}, not two keys"));
-    }
+    let is_everything = keys.prefix() == Some(&[]);
     let confirm = async |plan: &EditPreview| {
-        if plan.of_kubernetes == 0 && !plan.is_large() && !(may_mean_two && output::can_ask()) {
+        if plan.of_kubernetes == 0 && !plan.is_large() && !is_everything {
             return Ok(());
         }
         let whose =

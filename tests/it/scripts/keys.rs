@@ -77,6 +77,7 @@ pub fn put_and_del_are_guarded_and_can_be_undone(engine: Engine) {
     for (line, fix) in [
         ("put a b", "--write"),
         ("del app/1", "--write"),
+        ("del app/1 app/10 --write", "--range"),
         ("put app/1 --write", "no value"),
         ("del  --write", "--prefix"),
         ("put /registry/a 2 --write", "--force"),

@@ -19,7 +19,7 @@ use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse, 
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// etcdctl's default of `--command-timeout`.
 const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
@@ -51,7 +51,11 @@ pub async fn connect(endpoints: &[String], credentials: Credentials) -> Result<A
     }
     drop(sender);
     let mut outcome = Err(client::pool::no_endpoint());
-    while let Some(status) = statuses.recv().await {
+    // Once a member has responded, one that hangs is not waited for.
+    while let Ok(Some(status)) =
+        timeout(if outcome.is_ok() { crate::poll::ROUND } else { Duration::MAX }, statuses.recv())
+            .await
+    {
         match status {
             Ok(status) if status.leader != 0 && !status.learner => return Ok(pool),
             Ok(_) => outcome = Ok(()),
@@ -129,12 +133,30 @@ pub async fn put(
     let until = Instant::now() + context.pool.limit(2 * RESPONSE_WITHIN);
     loop {
         let read = RangeRequest { key: request.key.clone(), ..Default::default() };
-        let RangeResponse { header, mut kvs, .. } = range(&context.pool, &read).await?;
+        let RangeResponse { header, mut kvs, .. } =
+            range(&context.pool, &read).await.map_err(|it| {
+                let hint = if it.kind.is_temporary() { "; the quorum may be lost" } else { "" };
+                Failure::new(
+                    it.kind,
+                    format!(
+                        "nothing was written, because {name} could not be read first: {it}{hint}"
+                    ),
+                )
+            })?;
         let prev_kv = kvs.pop();
         if prev_kv.is_none() && (request.ignore_value || request.ignore_lease) {
             return Err(Failure::local(format!(
                 "{name} does not exist, so it has no value or lease to keep"
             )));
+        }
+        if dry_run
+            && request.lease != 0
+            && client::keys::lease(&context.pool, request.lease).await?.0 < 0
+        {
+            return Err(Failure::new(
+                FailureKind::NoSuchLease,
+                format!("there is no lease {:x}", request.lease),
+            ));
         }
         if dry_run {
             return Ok(PutResponse { header, prev_kv });

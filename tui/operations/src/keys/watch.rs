@@ -70,7 +70,11 @@ impl Watcher<'_> {
                 Err(_) => continue,
             };
             if let Some(mut failure) = cancelled(&response) {
-                if failure.kind == FailureKind::Compacted {
+                if failure.kind == FailureKind::Denied {
+                    failure.text =
+                        "this user may not read these keys (etcdserver: permission denied)"
+                            .to_owned();
+                } else if failure.kind == FailureKind::Compacted {
                     failure.text = format!(
                         "revision {next} is compacted: the history begins at --rev {}",
                         response.compact_revision
