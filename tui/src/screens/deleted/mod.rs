@@ -48,8 +48,8 @@ pub struct DeletedScreen {
     list: List,
     /// Names of marked rows.
     marked: BTreeSet<Vec<u8>>,
-    /// What the user wants to put back: the title of the edit, and the rows.
-    putting_back: Option<(String, Vec<Row>)>,
+    /// What the user wants to put back: the title of the edit, and the keys.
+    putting_back: Option<(String, Vec<PastVersion>)>,
     value: LastValue,
 }
 
@@ -197,7 +197,8 @@ impl DeletedScreen {
         self.marked = if self.marked == all { BTreeSet::new() } else { all };
     }
 
-    /// Asks whether to put back the marked rows, or the one under the cursor.
+    /// Asks whether to put back all keys of the marked rows, or the latest deletion of the row
+    /// under the cursor.
     fn ask_to_put_back(&mut self, shared: &Shared, out: &mut Outbox) {
         if let Some(refusal) = shared.session.write_refusal() {
             return out.notify(Tone::Warn, refusal);
@@ -208,18 +209,27 @@ impl DeletedScreen {
                 false => self.marked.contains(&row.name),
             });
         let rows: Vec<&Row> = rows.map(|(_, row)| row).collect();
-        let versions: Vec<PastVersion> =
+        let mut versions: Vec<PastVersion> =
             rows.iter().flat_map(|row| rows::last_versions(&self.found, row)).collect();
+        let all = versions.len();
+        let revisions: BTreeSet<i64> = versions.iter().map(|it| it.revision).collect();
+        versions.retain(|it| !self.marked.is_empty() || Some(&it.revision) == revisions.last());
+        let earlier = (all - versions.len()) as u64;
         let title = match versions.as_slice() {
             [] => return,
             [only] => format!("put back {}", text::escape(&only.key)),
             _ => {
                 let place = if let [row] = rows.as_slice() { &row.name } else { &self.directory };
                 let count = text::number(versions.len() as u64);
-                format!("put back {count} keys under {}", text::escape(place))
+                let of = if earlier == 0 && revisions.len() > 1 {
+                    format!(" of {} deletions", revisions.len())
+                } else {
+                    String::new()
+                };
+                format!("put back {count} keys{of} under {}", text::escape(place))
             }
         };
-        let question = Question {
+        let mut question = Question {
             title: format!("{}?", text::capitalized(&title)),
             lines: vec![
                 "Each key gets its last value. One that exists again by now is left alone."
@@ -228,8 +238,13 @@ impl DeletedScreen {
             ],
             severity: Severity::Narrow,
         };
-        let rows = rows.into_iter().cloned().collect();
-        self.putting_back = Some((title.clone(), rows));
+        question.lines.extend((earlier > 0).then(|| {
+            format!(
+                "Earlier deletions stay ({}): mark the row with space to undo all.",
+                text::keys(earlier)
+            )
+        }));
+        self.putting_back = Some((title.clone(), versions.clone()));
         let edit = EditRequest { title, source: EditSource::Versions { versions, replace: false } };
         // More keys are shown in a preview.
         if !edit.is_short() {
@@ -347,9 +362,10 @@ impl Screen for DeletedScreen {
 
     /// The keys that were put back exist again.
     fn edited(&mut self, title: &str) {
-        if let Some((_, rows)) = self.putting_back.as_ref().filter(|(asked, _)| asked == title) {
-            for row in rows {
-                rows::remove(&mut self.found, row);
+        if let Some((_, versions)) = self.putting_back.as_ref().filter(|(asked, _)| asked == title)
+        {
+            for version in versions {
+                self.found.remove(&version.key);
             }
             self.marked.clear();
             self.rebuild();

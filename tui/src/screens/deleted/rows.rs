@@ -12,6 +12,8 @@ pub struct Row {
     pub is_directory: bool,
     /// Deleted keys.
     pub keys: usize,
+    /// Those of them that the latest deletion removed.
+    pub latest: usize,
     /// The latest deletion.
     pub revision: i64,
 }
@@ -27,9 +29,14 @@ pub fn rows(found: &BTreeMap<Vec<u8>, i64>, directory: &[u8]) -> Vec<Row> {
         match rows.last_mut().filter(|last| last.name == name && is_directory) {
             Some(last) => {
                 last.keys += 1;
+                last.latest = if *revision > last.revision {
+                    1
+                } else {
+                    last.latest + usize::from(*revision == last.revision)
+                };
                 last.revision = last.revision.max(*revision);
             }
-            None => rows.push(Row { name, is_directory, keys: 1, revision: *revision }),
+            None => rows.push(Row { name, is_directory, keys: 1, latest: 1, revision: *revision }),
         }
     }
     rows.order_by_key(|row| std::cmp::Reverse(row.revision));
@@ -40,14 +47,4 @@ pub fn rows(found: &BTreeMap<Vec<u8>, i64>, directory: &[u8]) -> Vec<Row> {
 pub fn last_versions(found: &BTreeMap<Vec<u8>, i64>, row: &Row) -> Vec<PastVersion> {
     let keys = found.range(row.name.clone()..).take(row.keys);
     keys.map(|(key, revision)| PastVersion { key: key.clone(), revision: revision - 1 }).collect()
-}
-
-/// Removes the keys of a row.
-pub fn remove(found: &mut BTreeMap<Vec<u8>, i64>, row: &Row) {
-    match row.is_directory {
-        true => found.retain(|key, _| !key.starts_with(&row.name)),
-        false => {
-            found.remove(&row.name);
-        }
-    }
 }

@@ -53,10 +53,20 @@ fn names(scene: &Scene) -> Vec<String> {
 }
 
 #[test]
-fn a_deleted_directory_is_put_back_as_it_was_before_the_deletion() {
+fn only_the_latest_deletion_of_a_directory_is_taken_back() {
+    let mut scene = deleted();
+    assert!(scene.press(&["u"]).text().contains("Earlier deletions stay (1 key)"));
+    scene.press(&["right", "enter"]);
+    assert_eq!(put_back(&scene), ["/app/b/c", "/app/b/d"].map(|key| (key.to_owned(), 1_190)));
+    scene.answer(write, Ok(Reply::Written { revision: 1_201 }));
+    assert_eq!(names(&scene), ["/app/", "/old"]);
+}
+
+#[test]
+fn a_marked_directory_is_put_back_with_all_its_deletions() {
     let mut scene = deleted();
     assert_eq!(names(&scene), ["/app/", "/old"]);
-    scene.press(&["u", "right", "enter"]);
+    scene.press(&["space", "u", "right", "enter"]);
     let expected = [("/app/a", 1_189), ("/app/b/c", 1_190), ("/app/b/d", 1_190)];
     assert_eq!(put_back(&scene), expected.map(|(key, revision)| (key.to_owned(), revision)));
     scene.answer(write, Ok(Reply::Written { revision: 1_201 }));

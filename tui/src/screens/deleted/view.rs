@@ -96,6 +96,11 @@ fn keys(screen: &DeletedScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: 
         let mark = if screen.marked.contains(&row.name) { "● " } else { "  " };
         let mut facts = match (row.is_directory, row.keys) {
             (true, 1) => "1 key  ".to_owned(),
+            (true, keys) if row.latest < keys => format!(
+                "{} keys + {} earlier  ",
+                text::number(row.latest as u64),
+                text::number((keys - row.latest) as u64)
+            ),
             (true, keys) => format!("{} keys  ", text::number(keys as u64)),
             (false, _) => String::new(),
         };
