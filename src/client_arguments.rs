@@ -179,7 +179,8 @@ impl ClientArguments {
         let Some(domain) = text(&self.discovery_srv) else {
             // etcdctl reads the list as CSV, so an endpoint may be quoted.
             let given = self.endpoints.iter().map(|text| text.trim());
-let given = given.map(|it| it.strip_prefix('"').and_then(|it| it.strip_suffix('"')).unwrap_or(it));
+            let given = given
+                .map(|it| it.strip_prefix('"').and_then(|it| it.strip_suffix('"')).unwrap_or(it));
             let mut given: Vec<&str> = given.filter(|text| !text.is_empty()).collect();
             if given.is_empty() {
                 given.push(ENDPOINT);
@@ -381,16 +382,7 @@ mod tests {
         ] {
             assert_eq!(arguments(line).urls().await.unwrap(), [expected], "{line}");
         }
-        for wrong in [
-            "x",
-            "http://",
-            "a:0",
-            "a:99999",
-            "ftp://a:1",
-            "a:1;b:2",
-            "\"a:1",
-            "::1:2",
-        ] {
+        for wrong in ["x", "http://", "a:0", "a:99999", "ftp://a:1", "a:1;b:2", "\"a:1", "::1:2"] {
             let error = arguments(&format!("--endpoints {wrong}")).urls().await.unwrap_err();
             assert!(error.is_usage() && error.to_string().contains("looks like"), "{wrong}");
         }

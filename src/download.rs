@@ -1,47 +1,111 @@
-//! Downloads a snapshot of a running member, for `snapshot save` and the terminal UI.
+//! Saves a snapshot: for `snapshot save`, `backup`, plans and the terminal UI.
 //!
-//! The file has a temporary name until it is complete, on disk and verified.
+//! Invariant: a file gets its name, and a pipe its first byte, only after the whole snapshot was verified.
 
-use client::Failure;
+use std::fs::File;
 use std::io::ErrorKind;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use client::Wire;
-use node::backup::{self, Progress};
-use proto::etcdserverpb::SnapshotRequest;
-use proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use client::snapshot::Download;
+use client::{Failure, FailureKind, Wire};
+use futures::future::BoxFuture;
+use node::backup::{self, Progress, Status};
 use tokio::io::{AsyncWriteExt, BufWriter};
 use tui::{ReportStep, SaveSnapshot, SaveStep, SavedSnapshot};
 
 use crate::output;
+use crate::snapshot_file::path_of;
 
 const BUFFER_BYTES: usize = 1 << 20;
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+/// The longest pause of a member, unless the user sets a timeout.
+pub const PART_WITHIN: Duration = Duration::from_secs(120);
 
-/// The incomplete file, deleted when dropped.
-pub struct Part(pub PathBuf);
+/// What happens to a file that has the name already.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Existing {
+    Replace,
+    Refuse,
+}
+
+/// A file under its temporary name, which is deleted when this is dropped.
+pub struct Part {
+    pub file: File,
+    path: PathBuf,
+    target: PathBuf,
+    existing: Existing,
+}
+
+pub fn directory_of(file: &Path) -> &Path {
+    file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn exists_already(file: &Path) -> anyhow::Error {
+    anyhow::anyhow!("{} exists already: choose another name", file.display())
+}
 
 impl Part {
-    /// The temporary name of `file`.
-    pub fn of(file: &Path) -> Self {
-        let mut name = file.as_os_str().to_owned();
-        name.push(".part");
-        Self(name.into())
+    pub fn create(target: &Path, existing: Existing) -> anyhow::Result<Self> {
+        if target.is_dir() || existing == Existing::Refuse && target.exists() {
+            return Err(exists_already(target));
+        }
+        let path = target.with_added_extension("part");
+        let file = File::options().read(true).append(true).create(true).mode(0o600).open(&path);
+        let file = file.with_context(|| format!("cannot create {}", path.display()))?;
+        // The other process may have renamed the file before it released the lock.
+        if matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock)) || !is_at(&file, &path)
+        {
+            bail!("another process is writing {}", path.display());
+        }
+        file.set_len(0)?;
+        Ok(Self { file, path, target: target.to_owned(), existing })
     }
+
+    /// Copies a snapshot into it, and verifies that.
+    pub fn fill_from(&self, snapshot: &Path) -> anyhow::Result<Status> {
+        std::io::copy(&mut File::open(snapshot)?, &mut &self.file)
+            .with_context(|| format!("cannot write to {}", self.path.display()))?;
+        Ok(backup::verify(&self.path, &Progress::default())?)
+    }
+
+    /// Gives it its name, durably.
+    pub fn publish(self) -> anyhow::Result<()> {
+        let failed = || format!("cannot create {}", self.target.display());
+        self.file.sync_all().with_context(failed)?;
+        // Unlike `rename`, `hard_link` never replaces a file. But some file systems have no hard links.
+        match (self.existing == Existing::Refuse)
+            .then(|| std::fs::hard_link(&self.path, &self.target))
+        {
+            Some(Ok(())) => std::fs::remove_file(&self.path).with_context(failed)?,
+            Some(Err(error)) if error.kind() == ErrorKind::AlreadyExists => {
+                return Err(exists_already(&self.target));
+            }
+            _ => std::fs::rename(&self.path, &self.target).with_context(failed)?,
+        }
+        File::open(directory_of(&self.target)).and_then(|it| it.sync_all()).with_context(failed)
+    }
+}
+
+fn is_at(file: &File, path: &Path) -> bool {
+    path.symlink_metadata()
+        .is_ok_and(|named| file.metadata().is_ok_and(|it| it.ino() == named.ino()))
 }
 
 impl Drop for Part {
     fn drop(&mut self) {
-        // After a rename to the final name there is nothing to delete.
-        let _ = std::fs::remove_file(&self.0);
+        if is_at(&self.file, &self.path) {
+            // Otherwise the next attempt reuses it.
+            let _ = std::fs::remove_file(&self.path);
+        }
     }
 }
 
 /// Ends the reading of a file when it is dropped.
-struct CancelOnDrop(Progress);
+pub struct CancelOnDrop(pub Progress);
 
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {
@@ -49,29 +113,65 @@ impl Drop for CancelOnDrop {
     }
 }
 
-/// Writes a snapshot of the member to `part`, synced to disk; returns the storage version.
-pub async fn fetch(wire: Wire, part: &Part, report: &ReportStep) -> anyhow::Result<String> {
-    let path = &part.0;
-    let mut client = MaintenanceClient::new(wire);
-    let mut stream = client.snapshot(SnapshotRequest {}).await.map_err(Failure::from)?.into_inner();
-    let mut options = tokio::fs::OpenOptions::new();
-    let file = options.write(true).create(true).truncate(true).mode(0o600).open(path).await;
-    let file = file.with_context(|| format!("cannot create {}", path.display()))?;
-    let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
-    let (mut version, mut bytes, mut total) = (String::new(), 0, None);
-    let failed = || format!("cannot write to {}", path.display());
-    while let Some(chunk) = stream.message().await.map_err(Failure::from)? {
-        file.write_all(&chunk.blob).await.with_context(failed)?;
-        bytes += chunk.blob.len() as u64;
-        if chunk.remaining_bytes > 0 {
-            total = Some(bytes + chunk.remaining_bytes);
-        }
-        report(SaveStep::Receiving { bytes, total });
-        version = chunk.version;
+/// Writes a snapshot of the member to an empty file; returns the storage version.
+pub async fn fetch(
+    wire: Wire,
+    file: &File,
+    part_within: Duration,
+    report: &ReportStep,
+) -> anyhow::Result<String> {
+    const FAILED: &str = "cannot write the file";
+    let (mut download, mut version) = (Download::start(wire, part_within).await?, String::new());
+    let mut file =
+        BufWriter::with_capacity(BUFFER_BYTES, tokio::fs::File::from_std(file.try_clone()?));
+    while let Some(part) = download.next().await? {
+        file.write_all(&part.blob).await.context(FAILED)?;
+        report(SaveStep::Receiving { bytes: download.received, total: Some(download.size) });
+        version = part.version;
     }
-    file.flush().await.with_context(failed)?;
-    file.get_ref().sync_all().await.with_context(failed)?;
+    file.flush().await.context(FAILED)?;
+    file.get_ref().sync_all().await.context(FAILED)?;
     Ok(version)
+}
+
+/// Verifies a download, on another thread.
+pub async fn verify(file: &File, report: &ReportStep) -> anyhow::Result<Status> {
+    let (file, total) = (file.try_clone()?, 3 * file.metadata()?.len().max(1));
+    let progress = CancelOnDrop(Progress::default());
+    let counted = progress.0.clone();
+    let mut work = tokio::task::spawn_blocking(move || backup::verify(&path_of(&file), &counted));
+    let verified = loop {
+        report(SaveStep::Verifying { percent: (progress.0.bytes() * 100 / total).min(100) });
+        if let Ok(verified) = tokio::time::timeout(REPORT_INTERVAL, &mut work).await {
+            break verified?;
+        }
+    };
+    match verified {
+        Err(
+            error @ (backup::Error::Database(_)
+            | backup::Error::Entry { .. }
+            | backup::Error::Contradiction(_)),
+        ) if error.is_damage() => {
+            bail!(
+                "nothing was saved: {error}; try another member, or `snapshot export --salvage` on this one's data directory"
+            )
+        }
+        verified => verified.context("the download is not a complete snapshot"),
+    }
+}
+
+/// Saves a snapshot to a file that must not exist yet.
+async fn save_new(wire: Wire, file: &Path, report: &ReportStep) -> anyhow::Result<SavedSnapshot> {
+    let part = Part::create(file, Existing::Refuse)?;
+    fetch(wire, &part.file, PART_WITHIN, report).await?;
+    let status = verify(&part.file, report).await?;
+    part.publish()?;
+    Ok(SavedSnapshot {
+        file: std::path::absolute(file)?,
+        bytes: status.total_size,
+        revision: status.revision,
+        keys: status.total_keys as u64,
+    })
 }
 
 /// The function with which the terminal UI saves snapshots.
@@ -83,59 +183,14 @@ pub fn for_terminal_ui() -> SaveSnapshot {
     })
 }
 
-/// Saves a snapshot to a file that must not exist yet, and reads it back.
-async fn save_new(wire: Wire, file: &Path, report: &ReportStep) -> anyhow::Result<SavedSnapshot> {
-    let exists = || format!("{} exists already: choose another name", file.display());
-    if file.exists() {
-        bail!(exists());
-    }
-    let part = Part::of(file);
-    fetch(wire, &part, report).await?;
-    let status = read_back(&part, report).await?;
-    // Unlike `rename`, `hard_link` never replaces a file.
-    match std::fs::hard_link(&part.0, file) {
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => bail!(exists()),
-        // Some file systems have no hard links.
-        Err(_) => std::fs::rename(&part.0, file)
-            .with_context(|| format!("cannot create {}", file.display()))?,
-        Ok(()) => {}
-    }
-    sync_directory(file)?;
-    Ok(SavedSnapshot {
-        file: std::path::absolute(file)?,
-        bytes: status.total_size,
-        revision: status.revision,
-        keys: status.total_keys as u64,
+pub fn for_supervisor(wire: Wire, file: PathBuf) -> BoxFuture<'static, Result<(), Failure>> {
+    Box::pin(async move {
+        let report: ReportStep = Arc::new(|_| {});
+        save_new(wire, &file, &report).await.map(drop).map_err(|error| {
+            Failure::new(
+                error.downcast_ref().map_or(FailureKind::Local, |it: &Failure| it.kind),
+                output::sentence(&error),
+            )
+        })
     })
-}
-
-/// Verifies the SHA-256 and reads all data, on another thread.
-async fn read_back(part: &Part, report: &ReportStep) -> anyhow::Result<backup::Status> {
-    let path = part.0.clone();
-    let total = 2 * std::fs::metadata(&path)?.len().max(1);
-    let progress = CancelOnDrop(Progress::default());
-    let counted = progress.0.clone();
-    let mut work = tokio::task::spawn_blocking(move || {
-        backup::file::verify(&path, &counted)?;
-        backup::status(&path, &counted)
-    });
-    let mut interval = tokio::time::interval(REPORT_INTERVAL);
-    loop {
-        tokio::select! {
-            read = &mut work => return read?.context("the download is not a complete snapshot"),
-            _ = interval.tick() => {
-                let percent = (progress.0.bytes() * 100 / total).min(100);
-                report(SaveStep::Verifying { percent });
-            }
-        }
-    }
-}
-
-/// Makes the name of a new file durable.
-pub fn sync_directory(file: &Path) -> anyhow::Result<()> {
-    let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let directory = directory.unwrap_or(Path::new("."));
-    std::fs::File::open(directory)
-        .and_then(|opened| opened.sync_all())
-        .with_context(|| format!("cannot sync {}", directory.display()))
 }

@@ -16,7 +16,7 @@ use super::{
 
 #[derive(Debug, Args)]
 pub struct Restore {
-    /// Snapshot file, from etcd or from etcd-tui [default: the latest backup of the cluster]
+    /// Snapshot file or data directory, from etcd or from etcd-tui [default: the latest backup of the cluster]
     pub file: Option<PathBuf>,
     /// Raise the revision by N, so that clients never see one twice; older revisions count as
     /// compacted
@@ -50,6 +50,8 @@ pub async fn restore(home: &Home, arguments: Restore) -> anyhow::Result<ExitCode
         })
     };
     let file = arguments.file.map(absolute).transpose()?;
+    let plain = file.as_deref().map(super::snapshot::Plain::of).transpose()?;
+    let file = plain.as_ref().map(|it| it.path.clone());
     let request = Request::Restore { file, bump_revision: arguments.bump_revision };
     perform(home, &arguments.of.cluster, request, arguments.of.json).await
 }

@@ -30,8 +30,10 @@ pub struct Diff {
     /// Compare with a snapshot file
     #[arg(long, value_name = "FILE", group = "there")]
     pub snapshot: Option<PathBuf>,
+    #[command(flatten)]
+    pub damage: open::Damage,
     /// Compare with this revision
-    #[arg(long, group = "there", value_parser = text::parse::positive::<i64>)]
+    #[arg(long, group = "there", alias = "rev", value_parser = text::parse::positive::<i64>)]
     pub revision: Option<i64>,
     /// Compare with the keys under this prefix
     #[arg(long, value_name = "PREFIX", group = "there")]
@@ -59,8 +61,10 @@ async fn compare_with_other(arguments: &Diff) -> anyhow::Result<ExitCode> {
     let context = here.edits(here.pool().await?)?;
     match (&arguments.snapshot, &arguments.with) {
         (Some(file), _) => {
-            open::with_file(file, async |there| compare(arguments, context, Some(there)).await)
-                .await
+            open::with_file(arguments.damage.source(file), async |there| {
+                compare(arguments, context, Some(there)).await
+            })
+            .await
         }
         (None, Some(name)) => {
             let mut there = Target::of_names(None, None);

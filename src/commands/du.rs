@@ -12,10 +12,9 @@ use node::backup::file::{self, Hash};
 use operations::space::{self, Entry, EntryKind, History, Progress, Space, SpaceRequest, Usage};
 use playground::PlaygroundError;
 
-use super::open;
 use super::target::Target;
 use crate::output::{self, Meter};
-use crate::snapshot_file::SnapshotFile;
+use crate::snapshot_file::{SnapshotFile, Source};
 use crate::state_dir;
 
 /// Entries of each list in the text.
@@ -69,7 +68,7 @@ async fn measure(arguments: &Du) -> anyhow::Result<Space> {
     let report = |progress: Progress| meter.print(&progress.to_string());
     if let Some(path) = file_named(arguments) {
         let measured = of_file(&path, &request(None)?, report).await;
-        return measured.with_context(|| format!("cannot measure {}", path.display()));
+        return measured.map_err(|it| Source::of(&path).explain(it));
     }
     let found = arguments.target.find(arguments.what.as_deref()).await?;
     let request = request(found.separator)?;
@@ -91,7 +90,14 @@ async fn of_file(
     report: impl FnMut(Progress),
 ) -> anyhow::Result<Space> {
     playground::dirs::create_dir(&request.directory)?;
-    let snapshot = SnapshotFile::open(&open::database(named)?, &request.directory, &|| false)?;
+    // A rebuilt file would not show the free pages of etcd's database.
+    let member = node::doctor::member_directory(named);
+    let is_etcds = matches!(
+        node::doctor::engine(named, &member, &member.join("wal")),
+        Ok(node::doctor::Engine::Etcd)
+    );
+    let source = Source::of(&if is_etcds { member.join("snap/db") } else { named.to_owned() });
+    let snapshot = SnapshotFile::open(&source, &request.directory, &Default::default())?;
     let path = &snapshot.path;
     if snapshot.hash()? == Hash::Check {
         file::verify(path, &node::backup::Progress::default())?;
@@ -101,7 +107,12 @@ async fn of_file(
     if file::transaction(path)? != before {
         bail!("a running member writes to it; name the member's client URL instead");
     }
-    Ok(measured?)
+    let mut space = measured?;
+    space.notes.extend(is_etcds.then(|| {
+        "This is the database alone, without the writes that are only in the log.".to_owned()
+    }));
+    space.notes.extend(snapshot.notes(&source));
+    Ok(space)
 }
 
 /// The totals, and a table for each list that is not empty.

@@ -34,9 +34,11 @@ pub struct Export {
     /// Only the keys with this prefix
     #[arg(long)]
     pub prefix: Option<Prefix>,
-    /// Take the keys from a snapshot file
+    /// Take the keys from a snapshot file or a data directory
     #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "context"])]
     pub snapshot: Option<PathBuf>,
+    #[command(flatten)]
+    pub damage: open::Damage,
     /// Print JSON
     #[arg(long)]
     pub json: bool,
@@ -70,11 +72,13 @@ pub struct Import {
 pub struct PutBack {
     /// Prefix of the keys; '' for all
     pub prefix: Prefix,
-    /// Take them from a snapshot file
+    /// Take them from a snapshot file or a data directory
     #[arg(long, value_name = "FILE", required_unless_present = "revision")]
     pub snapshot: Option<PathBuf>,
+    #[command(flatten)]
+    pub damage: open::Damage,
     /// Take them from this revision, of the cluster or of the snapshot
-    #[arg(long, value_parser = text::parse::positive::<i64>)]
+    #[arg(long, alias = "rev", value_parser = text::parse::positive::<i64>)]
     pub revision: Option<i64>,
     /// Only bring back keys that are missing; keys that exist keep their values
     #[arg(long, conflicts_with = "exact")]
@@ -109,7 +113,7 @@ pub async fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
         carry_out(context, &found.title, request, false, arguments.json).await
     };
     match &arguments.snapshot {
-        Some(file) => open::with_file(file, export).await,
+        Some(file) => open::with_file(arguments.damage.source(file), export).await,
         None => export(arguments.target.find(None).await?).await,
     }
 }
@@ -169,7 +173,7 @@ pub async fn put_back(arguments: &PutBack) -> anyhow::Result<ExitCode> {
         EditSource::PutBack { ranges, revision, into: Some(cluster.title.clone()), extent };
     let request =
         EditRequest { title: format!("put back {prefix} from {}", file.display()), source };
-    open::with_file(file, async |shown| {
+    open::with_file(arguments.damage.source(file), async |shown| {
         let context =
             EditContext { others: Some(cluster.as_other()), ..shown.edits(shown.pool().await?)? };
         carry_out(context, &cluster.title, request, flags.permission.dry_run, flags.json).await
@@ -367,7 +371,7 @@ pub fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String
     lines.extend(preview.excerpt.then(|| EditPreview::EXCERPT.to_owned()));
     if preview.leases_gone > 0 {
         lines.push(format!(
-            "their lease has expired, so they do not expire: {}",
+            "restored without a lease, because theirs has expired: {}",
             text::keys(preview.leases_gone)
         ));
     }

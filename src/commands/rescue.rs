@@ -44,7 +44,7 @@ pub struct Recover {
     /// The first member of the new cluster [default: the one with the newest data]
     #[arg(long, value_name = "MEMBER")]
     pub from: Option<String>,
-    /// Take the data from this snapshot file, on this machine
+    /// Take the data from this snapshot file, data directory or archive, on this machine
     #[arg(long, value_name = "FILE")]
     pub snapshot: Option<PathBuf>,
     #[command(flatten)]
@@ -93,7 +93,8 @@ pub async fn recover(arguments: &Recover) -> anyhow::Result<ExitCode> {
     let file = arguments.snapshot.as_ref().map(|file| {
         std::fs::canonicalize(file).with_context(|| format!("cannot read {}", file.display()))
     });
-    let (snapshot, member) = (file.transpose()?, arguments.from.clone());
+    let plain = file.map(|file| super::snapshot::Plain::of(&file?)).transpose()?;
+    let (snapshot, member) = (plain.as_ref().map(|it| it.path.clone()), arguments.from.clone());
     let source =
         (snapshot.is_some() || member.is_some()).then_some(Argument::Source { snapshot, member });
     arguments.plan.run(&found, PlanKind::Recover, source).await

@@ -39,6 +39,7 @@ pub async fn run(cluster: &str) -> anyhow::Result<ExitCode> {
         guard,
         client_proxies: client_proxy::Proxies::local,
         run_change: super::local_change::run,
+        save_snapshot: crate::download::for_supervisor,
     };
     supervisor::supervise(home.cluster(cluster), programs).await?;
     Ok(ExitCode::SUCCESS)

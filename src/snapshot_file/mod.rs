@@ -1,33 +1,27 @@
-//! Opens a snapshot as people keep it: plain, or in zip, gzip, zstd and tar, also one in the other.
-//! Every command that reads a snapshot begins here.
+//! The reader of data at rest: a snapshot, a data directory with its log, or an archive of either.
+//! Every command that reads one begins here, and gets a plain database file.
 //!
 //! # Invariants
-//! - An unpacked copy has no name in any directory, so it ends with the process, however that ends.
-//! - Only a database, or a zip file within another packing, is written to disk, and never under a
-//!   name from an archive.
+//! - The source is only read.
+//! - What a result is known to lack is in [`SnapshotFile::losses`].
 
+mod archive;
+mod directory;
+mod extracted;
 mod kind;
 #[cfg(test)]
 mod tests;
 mod zstd;
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, Write};
+use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
-use flate2::read::MultiGzDecoder;
-use node::backup::{self, file::Hash};
+use node::backup::{self, Progress, file::Hash};
 
-use kind::{HEAD_BYTES, Kind};
-
-/// How many packings may be in one another.
-const DEPTH_MAX: usize = 4;
-/// Of all that is unpacked, also of the other files in an archive.
-const UNPACKED_BYTES_MAX: u64 = 64 << 30;
-/// What is left free on the disk, which may be that of a member.
-const FREE_BYTES_MIN: u64 = 64 << 20;
-const BUFFER_BYTES: usize = 1 << 20;
+pub use archive::free_bytes;
+use archive::{Contents, DEPTH_MAX, UNPACKED_BYTES_MAX};
 
 /// Why a file is no snapshot that can be read.
 #[derive(Debug, thiserror::Error)]
@@ -56,40 +50,126 @@ pub enum Error {
     Cancelled,
     #[error(transparent)]
     Database(#[from] backup::Error),
+    #[error(transparent)]
+    Directory(#[from] node::doctor::Problem),
+    #[error("a running member writes to it; save a snapshot of that member instead")]
+    Changing,
+    #[error("{0}; {advice} accepts that", advice = advice::salvage(.1))]
+    Incomplete(String, String),
+}
+
+/// What to read.
+#[derive(Clone, Debug, Default)]
+pub struct Source {
+    pub named: PathBuf,
+    /// The member's `--wal-dir`.
+    pub wal_dir: Option<PathBuf>,
+    /// Whether damaged data is read as far as possible.
+    pub salvage: bool,
+}
+
+impl Source {
+    pub fn of(named: &Path) -> Self {
+        Self { named: named.to_owned(), ..Self::default() }
+    }
+
+    /// An error of reading it, with the command that helps if the data is damaged.
+    pub fn explain(&self, error: impl Into<anyhow::Error>) -> anyhow::Error {
+        let (error, named) = (error.into(), self.named.to_string_lossy());
+        let cause = match error.downcast_ref() {
+            Some(Error::Database(cause)) => Some(cause),
+            _ => error.downcast_ref(),
+        };
+        match cause {
+            Some(cause) if cause.is_damage() && !self.salvage => {
+                anyhow::anyhow!(
+                    "cannot read {named}: {error}; {} saves what is readable",
+                    advice::salvage(&named)
+                )
+            }
+            _ => error.context(format!("cannot read {named}")),
+        }
+    }
 }
 
 /// A database of etcd, ready to be read.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SnapshotFile {
     /// Other programs of this user can open it as well, while this value exists.
     pub path: PathBuf,
     unpacked: Option<File>,
+    /// The revision, if the file was made from a directory or by a salvage.
+    pub revision: Option<i64>,
+    /// What the log of a directory has added and left out.
+    pub log: tui::LogTail,
+    pub losses: Vec<String>,
+    /// Whether it is from a directory of our member.
+    is_ours: bool,
+}
+
+/// A path by which an open file is opened again.
+pub fn path_of(unnamed: &File) -> PathBuf {
+    format!("/proc/{}/fd/{}", std::process::id(), unnamed.as_raw_fd()).into()
+}
+
+/// The data directory in an archive.
+pub fn directory_in(named: &Path, room: &Path) -> Result<extracted::Extracted, Error> {
+    match archive::contents(named, room, &|| false)? {
+        Contents::Directory(directory) => Ok(directory),
+        _ => Err(Error::Other("not a data directory: `snapshot status` checks a snapshot")),
+    }
 }
 
 impl SnapshotFile {
-    /// Opens a file. If it is packed, it is unpacked on the disk of the directory `room`.
-    pub fn open(named: &Path, room: &Path, is_cancelled: &dyn Fn() -> bool) -> Result<Self, Error> {
-        let mut file = File::open(named).map_err(Error::Read)?;
-        let mut search = Search { room, is_cancelled, bytes: 0, found: None, outermost: None };
-        let metadata = file.metadata().map_err(Error::Read)?;
-        if metadata.is_dir() {
-            return Err(Error::Other("a directory: name the snapshot file, or member/snap/db"));
+    /// Copies are made on the disk of the directory `room`.
+    pub fn open(source: &Source, room: &Path, progress: &Progress) -> Result<Self, Error> {
+        let reading = directory::Reading { source, room, progress };
+        if source.named.is_dir() {
+            return reading.directory(&source.named);
         }
-        let head = head(&mut file).map_err(Error::Read)?;
-        match Kind::of(&head) {
-            Kind::Other(what) => return Err(Error::Other(what)),
-            // The reader of databases tells what is wrong with an unknown file.
-            Kind::Database | Kind::Unknown if metadata.is_file() => {
-                return Ok(Self { path: named.to_owned(), unpacked: None });
+        let file = match archive::contents(&source.named, room, &|| progress.is_cancelled())? {
+            Contents::Directory(extracted) => return reading.directory(extracted.path()),
+            Contents::Database(file) => Self::of_copy(file),
+            Contents::Itself => Self { path: source.named.clone(), ..Self::default() },
+        };
+        if source.salvage { reading.salvage_file(&file.path) } else { Ok(file) }
+    }
+
+    /// For a command that makes a cluster or a snapshot of it: only a salvage may lack data. Prints the notes.
+    pub fn open_whole(source: &Source, room: &Path) -> anyhow::Result<Self> {
+        let file =
+            Self::open(source, room, &Progress::default()).map_err(|it| source.explain(it))?;
+        if let Some(loss) = file.losses.first().filter(|_| !source.salvage) {
+            return Err(
+                source.explain(Error::Incomplete(loss.clone(), source.named.display().to_string()))
+            );
+        }
+        file.notes(source).iter().for_each(|note| crate::output::print_error(note));
+        Ok(file)
+    }
+
+    fn of_copy(file: File) -> Self {
+        Self { path: path_of(&file), unpacked: Some(file), ..Self::default() }
+    }
+
+    /// What the user must know about the contents.
+    pub fn notes(&self, source: &Source) -> Vec<String> {
+        let fix = match self.is_ours {
+            true => {
+                "start and stop a copy of the directory with --force-new-cluster, and read that"
             }
-            Kind::Zip if metadata.is_file() => search.zip(file, 0)?,
-            _ => search.stream(&mut head.chain(file), "", 0)?,
-        }
-        let missing =
-            || search.outermost.map_or(Error::Other("not an etcd database"), Error::NoSnapshot);
-        let (_, file) = search.found.ok_or_else(missing)?;
-        let path = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
-        Ok(Self { path: path.into(), unpacked: Some(file) })
+            false => "use `snapshot export --salvage`",
+        };
+        let left_out = self
+            .log
+            .left_out()
+            .map(|it| format!("{it}, which may hold acknowledged writes: to keep them, {fix}"));
+        let effect = (!self.losses.is_empty()).then(|| {
+            "so a key may be missing, have an old value, or be back from its deletion".to_owned()
+        });
+        let notes =
+            self.log.added().into_iter().chain(left_out).chain(self.losses.clone()).chain(effect);
+        notes.map(|note| format!("{}: {note}", source.named.display())).collect()
     }
 
     /// Whether the database ends with a SHA-256. Fails if it is cut off, or no database.
@@ -101,152 +181,22 @@ impl SnapshotFile {
     pub fn is_unpacked(&self) -> bool {
         self.unpacked.is_some()
     }
-}
 
-fn head(file: &mut dyn Read) -> io::Result<Vec<u8>> {
-    let mut head = Vec::new();
-    file.take(HEAD_BYTES).read_to_end(&mut head)?;
-    Ok(head)
-}
-
-/// The bytes that a user may still write on the disk of a directory.
-pub fn free_bytes(directory: &Path) -> io::Result<u64> {
-    let disk = nix::sys::statvfs::statvfs(directory)?;
-    Ok(disk.blocks_available() as u64 * disk.fragment_size() as u64)
-}
-
-/// Looks for the one database in a packed file.
-struct Search<'a> {
-    room: &'a Path,
-    is_cancelled: &'a dyn Fn() -> bool,
-    bytes: u64,
-    /// With its name in the archive.
-    found: Option<(String, File)>,
-    outermost: Option<&'static str>,
-}
-
-impl Search<'_> {
-    /// Reads a stream to its end, where its checksum is.
-    fn stream(&mut self, file: &mut dyn Read, name: &str, depth: usize) -> Result<(), Error> {
-        if depth > DEPTH_MAX {
-            return Err(Error::TooDeep);
+    /// Rewrites a database that has no SHA-256.
+    pub fn into_hashed(self, source: &Source, room: &Path) -> Result<Self, Error> {
+        if self.hash()? == Hash::Check {
+            return Ok(self);
         }
-        let head = head(file).map_err(|error| self.unreadable(error))?;
-        let file = &mut head.chain(file);
-        match Kind::of(&head) {
-            Kind::Database => {
-                if let Some((first, _)) = self.found.take() {
-                    return Err(Error::Several(first, name.to_owned()));
-                }
-                self.found = Some((name.to_owned(), self.save(file)?));
-            }
-            Kind::Gzip => {
-                self.outermost.get_or_insert("gzip");
-                self.stream(&mut MultiGzDecoder::new(file), name, depth + 1)?;
-            }
-            Kind::Zstd => {
-                let mut frames = zstd::Frames::new(BufReader::new(file));
-                self.outermost.get_or_insert("zstd");
-                self.stream(&mut frames, name, depth + 1)?;
-            }
-            Kind::Zip => {
-                let saved = self.save(file)?;
-                self.zip(saved, depth)?;
-            }
-            Kind::Tar => {
-                self.tar(file, depth)?;
-                self.copy(file, &mut io::sink())?;
-            }
-            // Another file in an archive is skipped. Without an archive there is nothing more.
-            Kind::Other(_) | Kind::Unknown if name.is_empty() => {}
-            Kind::Other(_) | Kind::Unknown => self.copy(file, &mut io::sink())?,
+        let (stable, progress) = (self.into_stable(room)?, &Progress::default());
+        directory::Reading { source, room, progress }
+            .write(backup::rebuild::rebuild(&stable.path, None, progress)?, Vec::new())
+    }
+
+    /// Copies a database that a member may have open.
+    pub fn into_stable(self, room: &Path) -> Result<Self, Error> {
+        match self.is_unpacked() || self.hash()? == Hash::Check {
+            true => Ok(self),
+            false => directory::stable_copy(&self.path, room).map(Self::of_copy),
         }
-        Ok(())
-    }
-
-    fn tar(&mut self, file: &mut dyn Read, depth: usize) -> Result<(), Error> {
-        self.outermost.get_or_insert("tar");
-        let mut archive = tar::Archive::new(file);
-        for entry in archive.entries().map_err(|error| self.unreadable(error))? {
-            let mut entry = entry.map_err(|error| self.unreadable(error))?;
-            let name = text::escape(&entry.path_bytes());
-            let size = entry.size();
-            // The library takes the end of the archive for that of the entry.
-            let mut counted = (&mut entry).take(size);
-            self.stream(&mut counted, &name, depth + 1)?;
-            if counted.limit() > 0 {
-                return Err(self.unreadable(io::ErrorKind::UnexpectedEof.into()));
-            }
-        }
-        Ok(())
-    }
-
-    fn zip(&mut self, mut file: File, depth: usize) -> Result<(), Error> {
-        self.outermost.get_or_insert("zip");
-        let failed = |error: zip::result::ZipError| Error::Damaged {
-            packing: "zip",
-            cause: error.to_string(),
-        };
-        file.rewind().map_err(Error::Read)?;
-        let mut archive = zip::ZipArchive::new(BufReader::new(file)).map_err(failed)?;
-        for index in 0..archive.len() {
-            let mut entry =
-                archive.by_index(index).map_err(|it| Error::Unsupported(it.to_string()))?;
-            let name = text::escape(entry.name_raw());
-            self.stream(&mut entry, &name, depth + 1)?;
-        }
-        Ok(())
-    }
-
-    /// An error may come from any packing around the stream, so the outermost one is named.
-    fn unreadable(&self, error: io::Error) -> Error {
-        match self.outermost {
-            Some(packing) => Error::Damaged { packing, cause: error.to_string() },
-            None => Error::Read(error),
-        }
-    }
-
-    fn unwritable(&self, cause: io::Error) -> Error {
-        Error::Write { directory: self.room.to_owned(), cause }
-    }
-
-    fn save(&mut self, file: &mut dyn Read) -> Result<File, Error> {
-        let saved = tempfile::tempfile_in(self.room).map_err(|error| self.unwritable(error))?;
-        let mut sparing = Sparing { file: saved, room: self.room };
-        self.copy(file, &mut sparing)?;
-        Ok(sparing.file)
-    }
-
-    fn copy(&mut self, file: &mut dyn Read, to: &mut dyn Write) -> Result<(), Error> {
-        let mut buffer = vec![0; BUFFER_BYTES];
-        while !(self.is_cancelled)() {
-            let count = file.read(&mut buffer).map_err(|error| self.unreadable(error))?;
-            self.bytes += count as u64;
-            match count {
-                0 => return Ok(()),
-                _ if self.bytes > UNPACKED_BYTES_MAX => return Err(Error::TooLarge),
-                _ => to.write_all(&buffer[..count]).map_err(|error| self.unwritable(error))?,
-            }
-        }
-        Err(Error::Cancelled)
-    }
-}
-
-/// A file that does not fill its disk.
-struct Sparing<'a> {
-    file: File,
-    room: &'a Path,
-}
-
-impl Write for Sparing<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if free_bytes(self.room)? < FREE_BYTES_MIN {
-            return Err(io::Error::other("the disk is almost full"));
-        }
-        self.file.write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
     }
 }

@@ -1,3 +1,5 @@
+use std::io::Write as _;
+
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 use super::*;
@@ -42,7 +44,7 @@ fn opened(bytes: &[u8]) -> Result<Vec<u8>, Error> {
     let directory = tempfile::tempdir().unwrap();
     let named = directory.path().join("snapshot");
     std::fs::write(&named, bytes).unwrap();
-    let file = SnapshotFile::open(&named, directory.path(), &|| false)?;
+    let file = SnapshotFile::open(&Source::of(&named), directory.path(), &Progress::default())?;
     assert_eq!(directory.path().read_dir().unwrap().count(), 1, "the copy has no name");
     Ok(std::fs::read(&file.path).unwrap())
 }
@@ -57,8 +59,11 @@ fn the_database_is_found_in_any_packing() {
         db.clone(),
         [gzip(start), gzip(end)].concat(),
         [b"\x50\x2a\x4d\x18\x01\0\0\0x".to_vec(), zstd(start), zstd(end)].concat(),
+        zip(&[("member/wal/../../../x", b"x"), ("db", &db)]),
         zip(&files),
         tar(&files),
+        tar(&[("a/member/snap/db", &db)]),
+        tar(&[("snap/monday.db", &db)]),
         gzip(&tar(&files)),
         zstd(&tar(&[("a.zip", &zip(&files))])),
     ]

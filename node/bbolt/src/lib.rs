@@ -23,7 +23,7 @@ mod reader;
 mod tests;
 mod writer;
 
-pub use reader::{Entries, Reader, transaction};
+pub use reader::{Entries, Reader, Salvaged, transaction};
 pub use writer::{Head, Writer};
 
 /// Why a file cannot be read or written.

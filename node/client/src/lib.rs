@@ -26,6 +26,7 @@ pub mod metrics;
 pub mod pages;
 pub mod pool;
 pub mod rights;
+pub mod snapshot;
 pub mod v2;
 pub mod watch;
 

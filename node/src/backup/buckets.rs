@@ -131,7 +131,7 @@ pub(super) fn record(
     }
     let created = (1..=revision.main).contains(&wire.create_revision);
     if wire.mod_revision != revision.main || !created || wire.version < 1 {
-        return Err(bad("its revisions contradict each other"));
+        return Err(Error::Contradiction(revision.main));
     }
     Ok(Some(Record { revision, kind: RecordKind::Put(KeyValue::from(&wire)) }))
 }
@@ -186,6 +186,21 @@ fn auth_switch(auth: &Auth) -> Rows {
         (AUTH_ENABLED.to_vec(), vec![u8::from(auth.enabled())]),
         (AUTH_REVISION.to_vec(), auth.revision().to_be_bytes().to_vec()),
     ])
+}
+
+/// The state without its mvcc records. `rows` reads a bucket.
+pub(super) fn state(
+    rows: &mut dyn FnMut(&'static str) -> Result<Rows, Error>,
+) -> Result<State, Error> {
+    let (mut state, meta) = (State::default(), rows(META)?);
+    state.kv.restore_marks(0, compacted(&meta)?);
+    state.applied.index = applied_index(&meta);
+    state.cluster_version = cluster_version(&rows(CLUSTER)?);
+    restore_members(&mut state, &meta, &rows(MEMBERS)?, &rows(MEMBERS_REMOVED)?);
+    restore_leases(&mut state, &rows(LEASE)?)?;
+    restore_alarms(&mut state, &rows(ALARM)?)?;
+    restore_auth(&mut state, &rows(AUTH)?, &rows(AUTH_USERS)?, &rows(AUTH_ROLES)?)?;
+    Ok(state)
 }
 
 /// Restores users, roles and auth settings. Our own rows use the same encoding.

@@ -121,9 +121,9 @@ impl MeasuredBackup {
     }
 }
 
-struct Hashed<'a> {
-    out: &'a mut dyn Write,
-    hash: Context,
+pub(super) struct Hashed<'a> {
+    pub out: &'a mut dyn Write,
+    pub hash: Context,
 }
 
 impl Write for Hashed<'_> {

@@ -85,17 +85,8 @@ impl Backup {
     /// Reads and validates the whole file. Returns its state without the mvcc records. A bucket can
     /// be read only once, so the file has to be opened again for those.
     pub(crate) fn load(mut self) -> Result<(State, Extent), Error> {
-        let mut state = State::default();
-        let meta = self.rows(buckets::META)?;
-        let compacted = buckets::compacted(&meta)?;
-        state.applied.index = buckets::applied_index(&meta);
-        state.cluster_version = buckets::cluster_version(&self.rows(buckets::CLUSTER)?);
-        let removed = self.rows(buckets::MEMBERS_REMOVED)?;
-        buckets::restore_members(&mut state, &meta, &self.rows(buckets::MEMBERS)?, &removed);
-        buckets::restore_leases(&mut state, &self.rows(buckets::LEASE)?)?;
-        buckets::restore_alarms(&mut state, &self.rows(buckets::ALARM)?)?;
-        let (users, roles) = (self.rows(buckets::AUTH_USERS)?, self.rows(buckets::AUTH_ROLES)?);
-        buckets::restore_auth(&mut state, &self.rows(buckets::AUTH)?, &users, &roles)?;
+        let mut state = buckets::state(&mut |bucket| self.rows(bucket))?;
+        let compacted = state.kv.compacted();
         let extent = self.records(&mut |_| Ok(()))?;
         // If the last changes were compacted away, the compact revision is the last one.
         state.kv.restore_marks(extent.revision.max(compacted), compacted);

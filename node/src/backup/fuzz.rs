@@ -40,8 +40,9 @@ pub fn database(input: &[u8]) -> bool {
         bump_revision: 1,
         progress: Progress::default(),
     };
+    let _ = super::salvage::salvage(file.path(), None, &options.progress);
     let summarized = status(&options.file, &options.progress).is_ok();
-    restore::examine(&options, Members::default(), None).is_ok() && summarized
+    restore::examine(&options, Members::default()).is_ok() && summarized
 }
 
 /// Reads etcd's log and applies it. A part `1` to `5` is the data of a record of that type, and `S`

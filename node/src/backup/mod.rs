@@ -10,6 +10,7 @@
 //! | [`mod@status`] | summarizes a file, as `snapshot status` prints it |
 //! | [`mod@restore`] | creates the data directory of a member of a new cluster from a file |
 //! | [`tail`], `request` | apply the committed entries of etcd's log that its database lacks |
+//! | [`rebuild`], [`salvage`] | make a file from etcd's data directory, and from a damaged one |
 //! | [`offline`] | exports or defragments the data directory of a stopped member |
 //!
 //! `api::snapshot` sends backups to clients.
@@ -29,8 +30,10 @@ pub mod file;
 pub mod fuzz;
 pub mod offline;
 pub mod progress;
+pub mod rebuild;
 mod request;
 pub mod restore;
+pub mod salvage;
 pub mod status;
 pub mod tail;
 #[cfg(test)]
@@ -38,8 +41,8 @@ mod tests;
 
 pub use offline::{defragment, export as export_member};
 pub use progress::Progress;
-pub use restore::{RestoreOptions, Restored, restore, restore_with_log};
-pub use status::{Status, status};
+pub use restore::{RestoreOptions, Restored, restore};
+pub use status::{Status, status, verify};
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -75,6 +78,14 @@ pub enum Error {
     NameNotInCluster(String),
     #[error("revision {revision} cannot be raised by {by}")]
     BumpTooLarge { revision: i64, by: u64 },
+    #[error(
+        "a record of revision {0} in the database file has revisions that contradict each other"
+    )]
+    Contradiction(i64),
+    #[error("the database is missing or empty")]
+    NoDatabase,
+    #[error("neither the database nor the log has a readable key")]
+    NothingLeft,
     #[error("{} contains no data of a member", .0.display())]
     NoMember(PathBuf),
     #[error("there is no log in {}: name the member's --wal-dir if it has one", .0.display())]
@@ -94,6 +105,21 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the contents of a database are at fault.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Database(error) => !matches!(error, bbolt::Error::Io(..)),
+            error => matches!(
+                error,
+                Self::Entry { .. }
+                    | Self::Contradiction(_)
+                    | Self::NoDatabase
+                    | Self::WrongHash { .. }
+                    | Self::CutOff(_)
+            ),
+        }
+    }
+
     /// For `map_err`: the failed operation and its path.
     fn io(op: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Io { op, path: path.to_owned(), source }

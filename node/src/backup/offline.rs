@@ -26,8 +26,8 @@ pub struct Exported {
     pub revision: i64,
     pub index: u64,
     pub size: u64,
-    /// Whether the log ends with commands that this member does not know to be committed.
-    pub left_out: bool,
+    /// The commands at the end of the log that this member does not know to be committed.
+    pub left_out: u64,
 }
 
 /// Locks the data directory of a stopped member.
@@ -57,8 +57,10 @@ pub fn export(data_dir: &Path, wal_dir: Option<&Path>, to: &Path) -> Result<Expo
     let Recovery { store, mut state, .. } =
         recover::recover(&mut wal, &mut log, &directories, options, StateAhead::Accept)?;
     recover::replay_if_alone(&wal, &store, &mut state, &log)?;
-    let left_out = recover::is_continued(&state, &log)
-        && wal.read(state.applied.index + 1, u64::MAX)?.iter().any(|it| !it.data.is_empty());
+    let later =
+        recover::is_continued(&state, &log).then(|| wal.read(state.applied.index + 1, u64::MAX));
+    let left_out =
+        later.transpose()?.iter().flatten().filter(|it| !it.data.is_empty()).count() as u64;
     let beside = to.with_extension(format!("{:016x}.tmp", rand::random::<u64>()));
     let work = TemporaryDirectory(beside);
     files::create_directory(&work.0).map_err(Error::io("create", &work.0))?;

@@ -20,6 +20,10 @@ impl Progress {
         self.0.read.load(Ordering::Relaxed)
     }
 
+    pub fn is_cancelled(&self) -> bool {
+        self.0.cancelled.load(Ordering::Relaxed)
+    }
+
     /// Makes the next read fail.
     pub fn cancel(&self) {
         self.0.cancelled.store(true, Ordering::Relaxed);
@@ -34,7 +38,7 @@ pub(super) struct Counted<F> {
 
 impl<F: Read> Read for Counted<F> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.progress.0.cancelled.load(Ordering::Relaxed) {
+        if self.progress.is_cancelled() {
             // Not `Interrupted`, after which callers read again.
             return Err(io::Error::other("cancelled"));
         }

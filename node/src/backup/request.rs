@@ -19,6 +19,8 @@ pub(super) enum Request {
     Command(Command),
     /// With the attributes that an initial member has from the start.
     Members(MemberChange, MemberAttributes),
+    /// The members have agreed on this version.
+    Version(String),
     /// It changes neither keys, leases, alarms, users nor members.
     Other,
 }
@@ -30,7 +32,7 @@ struct Internal {
     header: Option<Header>,
     #[prost(
         oneof = "Body",
-        tags = "2, 4, 5, 6, 7, 8, 9, 10, 11, 1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204, 1301"
+        tags = "2, 4, 5, 6, 7, 8, 9, 10, 11, 1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204, 1300, 1301"
     )]
     body: Option<Body>,
 }
@@ -87,6 +89,15 @@ enum Body {
     RoleRevokePermission(pb::AuthRoleRevokePermissionRequest),
     #[prost(message, tag = "1301")]
     Publish(Publish),
+    #[prost(message, tag = "1300")]
+    Version(ClusterVersion),
+}
+
+/// `membershippb.ClusterVersionSetRequest`.
+#[derive(Clone, PartialEq, Message)]
+struct ClusterVersion {
+    #[prost(string, tag = "1")]
+    version: String,
 }
 
 /// A request of the v2 API. Up to etcd 3.5, members publish their names with one.
@@ -126,6 +137,8 @@ struct ConfChange {
     context: Bytes,
 }
 
+/// etcd's default.
+const BCRYPT_COST: u32 = 10;
 const ADD_NODE: i32 = 0;
 const REMOVE_NODE: i32 = 1;
 const UPDATE_NODE: i32 = 2;
@@ -154,15 +167,16 @@ pub(super) fn decode(entry: &Entry) -> Option<Request> {
 
 fn request(header: Header, body: Body) -> Option<Request> {
     let unchecked = |kind| Some(Request::Command(by_member(kind)));
-    // etcd 3.4 logs the plain password. This state is only browsed, and never checks a login.
-    let hash = |text: &str| {
-        Bytes::from(base64::engine::general_purpose::STANDARD.decode(text).unwrap_or_default())
-    };
+
     let kind = match body {
         Body::Compaction(it) => return unchecked(Kind::Compaction(it)),
         Body::LeaseGrant(it) => return unchecked(Kind::LeaseGrant(it)),
         Body::LeaseCheckpoint(it) => return unchecked(Kind::LeaseCheckpoint(it)),
         Body::Alarm(it) => return unchecked(Kind::Alarm(it)),
+        Body::Version(it) => return Some(Request::Version(it.version)),
+        Body::V2(it) if it.path == "/0/version" => {
+            return Some(Request::Version(String::from_utf8_lossy(&it.value).into_owned()));
+        }
         Body::V2(it) => return unchecked(Kind::MemberAttributes(published(&it)?)),
         Body::Publish(Publish { member_id, attributes: Attributes { name, client_urls } }) => {
             let row = MemberRow { name, client_urls, ..MemberRow::default() };
@@ -175,13 +189,13 @@ fn request(header: Header, body: Body) -> Option<Request> {
         Body::AuthEnable(it) => Kind::AuthEnable(it),
         Body::AuthDisable(it) => Kind::AuthDisable(it),
         Body::UserAdd(it) => Kind::UserAdd(command::UserAdd {
-            password_hash: hash(&it.hashed_password),
+            password_hash: hash(&it.hashed_password, &it.password),
             no_password: it.options.is_some_and(|options| options.no_password),
             name: it.name,
         }),
         Body::UserDelete(it) => Kind::UserDelete(it),
         Body::UserPassword(it) => Kind::UserPassword(command::UserPassword {
-            password_hash: hash(&it.hashed_password),
+            password_hash: hash(&it.hashed_password, &it.password),
             name: it.name,
         }),
         Body::UserGrantRole(it) => Kind::UserGrantRole(it),
@@ -193,6 +207,17 @@ fn request(header: Header, body: Body) -> Option<Request> {
     };
     let caller = Caller { name: header.username, revision: header.auth_revision };
     Some(Request::Command(on_behalf(caller, kind)))
+}
+
+/// etcd 3.4 logs the plain password, and later versions its hash.
+fn hash(hashed: &str, plain: &str) -> Bytes {
+    let hash = match hashed.is_empty() && !plain.is_empty() {
+        true => bcrypt::hash_with_result(plain, BCRYPT_COST)
+            .ok()
+            .map(|it| it.format_for_version(bcrypt::Version::TwoA).into_bytes()),
+        false => base64::engine::general_purpose::STANDARD.decode(hashed).ok(),
+    };
+    hash.unwrap_or_default().into()
 }
 
 fn published(request: &V2) -> Option<MemberAttributes> {

@@ -15,13 +15,13 @@ use raft::eraftpb::HardState;
 
 use super::file::{Backup, Extent, Hash};
 use super::progress::Progress;
-use super::tail::{self, Tail};
+
 use super::{Error, TemporaryDirectory};
 use crate::consensus::wal::{Identity, Wal, WalOptions};
 use crate::state::apply::{Position, State};
 use crate::state::membership::members::{cluster_id, member_id};
 use crate::state::membership::{Member, Members};
-use crate::state::mvcc::{Kv, Record};
+use crate::state::mvcc::Kv;
 use crate::storage::data_dir::{DataDir, new_directory_id};
 use crate::storage::files;
 use crate::storage::snapshot_file::SnapshotWriter;
@@ -61,15 +61,6 @@ pub struct Restored {
 
 /// Restores one member. If it fails, no files are left behind.
 pub fn restore(options: &RestoreOptions) -> Result<Restored, Error> {
-    Ok(restore_with_log(options, None)?.0)
-}
-
-/// Like [`restore`]. If the file is the database of an etcd whose log is in the directory `log`, the
-/// member also gets the committed entries that the file lacks.
-pub fn restore_with_log(
-    options: &RestoreOptions,
-    log: Option<&Path>,
-) -> Result<(Restored, Tail), Error> {
     refuse_used(&options.data_dir)?;
     if let Some(wal_dir) = options.wal_dir.as_ref().filter(|wal_dir| wal_dir.exists()) {
         return Err(Error::WalDirExists(wal_dir.clone()));
@@ -82,9 +73,9 @@ pub fn restore_with_log(
     let own_id = member_id(own_urls, &options.token, None);
 
     // The file is read twice: first to validate it and find its last revision, then to copy it.
-    let Examined { state, extent, tail, later } = examine(options, members, log)?;
+    let (state, extent) = examine(options, members)?;
     let is_new = !options.data_dir.exists();
-    let outcome = build(options, &state, &later, own_id);
+    let outcome = build(options, &state, own_id);
     if outcome.is_err() && is_new {
         // Removes the directory only if it is empty. The original error matters more than this one.
         let _ = std::fs::remove_dir(&options.data_dir);
@@ -101,13 +92,12 @@ pub fn restore_with_log(
         );
     }
     tracing::info!(path = %file, %wal_dir, %data_dir, %snap_dir, "restored snapshot");
-    let restored = Restored {
+    Ok(Restored {
         cluster_id: state.members.cluster_id,
         member_id: own_id,
         revision: state.kv.revision(),
-        records: extent.records + later.len() as u64,
-    };
-    Ok((restored, tail))
+        records: extent.records,
+    })
 }
 
 /// The paths of a restore, for log messages.
@@ -149,25 +139,13 @@ fn initial_members(options: &RestoreOptions) -> Members {
     Members::new(cluster_id(members.iter().map(|member| member.id)), members)
 }
 
-/// What the new member is made of, apart from the mvcc records of the file.
-pub(super) struct Examined {
-    state: State,
-    extent: Extent,
-    tail: Tail,
-    /// The records that the log has added.
-    later: Vec<Record>,
-}
-
 /// Reads and validates the whole file.
 pub(super) fn examine(
     options: &RestoreOptions,
     members: Members,
-    log: Option<&Path>,
-) -> Result<Examined, Error> {
-    let open = |hash| Backup::open(&options.file, hash, &options.progress);
-    let (mut state, extent) = open(options.hash)?.load()?;
-    let caught_up = log.map(|log| tail::catch_up(Some(open(Hash::Ignore)?), &mut state, log));
-    let (tail, later) = caught_up.transpose()?.unwrap_or_default();
+) -> Result<(State, Extent), Error> {
+    let (mut state, extent) =
+        Backup::open(&options.file, options.hash, &options.progress)?.load()?;
     let (mut revision, mut compacted) = (state.kv.revision(), state.kv.compacted());
     state.kv = Kv::new();
     // The new cluster decides on its own.
@@ -189,7 +167,7 @@ pub(super) fn examine(
     let voters = members.voters().map(|member| member.id).collect();
     state.applied = Position { index: BEGIN_INDEX, term: BEGIN_TERM, voters, learners: Vec::new() };
     state.members = members;
-    Ok(Examined { state, extent, tail, later })
+    Ok((state, extent))
 }
 
 /// A temporary directory next to `path`, on the same file system, so that it can be renamed.
@@ -200,19 +178,14 @@ fn temporary_beside(path: &Path) -> TemporaryDirectory {
 }
 
 /// Builds the directories under temporary names and renames them when they are complete.
-fn build(
-    options: &RestoreOptions,
-    state: &State,
-    later: &[Record],
-    member_id: u64,
-) -> Result<(), Error> {
+fn build(options: &RestoreOptions, state: &State, member_id: u64) -> Result<(), Error> {
     let data_dir = &options.data_dir;
     DataDir::create_or_check(data_dir)?;
     let work = data_dir.join(format!("restoring-{:016x}", rand::random::<u64>()));
     let work = TemporaryDirectory(work);
     let wal_work = options.wal_dir.as_deref().map(temporary_beside);
     let made = DataDir::open(&work.0, wal_work.as_ref().map(|wal| wal.0.as_path()))?;
-    write_snapshot(options, state, later, &made.snap())?;
+    write_snapshot(options, state, &made.snap())?;
     write_log(state, member_id, &made.wal())?;
     drop(made);
     if let (Some(from), Some(to)) = (&wal_work, &options.wal_dir) {
@@ -227,17 +200,12 @@ fn publish(from: &Path, to: &Path) -> Result<(), Error> {
     files::sync_parent(to).map_err(Error::io("sync the directory of", to))
 }
 
-fn write_snapshot(
-    options: &RestoreOptions,
-    state: &State,
-    later: &[Record],
-    to: &Path,
-) -> Result<(), Error> {
+fn write_snapshot(options: &RestoreOptions, state: &State, to: &Path) -> Result<(), Error> {
     // `examine` has verified the SHA-256 if requested; the reader validates the format again.
     let mut backup = Backup::open(&options.file, Hash::Ignore, &options.progress)?;
     let mut writer = SnapshotWriter::create(to, &snapshots::header(state))?;
     backup.records(&mut |record| Ok(writer.push(&record)?))?;
-    later.iter().try_for_each(|record| writer.push(record))?;
+
     writer.finish()?;
     Ok(())
 }

@@ -25,7 +25,19 @@ pub struct Status {
 
 /// Reads a whole file. As in etcdutl, the trailing SHA-256 is not verified.
 pub fn status(path: &Path, progress: &Progress) -> Result<Status, Error> {
-    let mut backup = Backup::open(path, Hash::Ignore, progress)?;
+    summarize(&mut Backup::open(path, Hash::Ignore, progress)?)
+}
+
+/// Makes the checks of etcdutl and those of a restore, in three passes.
+pub fn verify(path: &Path, progress: &Progress) -> Result<Status, Error> {
+    let mut backup = Backup::open(path, Hash::Check, progress)?;
+    let status = summarize(&mut backup)?;
+    backup.reader().check_free_pages()?;
+    Backup::open(path, Hash::Ignore, progress)?.load()?;
+    Ok(status)
+}
+
+fn summarize(backup: &mut Backup) -> Result<Status, Error> {
     let mut status = Status { total_size: backup.size(), ..Status::default() };
     let mut live: HashSet<Vec<u8>> = HashSet::new();
     for name in backup.reader().buckets() {

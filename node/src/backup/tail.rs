@@ -89,9 +89,14 @@ impl Log {
         Ok(Self { summary: reader.finish(), entries })
     }
 
+    /// Whether the cluster began without data.
+    pub(super) fn has_whole_history(&self) -> bool {
+        self.entries.first().is_some_and(|it| it.index == 1) && !is_restored(&self.summary)
+    }
+
     /// Whether the entries follow the index `applied`. Those before a snapshot from the leader may
     /// be of a deposed one, although the commit index covers them.
-    fn continues(&self, applied: u64) -> bool {
+    pub(super) fn continues(&self, applied: u64) -> bool {
         let term_at = |index| {
             let found = self.entries.binary_search_by_key(&index, |entry| entry.index);
             found.ok().map(|at| self.entries[at].term)
@@ -101,6 +106,11 @@ impl Log {
             snapshots.iter().filter(|it| applied < it.index && it.index <= hard_state.commit);
         later.all(|marker| term_at(marker.index) == Some(marker.term))
     }
+}
+
+/// `etcdutl snapshot restore` also writes a log that begins at entry 1, but with a snapshot in the first term.
+pub(crate) fn is_restored(log: &Summary) -> bool {
+    log.snapshots.iter().any(|it| it.term == 1)
 }
 
 /// Adds an entry, which replaces those from its index on.
@@ -148,28 +158,18 @@ fn needed(directory: &Path, applied: u64) -> Result<Log, Gap> {
 pub(super) fn replay(state: &mut State, log: &Log) -> (Tail, Vec<Record>) {
     let (summary, before) = (&log.summary, state.kv.revision());
     let (mut records, mut gap) = (Vec::new(), None);
-    let entries = if log.continues(state.applied.index) { &log.entries[..] } else { &[] };
+    let first = log.entries.partition_point(|it| it.index <= state.applied.index);
+    let entries = if log.continues(state.applied.index) { &log.entries[first..] } else { &[] };
     for entry in entries {
         let is_alone = state.members.voters().map(|it| it.id).eq(summary.member_id);
         let is_committed = entry.index <= summary.hard_state.commit || is_alone;
         if !is_committed || entry.index - 1 != state.applied.index {
             break;
         }
-        match request::decode(entry) {
-            Some(Request::Command(command)) => {
-                let changes = apply::apply(state, command, false).changes;
-                records.extend(changes.into_iter().flatten().map(|change| change.record));
-            }
-            Some(Request::Members(change, attributes)) => {
-                change_members(state, &change, &attributes)
-            }
-            Some(Request::Other) => {}
-            None => {
-                gap = Some(Gap::Request(entry.index));
-                break;
-            }
+        if !apply_entry(state, entry, &mut records) {
+            gap = Some(Gap::Request(entry.index));
+            break;
         }
-        state.applied.index = entry.index;
     }
     let (applied, commit) = (state.applied.index, summary.hard_state.commit);
     let damage = summary.damage.clone().filter(|_| !summary.is_usable()).map(Gap::Damaged);
@@ -179,6 +179,22 @@ pub(super) fn replay(state: &mut State, log: &Log) -> (Tail, Vec<Record>) {
         gap: gap.or(damage).or((applied < commit).then_some(Gap::NotContinued(applied))),
     };
     (tail, records)
+}
+
+/// Adds the new records to `records`. `false` if the entry cannot be decoded.
+pub(super) fn apply_entry(state: &mut State, entry: &Entry, records: &mut Vec<Record>) -> bool {
+    match request::decode(entry) {
+        Some(Request::Command(command)) => {
+            let changes = apply::apply(state, command, false).changes;
+            records.extend(changes.into_iter().flatten().map(|change| change.record));
+        }
+        Some(Request::Members(change, attributes)) => change_members(state, &change, &attributes),
+        Some(Request::Version(version)) => state.cluster_version = version,
+        Some(Request::Other) => {}
+        None => return false,
+    }
+    (state.applied.index, state.applied.term) = (entry.index, entry.term);
+    true
 }
 
 fn change_members(state: &mut State, change: &MemberChange, attributes: &MemberAttributes) {

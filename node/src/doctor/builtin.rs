@@ -28,9 +28,7 @@ pub(super) fn examine(
     room: Room<'_>,
     report: &mut Report,
 ) -> Result<(), Problem> {
-    let root = member.canonicalize().map_err(Problem::unreadable(member))?;
-    let root = root.parent().filter(|_| root.ends_with("member"));
-    let is_used = root.map_or(Ok(false), |root| is_locked(&root.join(data_dir::LOCK)))?;
+    let (root, is_used) = root(member)?;
     let (log, error) = wal::inspect(wal);
     report.member_id = log.as_ref().map(|log| log.identity.member_id);
     report.cluster_id = log.as_ref().map(|log| log.identity.cluster_id);
@@ -50,18 +48,14 @@ pub(super) fn examine(
         WalError::UnsupportedVersion { .. } => Problem::LaterFormat(error),
         error => Problem::Log(error),
     }));
-    let parts =
-        [("snap", member.join("snap")), ("state", member.join("state")), ("wal", wal.to_owned())];
-    let mut own = root.into_iter().chain([member]).chain(parts.iter().map(|(_, path)| &**path));
+    let parts = parts(member, wal);
+    let mut own =
+        root.as_deref().into_iter().chain([member]).chain(parts.iter().map(|(_, path)| &**path));
     report
         .problems
         .extend(own.find_map(|path| data_dir::check_mode(path).err()).map(Problem::Mode));
 
-    let mut wanted = Vec::new();
-    for (name, path) in parts.iter().filter(|(_, path)| path.is_dir()) {
-        list(path, Path::new(name), &mut wanted)?;
-    }
-    let copy = copy(&wanted, room)?;
+    let copy = private_copy(member, wal, room)?;
     start(&Directories::of(&copy), is_whole, report).map_err(|error| match error {
         bootstrap::Error::Wal(WalError::Io { .. })
         | bootstrap::Error::Store(
@@ -72,6 +66,32 @@ pub(super) fn examine(
         ) => Problem::NoCopy(error.into()),
         error => Problem::Start(error),
     })
+}
+
+/// The data directory around `member`, and whether a running member has locked it.
+fn root(member: &Path) -> Result<(Option<PathBuf>, bool), Problem> {
+    let member = member.canonicalize().map_err(Problem::unreadable(member))?;
+    let root = member.parent().filter(|_| member.ends_with("member"));
+    Ok((
+        root.map(Path::to_owned),
+        root.map_or(Ok(false), |root| is_locked(&root.join(data_dir::LOCK)))?,
+    ))
+}
+
+fn parts(member: &Path, wal: &Path) -> [(&'static str, PathBuf); 3] {
+    [("snap", member.join("snap")), ("state", member.join("state")), ("wal", wal.to_owned())]
+}
+
+/// Copies the directory of a stopped member of ours, with its log.
+pub fn private_copy(member: &Path, wal: &Path, room: Room<'_>) -> Result<DataDir, Problem> {
+    if root(member)?.1 {
+        return Err(Problem::InUse);
+    }
+    let mut wanted = Vec::new();
+    for (name, path) in parts(member, wal).iter().filter(|(_, path)| path.is_dir()) {
+        list(path, Path::new(name), &mut wanted)?;
+    }
+    copy(&wanted, room)
 }
 
 fn note_log(log: &Recovered, report: &mut Report) {

@@ -46,22 +46,28 @@ pub(super) fn examine(member: &Path, wal: &Path, report: &mut Report) -> Result<
     let snapshot = log.as_ref().and_then(|log| log.summary.snapshot()).map_or(0, |it| it.index);
     let (database, mut state) = match database(&snap, snapshot)? {
         Some((database, state)) => (Some(database), state),
-        None if snapshot > 0 || report.weight() == Some(Weight::Damage) => {
-            return Err(Problem::NoDatabase);
+        None if report.weight() < Some(Weight::Damage)
+            && (snapshot == 0 || ignores_snapshots(&snap, wal, log.as_ref())?) =>
+        {
+            (None, State::default())
         }
-        None => (None, State::default()),
+        None => return Err(Problem::NoDatabase),
     };
     let applied = state.applied.index;
     match database {
         Some(_) => {
             (report.applied, report.database_revision) = (Some(applied), Some(state.kv.revision()))
         }
+        None if log.as_ref().is_some_and(|it| tail::is_restored(&it.summary)) => {
+            return Err(Problem::RestoredKeysLost);
+        }
         None => report.problems.push(Problem::Rebuilt),
     }
+    let gap = tail::catch_up(database, &mut state, wal)?.0.gap;
     if let Some(log) = log.as_ref().filter(|log| log.summary.is_usable()) {
-        report.problems.extend(mismatch(&snap, log, &state));
+        report.problems.extend(mismatch(&snap, log, &state, applied));
     }
-    match tail::catch_up(database, &mut state, wal)?.0.gap {
+    match gap {
         None => report.revision = Some(state.kv.revision()),
         Some(Gap::Unreadable(error)) => report.problems.push(error.into()),
         Some(gap) if report.weight() < Some(Weight::Damage) => {
@@ -142,15 +148,13 @@ fn database(snap: &Path, snapshot: u64) -> Result<Option<(Backup, State)>, Probl
 }
 
 /// How a whole log and a whole database fail to fit each other.
-fn mismatch(snap: &Path, log: &Found, state: &State) -> Option<Problem> {
+fn mismatch(snap: &Path, log: &Found, state: &State, applied: u64) -> Option<Problem> {
     let Summary { snapshots, hard_state, last_index, .. } = &log.summary;
-    let needs_file =
-        Version::parse(&state.cluster_version).is_some_and(|it| it < NO_SNAP_FILES_SINCE);
+    let needs_file = needs_snap_files(state);
     let mut committed = snapshots.iter().rev().filter(|it| it.index <= hard_state.commit);
     let snapshot = committed.find(|it| !needs_file || has_file(snap, it)).map_or(0, |it| it.index);
     // Entries before a snapshot from the leader may be missing.
     let first = log.summary.terms.first().map_or(0, |start| start.index);
-    let applied = state.applied.index;
     if snapshot < log.first_index || snapshot < first.saturating_sub(1) {
         Some(Problem::NoSnapshot(log.first_index.max(first)))
     } else if applied < snapshot {
@@ -158,6 +162,20 @@ fn mismatch(snap: &Path, log: &Found, state: &State) -> Option<Problem> {
     } else {
         (applied > *last_index).then_some(Problem::DatabaseAhead { applied, last: *last_index })
     }
+}
+
+fn needs_snap_files(state: &State) -> bool {
+    Version::parse(&state.cluster_version).is_some_and(|it| it < NO_SNAP_FILES_SINCE)
+}
+
+/// Whether etcd replays the log from its first entry, because the files of all snapshots are gone.
+fn ignores_snapshots(snap: &Path, wal: &Path, log: Option<&Found>) -> Result<bool, Problem> {
+    let is_gone = |marker: &SnapshotMarker| !has_file(snap, marker);
+    if !log.is_some_and(|it| it.first_index == 0 && it.summary.snapshots.iter().all(is_gone)) {
+        return Ok(false);
+    }
+    let mut state = State::default();
+    Ok(tail::catch_up(None, &mut state, wal)?.0.gap.is_none() && needs_snap_files(&state))
 }
 
 fn has_file(snap: &Path, marker: &SnapshotMarker) -> bool {

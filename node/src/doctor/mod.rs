@@ -12,7 +12,8 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub use etcd_log::{Tip, rank};
+pub use builtin::private_copy;
+pub use etcd_log::{SegmentName, Tip, rank};
 pub use problem::{Problem, Weight};
 use proto::etcdserverpb::AlarmType;
 use text::order::Order as _;
@@ -107,7 +108,8 @@ pub fn examine(named: &Path, wal_dir: Option<&Path>, room: Room<'_>) -> Report {
     report
 }
 
-fn engine(named: &Path, member: &Path, log: &Path) -> Result<Engine, Problem> {
+/// The program that wrote a directory.
+pub fn engine(named: &Path, member: &Path, log: &Path) -> Result<Engine, Problem> {
     std::fs::read_dir(named).map_err(Problem::unreadable(named))?;
     match std::fs::read_dir(member) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Problem::NoMember),
@@ -127,7 +129,7 @@ fn engine(named: &Path, member: &Path, log: &Path) -> Result<Engine, Problem> {
 }
 
 /// Whether a process has locked this file. The shared lock that tests it ends at once.
-fn is_locked(path: &Path) -> Result<bool, Problem> {
+pub fn is_locked(path: &Path) -> Result<bool, Problem> {
     if !path.is_file() {
         return Ok(false);
     }

@@ -14,8 +14,7 @@ use crate::storage::data_dir::DataDirError;
 
 const REPLACE: &str = "replace the member; if no other is left, restore a snapshot";
 /// For an etcd whose database may still be of use.
-const SALVAGE: &str =
-    "replace the member; if no other is left, restore a snapshot from its member/snap/db";
+const SALVAGE: &str = "replace the member; if no other is left, salvage its data";
 
 /// How bad a problem is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,13 +61,17 @@ pub enum Problem {
         "the log begins at entry {0}, and no intact snapshot in member/snap leads up to it: {SALVAGE}"
     )]
     NoSnapshot(u64),
-    #[error("{0}: {REPLACE}")]
+    #[error("{0}: {SALVAGE}")]
     Database(backup::Error),
-    #[error("the database is missing, and the log alone cannot rebuild it: {REPLACE}")]
+    #[error("the database is missing, and etcd does not rebuild it: {SALVAGE}")]
     NoDatabase,
     #[error(
+        "the database is missing, so etcd starts without the keys that were restored: {REPLACE}"
+    )]
+    RestoredKeysLost,
+    #[error(
         "the database ends with entry {applied}, before the snapshot at entry {snapshot} from which \
-         etcd starts: {REPLACE}"
+         etcd starts: {SALVAGE}"
     )]
     DatabaseBehind { applied: u64, snapshot: u64 },
     #[error(
@@ -128,11 +131,12 @@ impl Problem {
             Self::Tail(_) => ("log", Damage, None),
             Self::OldSegment { .. } => ("old-segment", Blocks, no),
             Self::NoSnapshot(_) => ("no-snapshot", Damage, no),
-            Self::Database(backup::Error::Database(bbolt::Error::NoMeta(_))) | Self::NoDatabase => {
-                ("database", Damage, no)
-            }
-            // etcd does not look at every page when it starts.
-            Self::Database(_) => ("database", Damage, None),
+            // etcd reads every page and decodes every record when it starts, but compares no revisions.
+            Self::Database(
+                backup::Error::Contradiction(_) | backup::Error::Database(bbolt::Error::Io(..)),
+            ) => ("database", Damage, None),
+            Self::Database(_) | Self::NoDatabase => ("database", Damage, no),
+            Self::RestoredKeysLost => ("database", Damage, yes),
             Self::DatabaseBehind { .. } => ("database-behind", Damage, no),
             Self::DatabaseAhead { .. } => ("database-ahead", Damage, None),
             Self::Rebuilt => ("rebuilt", Note, yes),

@@ -57,8 +57,9 @@ commands! {
     shrink_to(count, cluster) => "`etcd-tui shrink {cluster} --nodes {count}`";
     free_space(cluster) => "`etcd-tui free-space {cluster}`";
     backup(cluster) => "`etcd-tui backup {cluster}`";
-    /// Makes a snapshot file of a stopped member.
-    export(path) => "`etcd-tui snapshot export {path}.db --data-dir {path}`";
+    /// Makes a snapshot file of a damaged data directory.
+    salvage(path) => "`etcd-tui snapshot export salvaged.db --data-dir {path} --salvage`";
+    salvage_with_log(path, log) => "`etcd-tui snapshot export salvaged.db --data-dir {path} --wal-dir {log} --salvage`";
     restore(cluster) => "`etcd-tui restore --cluster {cluster}`";
     recover(context) => "`etcd-tui recover {context} --write`";
     drill_list() => "`etcd-tui drill list`";

@@ -142,6 +142,8 @@ pub struct Programs {
     pub client_proxies: StartProxies,
     /// The engine for plans.
     pub run_change: RunChange,
+    /// Saves a backup.
+    pub save_snapshot: recovery::SaveSnapshot,
 }
 
 /// Runs the supervisor of a cluster until the cluster is stopped.

@@ -11,16 +11,14 @@
 use client::keys::{first_current, old_snapshot_warning};
 use client::{Failure, FailureKind};
 use std::cmp::Reverse;
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
 use client::Wire;
 use jiff::{SignedDuration, Timestamp};
-use proto::etcdserverpb::SnapshotRequest;
-use proto::etcdserverpb::maintenance_client::MaintenanceClient;
+
 use protocol::{ClusterView, InitialClusterState, Refusal, Reply};
 use text::order::Order as _;
 use tokio::process::Command;
@@ -36,8 +34,7 @@ use protocol::selector::{Eligible, Selector};
 
 /// Time limit for restoring one node.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(600);
-/// Longest pause of a member that sends a snapshot.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Characters of a tool's error that are shown.
 const WORDS_MAX: usize = 300;
 
@@ -79,10 +76,11 @@ impl Supervisor {
             return drop(answered.send(Err(refuse(why))));
         }
         let (directory, inbox) = (self.dirs.backups(), self.inbox.clone());
+        let download = self.programs.save_snapshot;
         tokio::spawn(async move {
             let current = first_current(channels.clone()).await;
             let at = current.unwrap_or(0);
-            let result = save(channels[at].clone(), &directory).await;
+            let result = save(download, channels[at].clone(), &directory).await;
             let saved =
                 Saved { node: names[at].clone(), is_current: current.is_some(), result, answered };
             // The supervisor may have ended.
@@ -259,23 +257,14 @@ impl Supervisor {
     }
 }
 
-/// The file gets its final name when it is complete. It contains its checksum, which is verified by
-/// the restore.
-async fn save(channel: Wire, directory: &Path) -> Result<PathBuf, Failure> {
-    let said = |error: PlaygroundError| Failure::local(error.to_string());
-    dirs::create_dir(directory).map_err(said)?;
+/// Downloads a snapshot to a new file, and verifies it.
+pub type SaveSnapshot =
+    fn(Wire, PathBuf) -> std::pin::Pin<Box<dyn Future<Output = Result<(), Failure>> + Send>>;
+
+async fn save(download: SaveSnapshot, channel: Wire, directory: &Path) -> Result<PathBuf, Failure> {
+    dirs::create_dir(directory).map_err(|error| Failure::local(error.to_string()))?;
     let path = unused_name(directory, Timestamp::now());
-    let part = path.with_extension("part");
-    let written = fetch(channel, &part).await;
-    let named = written.and_then(|()| {
-        std::fs::rename(&part, &path)
-            .map_err(|error| Failure::local(format!("{}: {error}", path.display())))
-    });
-    if named.is_err() {
-        // An incomplete file is useless.
-        let _ = std::fs::remove_file(&part);
-    }
-    named.map(|()| path)
+    download(channel, path.clone()).await.map(|()| path)
 }
 
 /// A name with the time that sorts after all earlier backups, also of the same second.
@@ -286,21 +275,6 @@ fn unused_name(directory: &Path, mut now: Timestamp) -> PathBuf {
             return path;
         }
         now = now.saturating_add(SignedDuration::from_secs(1)).unwrap_or(Timestamp::MAX);
-    }
-}
-
-async fn fetch(channel: Wire, part: &Path) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| Failure::local(format!("{}: {error}", part.display()));
-    let mut options = std::fs::File::options();
-    let mut file =
-        options.write(true).create(true).truncate(true).mode(0o600).open(part).map_err(failed)?;
-    let mut client = MaintenanceClient::new(channel);
-    let mut stream = client::within(CHUNK_TIMEOUT, client.snapshot(SnapshotRequest {})).await?;
-    loop {
-        match client::in_time(CHUNK_TIMEOUT, async { Ok(stream.message().await?) }).await? {
-            Some(chunk) => file.write_all(&chunk.blob).map_err(failed)?,
-            None => return file.sync_all().map_err(failed),
-        }
     }
 }
 

@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use super::interrupt::{Interrupted, stop_signal};
 use super::open::Directory;
 use crate::output::{self, Meter};
-use crate::state_dir;
+use crate::{snapshot_file, state_dir};
 
 #[derive(Debug, Args)]
 #[command(
@@ -27,7 +27,7 @@ use crate::state_dir;
                         read, 2 wrong usage, 3 one is damaged or does not start."
 )]
 pub struct Doctor {
-    /// Data directories of stopped members, or their subdirectories `member`
+    /// Data directories of stopped members, their subdirectories `member`, or archives of them
     #[arg(value_name = "DIR", required = true)]
     pub directories: Vec<PathBuf>,
     /// Where the log of the one DIR is, if its member has this flag
@@ -122,6 +122,7 @@ pub async fn run(arguments: Doctor) -> anyhow::Result<ExitCode> {
     }
     let (finished, finish) = oneshot::channel();
     let work = async {
+        let wal_dir = wal_dir.clone();
         std::thread::spawn(move || {
             let mut meter = Meter::default();
             let one = |path: &PathBuf| {
@@ -148,7 +149,7 @@ pub async fn run(arguments: Doctor) -> anyhow::Result<ExitCode> {
         true => output::print_json(
             &json!({ "directories": all.iter().map(Examined::json).collect::<Value>() }),
         )?,
-        false => output::print(&page::page(&all))?,
+        false => output::print(&(page::page(&all) + &page::salvage(&all, wal_dir.as_deref())))?,
     }
     Ok(ExitCode::from(match all.iter().filter_map(|it| it.report.weight()).max() {
         None | Some(Weight::Note) => 0,
@@ -166,7 +167,22 @@ fn examine(path: &Path, wal_dir: Option<&Path>) -> Examined {
         anyhow::Ok(directory.dirs.path().join("copy"))
     };
     let mut room = |bytes| room(bytes).map_err(|error| io::Error::other(output::sentence(&error)));
-    let report = doctor::examine(path, wal_dir, &mut room);
+    let report = match path
+        .is_file()
+        .then(|| snapshot_file::directory_in(path, &std::env::temp_dir()))
+        .transpose()
+    {
+        Ok(extracted) => {
+            doctor::examine(extracted.as_ref().map_or(path, |it| it.path()), wal_dir, &mut room)
+        }
+        Err(why) => {
+            let problem = doctor::Problem::Unreadable {
+                path: path.to_owned(),
+                source: io::Error::other(why),
+            };
+            Report { problems: vec![problem], ..Report::default() }
+        }
+    };
     Examined { path: path.display().to_string(), report, lacks: None, is_best: false }
 }
 

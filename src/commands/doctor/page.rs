@@ -17,6 +17,24 @@ pub(super) fn page(all: &[Examined]) -> String {
     clusters(all).into_iter().map(section).collect::<Vec<_>>().join("\n")
 }
 
+/// The command for each damaged directory of etcd whose cluster has no intact one here.
+pub(super) fn salvage(all: &[Examined], wal_dir: Option<&std::path::Path>) -> String {
+    let has_best = |one: &Examined| {
+        all.iter().any(|it| it.is_best && it.report.cluster_id == one.report.cluster_id)
+    };
+    let line = |one: &Examined| {
+        let command = wal_dir.map_or_else(
+            || advice::salvage(&one.path),
+            |log| advice::salvage_with_log(&one.path, &log.to_string_lossy()),
+        );
+        format!("{command} saves what is readable, and changes nothing\n")
+    };
+    all.iter()
+        .filter(|it| it.status() == "damaged" && it.engine() == Some("etcd") && !has_best(it))
+        .map(line)
+        .collect()
+}
+
 fn section(cluster: &[&Examined]) -> String {
     let mut parts = Vec::new();
     if let Some(id) = cluster.first().and_then(|it| it.report.cluster_id) {

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum, value_parser};
 
+use crate::commands::open;
 use crate::commands::target::{Permission, Target};
 
 #[derive(Debug, Subcommand)]
@@ -120,6 +121,8 @@ pub struct Get {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "context", "ssh", "kube"])]
     pub snapshot: Option<PathBuf>,
     #[command(flatten)]
+    pub damage: open::Damage,
+    #[command(flatten)]
     pub output: Output,
     #[command(flatten)]
     pub target: Target,
@@ -131,7 +134,7 @@ pub struct Change {
     /// Also print the old keys and values
     #[arg(long)]
     pub prev_kv: bool,
-    /// Do not prompt before changing Kubernetes' keys, or deleting more than 100 keys
+    /// Do not prompt before changing Kubernetes' keys, all keys, or more than 100
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -151,7 +154,7 @@ pub struct Put {
     #[arg(allow_negative_numbers = true)]
     pub value: Option<OsString>,
     /// Attach the key to the lease with this hexadecimal ID
-    #[arg(long, value_name = "ID", value_parser = |text: &str| i64::from_str_radix(text, 16))]
+    #[arg(long, value_name = "ID", value_parser = |text: &str| i64::from_str_radix(text, 16).map_err(|_| "a lease ID is hexadecimal"))]
     pub lease: Option<i64>,
     /// Keep the key's value
     #[arg(long, conflicts_with = "value")]

@@ -15,11 +15,10 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use clap::Args;
 use client::User;
-use node::backup::tail::Tail;
-use node::bootstrap::foreign;
+
 use node::doctor::member_directory;
 use playground::{Client, Home};
 use tokio::signal::unix::{SignalKind, signal};
@@ -29,17 +28,34 @@ use super::arguments::Frame;
 use super::interrupt::{Interrupted, stop_signal};
 use super::supervisor;
 use crate::output::{self, Meter};
+use crate::snapshot_file::Source;
 use crate::state_dir::CourseProgress;
 use crate::tui_bridge::{self, UiExit};
 pub use directory::{Directory, delete_abandoned, delete_copies};
-use viewer::{Source, Viewer};
+use viewer::Viewer;
 
 #[derive(Debug, Args)]
 pub struct Open {
-    /// Snapshot file (may be compressed), the database member/snap/db of an etcd, or its data directory, which adds the writes in its log
+    /// Snapshot file, data directory, or an archive of either
     pub file: PathBuf,
     #[command(flatten)]
+    pub damage: Damage,
+    #[command(flatten)]
     pub frame: Frame,
+}
+
+/// The flag of commands that read data at rest.
+#[derive(Debug, Args)]
+pub struct Damage {
+    /// Read a damaged snapshot or data directory as far as possible; the exit code is 3 if data is missing
+    #[arg(long)]
+    pub salvage: bool,
+}
+
+impl Damage {
+    pub fn source(&self, named: &Path) -> Source {
+        Source { salvage: self.salvage, ..Source::of(named) }
+    }
 }
 
 pub async fn run(home: &Home, arguments: Open) -> anyhow::Result<ExitCode> {
@@ -47,23 +63,22 @@ pub async fn run(home: &Home, arguments: Open) -> anyhow::Result<ExitCode> {
     if frame.is_none() && !tui_bridge::has_terminal() {
         bail!("the terminal UI needs a terminal; --frame 120x36 keys works without one");
     }
-    let viewer = open(home, &arguments.file).await?;
+    let viewer = open(home, &arguments.damage.source(&arguments.file)).await?;
+    let is_incomplete = arguments.damage.salvage && viewer.log.has_gap;
     match show(viewer, &arguments.file, None, frame.as_ref()).await? {
-        UiExit::Shell(status) => Ok(status),
+        UiExit::Shell(status) => Ok(if is_incomplete { ExitCode::from(3) } else { status }),
         // The pages for that are not there.
         UiExit::OpenFile(_) | UiExit::CloseFile | UiExit::Visit(_) => Ok(ExitCode::SUCCESS),
     }
 }
 
 /// Serves a file as a cluster while `work` runs. Ctrl-C cancels the opening.
-pub async fn with_file<T>(
-    named: &Path,
-    work: impl AsyncFnOnce(Found) -> anyhow::Result<T>,
-) -> anyhow::Result<T> {
-    let viewer = open(&crate::state_dir::open()?, named).await?;
-    if let Some(note) = log_note(&viewer.tail) {
-        output::print_error(&format!("{}: {note}", named.display()));
-    }
+pub async fn with_file(
+    source: Source,
+    work: impl AsyncFnOnce(Found) -> anyhow::Result<ExitCode>,
+) -> anyhow::Result<ExitCode> {
+    let viewer = open(&crate::state_dir::open()?, &source).await?;
+    let (named, is_incomplete) = (&source.named, source.salvage && viewer.log.has_gap);
     let worked = async {
         let (endpoints, credentials) = (vec![viewer.url()], viewer.credentials()?);
         work(Found {
@@ -78,18 +93,21 @@ pub async fn with_file<T>(
     };
     let outcome = worked.await;
     viewer.stop().await;
-    outcome
+    outcome.map(|status| if is_incomplete { ExitCode::from(3) } else { status })
 }
 
 /// Opens a file, and prints the progress if standard error is a terminal. Ctrl-C cancels.
-async fn open(home: &Home, named: &Path) -> anyhow::Result<Viewer> {
+async fn open(home: &Home, source: &Source) -> anyhow::Result<Viewer> {
     let meter = Mutex::new(Meter::default());
     let report: tui::ReportOpening = Arc::new(move |step| {
         meter.lock().unwrap_or_else(PoisonError::into_inner).print(&status_line(step));
     });
-    let opened = async {
-        let opened = Viewer::open(home, Source::of(named)?, &report).await;
-        opened.with_context(|| format!("cannot open {}", named.display()))
+    let opened = async move {
+        let viewer =
+            Viewer::open(home, source.clone(), &report).await.map_err(|it| source.explain(it))?;
+        drop(report);
+        viewer.notes.iter().for_each(|note| output::print_error(note));
+        Ok(viewer)
     };
     let mut hangup = signal(SignalKind::hangup())?;
     tokio::select! {
@@ -129,8 +147,9 @@ impl Opened {
                 if let Some(unseen) = opened.take() {
                     unseen.discard();
                 }
-                let open = async { Viewer::open(&home, Source::of(&named)?, &report).await };
-                let viewer = open.await.map_err(|error| output::sentence(&error))?;
+                let viewer = Viewer::open(&home, Source::of(&named), &report)
+                    .await
+                    .map_err(|error| output::sentence(&error))?;
                 *opened.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(viewer);
                 Ok(())
             })
@@ -205,13 +224,12 @@ async fn show(
     beside: Option<(&str, Option<Connection>)>,
     frame: Option<&tui_bridge::Frame>,
 ) -> anyhow::Result<UiExit> {
-    let saved_unix_ms = database(named).ok().and_then(|file| saved_unix_ms(&file));
+    let saved_unix_ms =
+        saved_unix_ms(&member_directory(named).join("snap/db")).or_else(|| saved_unix_ms(named));
     let (beside, connection) = beside.unzip();
     let connection = connection.flatten();
     let (beside, takes_keys) = (beside.map(str::to_owned), connection.is_some());
-    let Tail { revisions, uncommitted, gap } = &viewer.tail;
-    let log =
-        tui::LogTail { writes: *revisions, uncommitted: *uncommitted, has_gap: gap.is_some() };
+    let log = viewer.log;
     let session = tui::Session {
         clusters: Some(tui_bridge::known_clusters(connection)),
         title: title(named),
@@ -226,43 +244,6 @@ async fn show(
     let left = tui_bridge::open(session, frame).await;
     viewer.stop().await;
     left
-}
-
-/// What the log of a data directory has added, and what it could not add.
-fn log_note(tail: &Tail) -> Option<String> {
-    let log =
-        tui::LogTail { writes: tail.revisions, uncommitted: tail.uncommitted, has_gap: false };
-    let gap = tail.gap.as_ref().map(|gap| format!("the last writes may be missing: {gap}"));
-    let parts: Vec<String> = [log.added(), log.left_out(), gap].into_iter().flatten().collect();
-    (!parts.is_empty()).then(|| parts.join("; "))
-}
-
-impl Source {
-    fn of(named: &Path) -> anyhow::Result<Self> {
-        let log = named.is_dir().then(|| member_directory(named).join("wal"));
-        Ok(Self { file: database(named)?, log })
-    }
-}
-
-/// The database file that was named, or that of a named data directory.
-pub fn database(named: &Path) -> anyhow::Result<PathBuf> {
-    let metadata = std::fs::metadata(named);
-    if !metadata.with_context(|| format!("cannot open {}", named.display()))?.is_dir() {
-        return Ok(named.to_owned());
-    }
-    let member = member_directory(named);
-    let file = member.join("snap/db");
-    let is_ours = foreign::has_our_data(&member, &member.join("wal"));
-    if is_ours || !file.is_file() {
-        let shown = named.display();
-        if is_ours || member.join("state").is_dir() {
-            let root = member.parent().filter(|_| member == named).unwrap_or(named);
-            let export = advice::export(&root.display().to_string());
-            bail!("{shown} belongs to an etcd-tui member; stop it, and {export} makes a file");
-        }
-        bail!("{shown} is a directory without an etcd database (member/snap/db)");
-    }
-    Ok(file)
 }
 
 /// The name of the file, or the end of its path if every member calls it the same.
@@ -291,17 +272,5 @@ mod tests {
         assert_eq!(title(Path::new("/backups/monday.db")), "monday.db");
         assert_eq!(title(Path::new("/var/lib/a.etcd/member/snap/db")), "a.etcd/member/snap/db");
         assert_eq!(title(Path::new("db")), "db");
-    }
-
-    #[test]
-    fn a_data_directory_stands_for_its_database() {
-        let dir = tempfile::tempdir().unwrap();
-        assert!(database(dir.path()).unwrap_err().to_string().contains("member/snap/db"));
-        std::fs::create_dir_all(dir.path().join("member/state")).unwrap();
-        assert!(database(dir.path()).unwrap_err().to_string().contains("snapshot export"));
-        std::fs::create_dir_all(dir.path().join("member/snap")).unwrap();
-        std::fs::write(dir.path().join("member/snap/db"), "").unwrap();
-        assert!(database(dir.path()).unwrap().ends_with("member/snap/db"));
-        assert!(database(&dir.path().join("member")).unwrap().ends_with("member/snap/db"));
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use node::Server;
-use node::backup::{self, Progress, file::Hash, tail::Tail};
+use node::backup::{self, Progress, file::Hash};
 use node::config::{Config, Listen};
 use playground::dirs::ClusterDirs;
 use playground::{Home, owner_session};
@@ -22,26 +22,19 @@ use tui::{OpenStep, ReportOpening};
 
 use super::directory::Directory;
 use crate::commands::node::start;
+use crate::download::CancelOnDrop;
 use crate::etcd_flags::{self, Request};
-use crate::snapshot_file::SnapshotFile;
+use crate::snapshot_file::{SnapshotFile, Source};
 
 const NAME: &str = "snapshot";
 /// How often the progress is reported.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 const STOP_LIMIT: Duration = Duration::from_secs(5);
-/// How often a database is copied at most. A copy during which a member wrote to it is of no use.
-const COPIES_MAX: u32 = 5;
-
-/// What is shown.
-pub struct Source {
-    pub file: PathBuf,
-    /// The directory of etcd's log, if the file is the database of a data directory.
-    pub log: Option<PathBuf>,
-}
 
 pub struct Viewer {
     /// What the log has added to the file.
-    pub tail: Tail,
+    pub log: tui::LogTail,
+    pub notes: Vec<String>,
     server: Server,
     directory: Directory,
     socket: PathBuf,
@@ -54,15 +47,6 @@ enum Stage {
     /// So many bytes are to be read.
     Reading(u64),
     Loading,
-}
-
-/// Ends the work when it is dropped.
-struct CancelOnDrop(Progress);
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        self.0.cancel();
-    }
 }
 
 impl Viewer {
@@ -99,25 +83,20 @@ impl Viewer {
     /// The work of the thread.
     fn prepare(
         home: &Home,
-        Source { file, log }: &Source,
+        source: &Source,
         progress: &Progress,
         stages: &watch::Sender<Stage>,
     ) -> anyhow::Result<Self> {
         let directory = Directory::create(home)?;
-        let snapshot = SnapshotFile::open(file, directory.dirs.path(), &|| stages.is_closed())?;
+        let snapshot = SnapshotFile::open(source, directory.dirs.path(), progress)?
+            .into_stable(directory.dirs.path())?;
         let hash = snapshot.hash()?;
         let size = std::fs::metadata(&snapshot.path)?.len();
         directory.check_room(size)?;
-        let mut file = snapshot.path.clone();
-        // Another process may have the database open.
-        if hash == Hash::Ignore && !snapshot.is_unpacked() {
-            file = directory.dirs.path().join("db");
-            copy(&snapshot.path, &file)?;
-        }
-        let passes = 2 + u64::from(hash == Hash::Check) + u64::from(log.is_some());
-        stages.send_replace(Stage::Reading(size * passes));
+        let passes = 2 + u64::from(hash == Hash::Check);
+        stages.send_replace(Stage::Reading(progress.bytes() + size * passes));
         let options = backup::RestoreOptions {
-            file,
+            file: snapshot.path.clone(),
             hash,
             data_dir: directory.dirs.data(NAME),
             wal_dir: None,
@@ -127,11 +106,9 @@ impl Viewer {
             bump_revision: 0,
             progress: progress.clone(),
         };
-        // The log is read after the database, so that it continues that of a running member too.
-        let (_, tail) = backup::restore_with_log(&options, log.as_deref())?;
+        backup::restore(&options)?;
+        let (log, notes) = (snapshot.log, snapshot.notes(source));
         drop(snapshot);
-        // Only there if it was copied.
-        let _ = std::fs::remove_file(directory.dirs.path().join("db"));
         stages.send_replace(Stage::Loading);
         let socket = directory.dirs.announce_socket()?;
         let config = config(&directory.dirs, &socket)?;
@@ -142,7 +119,7 @@ impl Viewer {
             }
             anyhow::Ok(server)
         })?;
-        Ok(Self { tail, server, directory, socket })
+        Ok(Self { log, notes, server, directory, socket })
     }
 
     pub fn url(&self) -> String {
@@ -170,18 +147,6 @@ impl Viewer {
         // The directory is deleted in any case.
         let _ = tokio::time::timeout(STOP_LIMIT, self.server.stop()).await;
     }
-}
-
-/// Copies a database that another process may have open, at one of its transactions.
-fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
-    for _ in 0..COPIES_MAX {
-        let before = backup::file::transaction(from)?;
-        std::fs::copy(from, to)?;
-        if backup::file::transaction(from)? == before {
-            return Ok(());
-        }
-    }
-    bail!("a running member writes to it; save a snapshot of that member and open that")
 }
 
 /// The configuration of a member that only this process can reach.

@@ -24,14 +24,14 @@ pub enum Command {
     Save(Box<Save>),
     #[command(flatten)]
     File(FileCommand),
-    /// Export the data of a stopped etcd-tui member as a snapshot that etcd can restore
+    /// Make a snapshot from the data directory of a stopped member, even a damaged one
     Export(Export),
 }
 
 #[derive(Debug, Args)]
 #[command(mut_arg("cluster", Fallback::Endpoints.describe()))]
 pub struct Save {
-    /// Snapshot file; an existing one is replaced
+    /// Snapshot file, which replaces an existing one once it is verified; - or a pipe for a stream
     pub file: PathBuf,
     /// Print JSON
     #[arg(long)]
@@ -51,7 +51,7 @@ pub enum Format {
 
 #[derive(Debug, Args)]
 pub struct Status {
-    /// Snapshot file; it may be compressed or archived with zip, gzip, zstd or tar
+    /// Snapshot file or data directory, also in zip, gzip, zstd or tar
     pub file: PathBuf,
     /// Output format
     #[arg(short, long, value_enum, default_value = "simple")]
@@ -63,7 +63,7 @@ pub struct Status {
 
 #[derive(Debug, Args)]
 pub struct Restore {
-    /// Snapshot file; it may be compressed or archived with zip, gzip, zstd or tar
+    /// Snapshot file or data directory, also in zip, gzip, zstd or tar
     pub file: PathBuf,
     /// Data directory to create; it must be empty or missing [default: NAME.etcd]
     #[arg(long, value_name = "DIR")]
@@ -121,9 +121,11 @@ pub enum ExportFormat {
 pub struct Export {
     /// Snapshot file to write; it must not exist
     pub file: PathBuf,
-    /// Data directory of the member
-    #[arg(long, value_name = "DIR")]
+    /// Data directory of etcd or of etcd-tui, a snapshot, or an archive of either; it is only read
+    #[arg(long, visible_alias = "snapshot", value_name = "DIR")]
     pub data_dir: PathBuf,
+    #[command(flatten)]
+    pub damage: crate::commands::open::Damage,
     /// Directory of its write-ahead log, if not in the data directory
     #[arg(long, value_name = "DIR")]
     pub wal_dir: Option<PathBuf>,

@@ -9,10 +9,11 @@ mod for_etcd;
 mod print;
 mod save;
 
+use std::hash::{DefaultHasher, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use arguments::{Command, Export, FileCommand, Restore, Status};
 use node::backup::{self, Progress, Restored, file::Hash};
 use node::bootstrap::initial_cluster::InitialCluster;
@@ -22,15 +23,15 @@ use playground::{Engine, PlaygroundError};
 use serde_json::json;
 
 use crate::etcd_flags::{self, NodeOptions, Request};
-use crate::output;
-use crate::snapshot_file::SnapshotFile;
+use crate::snapshot_file::{SnapshotFile, Source};
+use crate::{download, output};
 
 /// Runs a command of `etcd-tui snapshot`.
 pub async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Save(arguments) => save::save(&arguments).await?,
         Command::File(command) => file(&command)?,
-        Command::Export(arguments) => export(&arguments)?,
+        Command::Export(arguments) => return export(&arguments),
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -46,14 +47,8 @@ fn file(command: &FileCommand) -> anyhow::Result<()> {
     }
 }
 
-/// Opens a snapshot; a packed one is unpacked on the disk of `room`.
-fn open(named: &Path, room: &Path) -> anyhow::Result<SnapshotFile> {
-    let opened = SnapshotFile::open(named, room, &|| false);
-    opened.with_context(|| format!("cannot read {}", named.display()))
-}
-
 fn status(arguments: &Status) -> anyhow::Result<()> {
-    let file = open(&arguments.file, &std::env::temp_dir())?;
+    let file = SnapshotFile::open_whole(&Source::of(&arguments.file), &std::env::temp_dir())?;
     let status = backup::status(&file.path, &Progress::default())?;
     let format = if arguments.json { arguments::Format::Json } else { arguments.write_out };
     output::print(&print::status(&status, format))?;
@@ -149,7 +144,7 @@ fn restore(arguments: &Restore) -> anyhow::Result<Made> {
         None => format!("{}.etcd", arguments.name).into(),
     };
     let room = data_dir.ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
-    let file = open(&arguments.file, room)?;
+    let file = SnapshotFile::open_whole(&Source::of(&arguments.file), room)?;
     let hash = hash(&file, arguments)?;
     if let Some(etcdutl) = etcdutl {
         // etcdutl leaves a part of the directory behind if the file is damaged.
@@ -190,7 +185,8 @@ pub fn seed(file: &Path) -> impl Fn(&ClusterSpec, &ClusterDirs) -> Result<(), Pl
             PlaygroundError::Refused(format!("{}: {error}", file.display()))
         };
         let room = dirs.path().ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
-        let snapshot = SnapshotFile::open(file, room, &|| false).map_err(|it| refused(&it))?;
+        let snapshot = SnapshotFile::open_whole(&Source::of(file), room)
+            .map_err(|it| PlaygroundError::Refused(output::sentence(&it)))?;
         let hash = snapshot.hash().map_err(|it| refused(&it))?;
         let members = spec.nodes.iter().map(|node| (node.name.clone(), vec![node.peer_url()]));
         let members: Vec<_> = members.collect();
@@ -238,27 +234,63 @@ fn member(arguments: &Restore) -> anyhow::Result<NodeOptions> {
     }
 }
 
-fn export(arguments: &Export) -> anyhow::Result<()> {
+fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
     let arguments::ExportFormat::Etcd = arguments.format;
-    let wal_dir = arguments.wal_dir.as_deref();
-    let exported = backup::export_member(&arguments.data_dir, wal_dir, &arguments.file)
-        .with_context(|| format!("cannot export {}", arguments.data_dir.display()))?;
-    let (file, revision, size) =
-        (arguments.file.to_string_lossy(), exported.revision, exported.size);
-    let document =
-        json!({ "file": file, "revision": revision, "size": size, "complete": !exported.left_out });
+    let source = Source {
+        wal_dir: arguments.wal_dir.clone(),
+        ..arguments.damage.source(&arguments.data_dir)
+    };
+    let part = download::Part::create(&arguments.file, download::Existing::Refuse)?;
+    let room = download::directory_of(&arguments.file);
+    let snapshot = SnapshotFile::open_whole(&source, room)?
+        .into_hashed(&source, room)
+        .map_err(|it| source.explain(it))?;
+    let status = part.fill_from(&snapshot.path).map_err(|it| source.explain(it))?;
+    part.publish()?;
+    let (file, revision, size) = (
+        arguments.file.to_string_lossy(),
+        snapshot.revision.unwrap_or(status.revision),
+        status.total_size,
+    );
+    let SnapshotFile { losses, log, .. } = snapshot;
+    let document = json!({
+        "file": file, "revision": revision, "size": size, "keys": status.total_keys,
+        "losses": losses, "uncommitted": log.uncommitted,
+    });
     output::print_either(
         arguments.json,
         &document,
         &format!("exported revision {revision} to {file}, {size} bytes\n"),
     )?;
-    if exported.left_out {
-        output::print_error(&format!(
-            "etcd-tui: the file lacks the end of the log after entry {}, which this member does not \
-             know to be committed, but which may hold acknowledged writes: to keep them, start and \
-             stop a copy of the directory with --force-new-cluster, and export that",
-            exported.index
+    Ok(ExitCode::from(if losses.is_empty() { 0 } else { 3 }))
+}
+
+/// A plain snapshot for a plan or the supervisor. Its path depends only on the name of the source, so that an
+/// interrupted plan can resume.
+pub struct Plain {
+    pub path: PathBuf,
+    _link: Option<tempfile::TempPath>,
+    _file: SnapshotFile,
+}
+
+impl Plain {
+    pub fn of(named: &Path) -> anyhow::Result<Self> {
+        let room = crate::state_dir::open()?.path().join("extracted");
+        playground::dirs::create_dir(&room)?;
+        let file = SnapshotFile::open_whole(&Source::of(named), &room)?;
+        if !file.is_unpacked() {
+            return Ok(Self { path: named.to_owned(), _link: None, _file: file });
+        }
+        let mut hasher = DefaultHasher::new();
+        hasher.write(named.as_os_str().as_encoded_bytes());
+        let path = room.join(format!(
+            "{:016x}-{}",
+            hasher.finish(),
+            named.file_name().unwrap_or_default().display()
         ));
+        // The link of a process that was killed.
+        let _ = std::fs::remove_file(&path);
+        std::os::unix::fs::symlink(&file.path, &path)?;
+        Ok(Self { _link: Some(tempfile::TempPath::try_from_path(&path)?), path, _file: file })
     }
-    Ok(())
 }

@@ -1,19 +1,25 @@
 //! `snapshot save`: downloads a snapshot from a running member.
 //!
-//! The file gets its final name only after it is complete, synced to disk, and its SHA-256 matches.
+//! A stream is spooled to a temporary file: its reader never gets damaged data, and a slow reader does not
+//! keep the member from reusing pages.
 //! A member that is cut off sends old data without an error. So the member first answers a linearizable
 //! read, or the user is warned.
 
 use crate::commands::target::{Fallback, Found, Target};
+use std::fs::File;
+use std::io::{IsTerminal as _, Seek as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use client::keys::{first_current, old_snapshot_warning};
 use client::{FailureKind, Wire};
-use node::backup::{self, Progress};
 
 use super::arguments::Save;
-use crate::download::{Part, fetch, sync_directory};
+use crate::commands::interrupt::or_interrupted;
+use crate::download::{self, Existing, Part};
 use crate::output;
 
 /// The member that sends the snapshot.
@@ -25,31 +31,91 @@ struct Source {
     is_current: bool,
 }
 
-/// Saves a snapshot of one member.
-pub async fn save(arguments: &Save) -> anyhow::Result<()> {
-    let Source { url, wire, connector, is_current } = source(&arguments.target).await?;
-    let part = Part::of(&arguments.file);
-    let report: tui::ReportStep = Arc::new(|_| {});
-    let fetch = fetch(wire, &part, &report);
-    // As in etcdctl, a snapshot may take any time unless the flag is set.
-    let fetched = match arguments.target.client.command_timeout()? {
-        Some(limit) => tokio::time::timeout(limit, fetch)
-            .await
-            .unwrap_or_else(|_| Err(anyhow::anyhow!("it took longer than --command-timeout"))),
-        None => fetch.await,
+/// Opens standard output, a pipe or a device; `None` for an ordinary file.
+fn stream(path: &Path) -> anyhow::Result<Option<File>> {
+    let is_descriptor =
+        ["/dev/fd", "/dev/stderr", "/proc/self/fd"].iter().any(|it| path.starts_with(it));
+    let stream = match path.to_str() {
+        Some("-" | "/dev/stdout") => std::io::stdout().as_fd().try_clone_to_owned().map(File::from),
+        _ if is_descriptor
+            || path
+                .metadata()
+                .is_ok_and(|it| it.file_type().is_fifo() || it.file_type().is_char_device()) =>
+        {
+            File::options().append(true).open(path)
+        }
+        _ if path.metadata().is_ok_and(|it| !it.is_file()) => {
+            bail!("{} is neither a file nor a pipe", path.display())
+        }
+        _ => return Ok(None),
     };
-    let version = fetched.with_context(|| format!("cannot save a snapshot from {url}"))?;
-    let verified = backup::file::verify(&part.0, &Progress::default());
-    verified.context("the download is not a complete snapshot")?;
-    std::fs::rename(&part.0, &arguments.file)
-        .with_context(|| format!("cannot create {}", arguments.file.display()))?;
-    sync_directory(&arguments.file)?;
-    let file = arguments.file.to_string_lossy();
+    let stream = stream.with_context(|| format!("cannot open {}", path.display()))?;
+    anyhow::ensure!(!stream.is_terminal(), "a snapshot is binary: redirect it to a file or a pipe");
+    Ok(Some(stream))
+}
+
+/// Downloads and verifies a snapshot; returns the storage version too.
+async fn receive(
+    wire: Wire,
+    file: &File,
+    target: &Target,
+) -> anyhow::Result<(String, node::backup::Status)> {
+    let report: tui::ReportStep = Arc::new(|_| {});
+    // As in etcdctl, a snapshot may take any time unless the flag is set.
+    let version = match target.client.command_timeout()? {
+        Some(limit) => tokio::time::timeout(limit, download::fetch(wire, file, 2 * limit, &report))
+            .await
+            .ok()
+            .context("it took longer than --command-timeout")?,
+        None => download::fetch(wire, file, download::PART_WITHIN, &report).await,
+    };
+    Ok((version?, download::verify(file, &report).await?))
+}
+
+/// Saves a snapshot of one member.
+pub async fn save(Save { file: path, json, target }: &Save) -> anyhow::Result<()> {
+    let mut stream = stream(path)?;
+    let Source { url, wire, connector, is_current } = source(target).await?;
+    let failed = || format!("cannot save a snapshot from {url}");
+    let (version, status) = match &mut stream {
+        Some(stream) => {
+            let mut spool =
+                tempfile::tempfile().context("cannot create a temporary file: set TMPDIR")?;
+            let received = receive(wire, &spool, target).await.with_context(failed)?;
+            spool
+                .rewind()
+                .and_then(|()| std::io::copy(&mut spool, stream))
+                .context("cannot write the snapshot to the pipe")?;
+            received
+        }
+        None => {
+            let part = Part::create(path, Existing::Replace)?;
+            let received = or_interrupted(receive(wire, &part.file, target), || {
+                "nothing was saved".to_owned()
+            })
+            .await
+            .with_context(failed)?;
+            if path.is_symlink() {
+                output::print_error(&format!(
+                    "warning: the link {} is replaced by a file; its target stays",
+                    path.display()
+                ));
+            }
+            part.publish().map(|()| received)?
+        }
+    };
+    let file = path.to_string_lossy();
     let mut text = format!("Snapshot saved at {file}\n");
     text.extend((!version.is_empty()).then(|| format!("Server version {version}\n")));
-    let size = std::fs::metadata(&arguments.file)?.len();
-    let document = serde_json::json!({ "file": file, "size": size, "endpoint": url, "version": version, "current": is_current });
-    output::print_either(arguments.json, &document, &text)?;
+    let document = serde_json::json!({
+        "file": file, "size": status.total_size, "revision": status.revision, "keys": status.total_keys,
+        "endpoint": url, "version": version, "current": is_current,
+    });
+    match (stream, json) {
+        (None, _) => output::print_either(*json, &document, &text)?,
+        (Some(_), true) => output::print_error(&document.to_string()),
+        (Some(_), false) => output::print_error(text.trim_end()),
+    }
     if client::v2::has_keys(&connector, &url).await {
         output::print_error(client::v2::SNAPSHOT_WARNING);
     }

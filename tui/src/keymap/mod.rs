@@ -289,7 +289,10 @@ mod tests {
 
     #[test]
     fn a_global_key_that_the_screen_uses_is_not_shown() {
-        let keymap = Keymap::builtin(&SCREENS).with("x = 'quit'\n[cluster]\nx = 'stop'", &SCREENS).expect("valid"); assert_eq!(keymap.key_for(CLUSTER, Action::Quit), Some(Key::char('q')));
+        let keymap = Keymap::builtin(&SCREENS)
+            .with("x = 'quit'\n[cluster]\nx = 'stop'", &SCREENS)
+            .expect("valid");
+        assert_eq!(keymap.key_for(CLUSTER, Action::Quit), Some(Key::char('q')));
         assert_eq!(keymap.key_for(Mode::Global, Action::Quit), Some(Key::char('x')));
     }
 

@@ -5,11 +5,8 @@
 
 use super::Progress;
 use super::sorter::temporary_file;
-use client::pool::MESSAGE_BYTES_MOST;
-use client::{Failure, FailureKind, Pool, within};
-use futures::TryFutureExt as _;
-use proto::etcdserverpb::SnapshotRequest;
-use proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use client::snapshot::Download;
+use client::{Failure, Pool};
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -39,17 +36,12 @@ pub async fn receive(
     let disk = nix::sys::statvfs::fstatvfs(&file).map_err(|errno| unwritten(errno.into()))?;
     let free = disk.blocks_available() as u64 * disk.fragment_size() as u64;
     let mut file = BufWriter::with_capacity(BUFFER_BYTES, tokio::fs::File::from_std(file));
-    let mut member =
-        MaintenanceClient::new(pool.channel(url)?).max_decoding_message_size(MESSAGE_BYTES_MOST);
+
     let failed = |it: Failure| Failure::new(it.kind, format!("{url} did not send one ({it})"));
-    let asked = member.snapshot(SnapshotRequest::default());
-    let mut parts = within(PART_WITHIN, asked).await.map_err(failed)?;
-    let (mut received, mut size, mut due) = (0, 0, Instant::now());
-    while let Some(part) =
-        within(PART_WITHIN, parts.message().map_ok(tonic::Response::new)).await.map_err(failed)?
-    {
-        received += part.blob.len() as u64;
-        size = size.max(received.saturating_add(part.remaining_bytes));
+    let mut download = Download::start(pool.channel(url)?, PART_WITHIN).await.map_err(failed)?;
+    let mut due = Instant::now();
+    while let Some(part) = download.next().await.map_err(failed)? {
+        let (received, size) = (download.received, download.size);
         if size.saturating_mul(2).saturating_add(FREE_BYTES_MIN) > free {
             let [free, size] = [free, size].map(|bytes| text::size(bytes as i64));
             let directory = directory.display();
@@ -63,9 +55,7 @@ pub async fn receive(
             tokio::time::sleep_until(due).await;
         }
     }
-    if received < size {
-        return Err(failed(Failure::new(FailureKind::Broken, "it was truncated")));
-    }
+
     file.flush().await.map_err(unwritten)?;
     Ok(file.into_inner().into_std().await)
 }

@@ -211,12 +211,14 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
     }
     let autopilot = cluster.view.autopilot.iter().filter(|_| !cluster.supervisor_gone);
     found.extend(autopilot.map(|status| (Tone::Accent, format!("autopilot: {status}"))));
-    found }
+    found
+}
 
 /// The progress of the load, and its result after the last fault.
 fn load(shared: &Shared) -> impl Iterator<Item = Piece> {
-let progress = shared.load.iter().map(|it| (Tone::Accent, format!("load: {it} · press b to stop it")));
-progress.chain(shared.load_result.clone().map(|(level, text)| (level.into(), text)))
+    let progress =
+        shared.load.iter().map(|it| (Tone::Accent, format!("load: {it} · press b to stop it")));
+    progress.chain(shared.load_result.clone().map(|(level, text)| (level.into(), text)))
 }
 
 fn events(scroll: usize, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {

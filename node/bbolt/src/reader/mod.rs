@@ -1,5 +1,9 @@
 //! Reads bbolt files, including damaged and malicious ones.
 
+mod salvage;
+
+pub use salvage::Salvaged;
+
 use std::io::{Read, Seek, SeekFrom};
 
 use super::Error;
@@ -14,6 +18,8 @@ const PAGE_SIZES: [u64; 8] = [4096, 512, 1024, 2048, 8192, 16_384, 32_768, 65_53
 const DEPTH_MAX: usize = 64;
 /// Maximum number of buckets; etcd has ten.
 const BUCKETS_MAX: usize = 1024;
+
+const MISPLACED: &str = "a search would not find its keys";
 
 /// An open bbolt file.
 pub struct Reader<F> {
@@ -54,23 +60,64 @@ impl<F: Read + Seek> Reader<F> {
         if needed > size {
             return Err(Error::Truncated { found: size, needed });
         }
+        let mut reader = Self::without_buckets(file, meta);
+        reader.read_buckets()?;
+        Ok(reader)
+    }
+
+    fn without_buckets(file: F, meta: Meta) -> Self {
         let used = vec![0; usize::try_from(meta.end / 64 + 1).unwrap_or(0)];
-        let mut reader = Self { file, meta, used, buckets: Vec::new() };
+        Self { file, meta, used, buckets: Vec::new() }
+    }
+
+    fn read_buckets(&mut self) -> Result<(), Error> {
+        let meta = self.meta;
         let mut walk = LeafCursor::new(Root::Page(meta.root));
-        while let Some(leaf) = walk.next(&mut reader)? {
+        while let Some(leaf) = walk.next(self)? {
             let bad = |why| Error::Page { page: meta.root, why };
             if leaf.flags & ELEMENT_BUCKET == 0 {
                 return Err(bad("an entry outside of any bucket"));
             }
             let root = u64_at(&leaf.value, 0).ok_or(bad("the head of a bucket is cut off"))?;
             let inline = leaf.value.get(ELEMENT..).unwrap_or_default();
-            if reader.buckets.len() >= BUCKETS_MAX || inline.len() > meta.page_size as usize {
+            if self.buckets.len() >= BUCKETS_MAX || inline.len() > meta.page_size as usize {
                 return Err(bad("too many buckets, or an inline bucket that is too large"));
             }
             let root = if root == 0 { Root::Inline(inline.to_vec()) } else { Root::Page(root) };
-            reader.buckets.push((leaf.key, root));
+            self.buckets.push((leaf.key, root));
         }
-        Ok(reader)
+        Ok(())
+    }
+
+    /// After all buckets were read: checks that every other page is in the list of free pages, once.
+    /// etcd usually stores no such list.
+    pub fn check_free_pages(&mut self) -> Result<(), Error> {
+        if self.meta.freelist == u64::MAX {
+            return Ok(());
+        }
+        let list = self.page(self.meta.freelist)?;
+        let mut numbers = (PAGE_HEADER..).step_by(8).map_while(|at| u64_at(&list.bytes, at));
+        let count = match list.header.count {
+            u16::MAX => numbers.next().unwrap_or(0) as usize,
+            count => count.into(),
+        };
+        numbers
+            .take(count)
+            .try_for_each(|page| self.claim(page).map_err(|why| Error::Page { page, why }))?;
+        match (2..self.meta.end).find(|page| self.claim(*page).is_ok()) {
+            Some(page) => Err(Error::Page { page, why: "it is neither in use nor free" }),
+            None => Ok(()),
+        }
+    }
+
+    fn claim(&mut self, page: u64) -> Result<(), &'static str> {
+        let (word, bit) = ((page / 64) as usize, 1 << (page % 64));
+        let word = self.used.get_mut(word).ok_or("it lies outside the file")?;
+        if *word & bit != 0 {
+            return Err("it is in use twice");
+        }
+        *word |= bit;
+        Ok(())
     }
 
     /// Size of the database in bytes; the file may be longer.
@@ -110,14 +157,7 @@ impl<F: Read + Seek> Reader<F> {
         if last >= self.meta.end {
             return Err(bad("it runs over the end of the file"));
         }
-        for page in number..=last {
-            let (word, bit) = ((page / 64) as usize, 1 << (page % 64));
-            let word = self.used.get_mut(word).ok_or(bad("it lies outside the file"))?;
-            if *word & bit != 0 {
-                return Err(bad("it is in use twice"));
-            }
-            *word |= bit;
-        }
+        (number..=last).try_for_each(|page| self.claim(page)).map_err(bad)?;
         let size = (last - number + 1) * page_size - PAGE_HEADER as u64;
         let mut bytes = head.to_vec();
         (&mut self.file).take(size).read_to_end(&mut bytes).map_err(failed)?;
@@ -210,6 +250,12 @@ impl DatabasePage {
         Ok(Leaf { flags, key, value })
     }
 
+    /// The lowest key that the child may have.
+    fn separator(&self, index: u16) -> Result<&[u8], Error> {
+        let [position, size] = self.numbers(self.element(index))?;
+        self.slice(self.element(index), position, size)
+    }
+
     fn child(&self, index: u16) -> Result<u64, Error> {
         let element = self.element(index);
         u64_at(&self.bytes, element + 8).ok_or_else(|| self.bad("it has more elements than fit"))
@@ -223,11 +269,13 @@ struct LeafCursor {
     /// Pages from the root down to the current leaf, each with its next element.
     path: Vec<(DatabasePage, u16)>,
     last: Option<Vec<u8>>,
+    /// The highest separator on the way to the next leaf element.
+    floor: Vec<u8>,
 }
 
 impl LeafCursor {
     fn new(root: Root) -> Self {
-        Self { root: Some(root), path: Vec::new(), last: None }
+        Self { root: Some(root), path: Vec::new(), last: None, floor: Vec::new() }
     }
 
     fn next<F: Read + Seek>(&mut self, reader: &mut Reader<F>) -> Result<Option<Leaf>, Error> {
@@ -248,6 +296,11 @@ impl LeafCursor {
             None => {}
         }
         while let Some((page, index)) = self.path.last_mut() {
+            if ![FLAG_LEAF, FLAG_BRANCH].contains(&page.header.flags) {
+                let error = page.bad("it is neither a branch nor a leaf page");
+                self.path.pop();
+                return Err(error);
+            }
             if *index >= page.header.count {
                 self.path.pop();
                 continue;
@@ -260,17 +313,23 @@ impl LeafCursor {
                     if self.last.as_ref().is_some_and(|last| *last >= leaf.key) {
                         return Err(page.bad("its keys are not in ascending order"));
                     }
+                    if leaf.key < std::mem::take(&mut self.floor) {
+                        return Err(page.bad(MISPLACED));
+                    }
                     self.last = Some(leaf.key.clone());
                     return Ok(Some(leaf));
                 }
-                FLAG_BRANCH => {
-                    let child = page.child(at)?;
+                _ => {
+                    let (child, separator) = (page.child(at)?, page.separator(at)?);
+                    if self.last.as_deref() >= Some(separator) {
+                        return Err(page.bad(MISPLACED));
+                    }
+                    self.floor = separator.max(&self.floor).to_vec();
                     if self.path.len() >= DEPTH_MAX {
                         return Err(Error::Page { page: child, why: "the tree is too deep" });
                     }
                     self.path.push((reader.page(child)?, 0));
                 }
-                _ => return Err(page.bad("it is neither a branch nor a leaf page")),
             }
         }
         Ok(None)

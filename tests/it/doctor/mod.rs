@@ -1,5 +1,7 @@
 //! `doctor`, and `open` on data directories: both agree with the member that was killed there.
 
+mod salvage;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read;
@@ -279,7 +281,7 @@ fn damage_of_etcd_is_named_and_etcd_agrees() {
     let database = directory.join("member/snap/db");
     let whole = fs::read(&database).unwrap();
     fs::write(&database, &whole[..3 * 4096]).unwrap();
-    finds(&machine, &directory, 3, "database", None);
+    is_refused("database");
     fs::remove_file(&database).unwrap();
     is_refused("database");
     fs::write(&database, &whole).unwrap();
@@ -315,24 +317,17 @@ fn a_start_on_the_directory_of_the_other_program_leaves_it_as_good_as_it_was() {
     let file = machine.home.path().join("exported.db");
     let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
     stamps(&etcds, &mut before);
-    for command in [
-        &[
-            "node",
-            "--listen-client-urls=http://127.0.0.1:0",
-            "--advertise-client-urls=http://127.0.0.1:0",
-        ][..],
-        &["snapshot", "export", text(&file)],
-    ] {
-        let said = machine.fails(1, &[command, &["--data-dir", text(&etcds)]].concat());
-        assert!(said.contains("is a data directory of etcd"), "{said}");
-    }
+    let urls =
+        ["--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://127.0.0.1:0"];
+    let said = machine.fails(1, &["node", urls[0], urls[1], "--data-dir", text(&etcds)]);
+    assert!(said.contains("is a data directory of etcd"), "{said}");
     stamps(&etcds, &mut after);
     assert_eq!(before, after);
 
     // etcd creates its database before it looks at the log.
     fs::copy(etcds.join("member/snap/db"), ours.join("member/snap/db")).unwrap();
     assert_eq!(doctor(&machine, 0, &[&ours])[0]["engine"], "builtin");
-    assert!(machine.fails(1, &["du", text(&ours)]).contains("belongs to an etcd-tui member"));
+    assert!(machine.ok(&["du", text(&ours)]).contains("12 keys"));
     fs::remove_dir_all(ours.join("member/state")).unwrap();
     let said = machine.ok(&["snapshot", "export", text(&file), "--data-dir", text(&ours)]);
     assert!(said.contains("revision 13"), "{said}");

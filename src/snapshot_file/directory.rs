@@ -1,0 +1,128 @@
+//! Makes a database file from a data directory, etcd's or ours, and from damaged data.
+//!
+//! Invariant: the recovery of our member changes its files, so it runs on a copy.
+
+use std::fs::File;
+use std::io::{self, BufWriter};
+use std::path::Path;
+
+use node::backup::file::{self, Hash};
+use node::backup::rebuild::{self, Rebuilt};
+use node::backup::salvage::salvage;
+use node::backup::{self, Progress};
+use node::doctor::{self, Engine};
+
+use super::archive::Sparing;
+use super::extracted::Extracted;
+use super::{Error, SnapshotFile, Source, free_bytes, path_of};
+
+/// How often a database is copied at most. A copy during which a member wrote to it is of no use.
+const COPIES_MAX: u32 = 5;
+
+pub struct Reading<'a> {
+    pub source: &'a Source,
+    pub room: &'a Path,
+    pub progress: &'a Progress,
+}
+
+fn unwritable(room: &Path) -> impl Fn(io::Error) -> Error {
+    |cause| Error::Write { directory: room.to_owned(), cause }
+}
+
+fn check_room(room: &Path, bytes: u64) -> io::Result<()> {
+    if free_bytes(room)? / 3 < bytes { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+}
+
+/// Copies a database that another process may have open, at one of its transactions.
+pub fn stable_copy(from: &Path, room: &Path) -> Result<File, Error> {
+    check_room(room, from.metadata().map_err(Error::Read)?.len()).map_err(unwritable(room))?;
+    for _ in 0..COPIES_MAX {
+        let before = file::transaction(from)?;
+        let mut copy = tempfile::tempfile_in(room).map_err(unwritable(room))?;
+        io::copy(&mut File::open(from).map_err(Error::Read)?, &mut copy)
+            .map_err(unwritable(room))?;
+        if file::transaction(from)? == before {
+            return Ok(copy);
+        }
+    }
+    Err(Error::Changing)
+}
+
+impl Reading<'_> {
+    pub fn directory(&self, named: &Path) -> Result<SnapshotFile, Error> {
+        let member = doctor::member_directory(named);
+        let wal = self.source.wal_dir.clone().unwrap_or_else(|| member.join("wal"));
+        if doctor::engine(named, &member, &wal)? == Engine::Builtin {
+            return self.ours(&member, &wal);
+        }
+        let database = rebuild::database_of(&member);
+        // The log is read after the database, so that it continues that of a running member too.
+        let copy =
+            doctor::is_locked(&database)?.then(|| stable_copy(&database, self.room)).transpose()?;
+        let database = copy.as_ref().map_or(database, path_of);
+        if self.source.salvage {
+            return self.salvage(&database, Some(&wal), Vec::new());
+        }
+        let rebuilt = rebuild::rebuild(&database, Some(&wal), self.progress)?;
+        let gap = rebuilt.tail.gap.as_ref().map(|gap| {
+            format!("writes after revision {} may be missing: {gap}", rebuilt.revision())
+        });
+        self.write(rebuilt, Vec::from_iter(gap))
+    }
+
+    pub fn salvage_file(&self, database: &Path) -> Result<SnapshotFile, Error> {
+        let is_wrong = !matches!(Hash::of(database), Ok(Hash::Ignore))
+            && file::verify(database, self.progress).is_err();
+        let doubt = is_wrong.then(|| {
+            "its SHA-256 is wrong or cut off, and values have no checksums of their own".to_owned()
+        });
+        self.salvage(database, None, Vec::from_iter(doubt))
+    }
+
+    fn salvage(
+        &self,
+        database: &Path,
+        wal: Option<&Path>,
+        mut losses: Vec<String>,
+    ) -> Result<SnapshotFile, Error> {
+        let (rebuilt, lost) = salvage(database, wal, self.progress)?;
+        losses.extend(lost.iter().map(ToString::to_string));
+        self.write(rebuilt, losses)
+    }
+
+    pub fn write(&self, mut rebuilt: Rebuilt, losses: Vec<String>) -> Result<SnapshotFile, Error> {
+        let file = tempfile::tempfile_in(self.room).map_err(unwritable(self.room))?;
+        let mut out = Sparing { file, room: self.room };
+        rebuilt.write(&mut BufWriter::with_capacity(1 << 20, &mut out), self.progress)?;
+        let log = tui::LogTail {
+            writes: rebuilt.tail.revisions,
+            uncommitted: rebuilt.tail.uncommitted,
+            has_gap: !losses.is_empty(),
+        };
+        Ok(SnapshotFile {
+            revision: Some(rebuilt.revision()),
+            log,
+            losses,
+            ..SnapshotFile::of_copy(out.file)
+        })
+    }
+
+    fn ours(&self, member: &Path, wal: &Path) -> Result<SnapshotFile, Error> {
+        let work = Extracted::new(self.room).map_err(unwritable(self.room))?;
+        let (copy, file) = (work.path().join("copy"), work.path().join("db"));
+        drop(doctor::private_copy(member, wal, &mut |bytes| {
+            check_room(self.room, bytes).map(|()| copy.clone())
+        })?);
+        let exported = backup::export_member(&copy, None, &file).map_err(|error| match error {
+            backup::Error::NoLog(_) => backup::Error::NoLog(wal.to_owned()),
+            error => error,
+        })?;
+        let log = tui::LogTail { writes: 0, uncommitted: exported.left_out, has_gap: false };
+        Ok(SnapshotFile {
+            revision: Some(exported.revision),
+            log,
+            is_ours: true,
+            ..SnapshotFile::of_copy(File::open(file).map_err(Error::Read)?)
+        })
+    }
+}
