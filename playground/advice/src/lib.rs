@@ -83,6 +83,7 @@ fn example(part: &str) -> &'static str {
         "count" => "5",
         "context" => "prod",
         "path" => "/opt/etcd/etcd",
+        "log" => "/mnt/wal",
         _ => "",
     }
 }

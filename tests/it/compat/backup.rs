@@ -288,7 +288,7 @@ fn a_stopped_member_is_exported_and_restored() {
     let directory = source.nodes[0].directory.to_str().unwrap().to_owned();
     let words = ["snapshot", "export", text, "--format", "etcd", "--data-dir", &directory];
     let refused = ours(&words).unwrap_err();
-    assert!(refused.contains("is in use by process"), "{refused}");
+    assert!(refused.contains("a running member uses this directory"), "{refused}");
     // After SIGKILL, the acknowledged writes are in the log only.
     source.nodes[0].kill();
     ours(&words).unwrap();

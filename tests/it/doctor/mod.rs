@@ -280,7 +280,8 @@ fn damage_of_etcd_is_named_and_etcd_agrees() {
     let (log, at) = find_in_log(&directory, "key-20");
     let database = directory.join("member/snap/db");
     let whole = fs::read(&database).unwrap();
-    fs::write(&database, &whole[..3 * 4096]).unwrap();
+    // The third page can hold the whole tree of so small a database.
+    fs::write(&database, &whole[..2 * 4096]).unwrap();
     is_refused("database");
     fs::remove_file(&database).unwrap();
     is_refused("database");
@@ -333,6 +334,7 @@ fn a_start_on_the_directory_of_the_other_program_leaves_it_as_good_as_it_was() {
     assert!(said.contains("revision 13"), "{said}");
 
     // What a member leaves that could not join.
+    fs::create_dir(ours.join("member/state")).unwrap();
     for part in ["wal", "snap", "state"].map(|name| ours.join("member").join(name)) {
         fs::read_dir(&part).unwrap().map(|it| it.unwrap().path()).for_each(|path| {
             fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).unwrap();
