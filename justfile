@@ -45,10 +45,10 @@ bench ENGINE="builtin" LOAD="l":
     eval "$($program env bench)"
     etcdctl check perf --load={{LOAD}}
 
-# Pack the release program into target/dist: an archive, a .deb and their checksums.
-dist:
-    cargo build --release --locked
-    .ci/dist "${CARGO_TARGET_DIR:-target}/release/etcd-tui"
+# Build packages for glibc 2.17 into target/dist: for both architectures, or `just dist x86_64`.
+dist *ARCHITECTURES:
+    .ci/install install_dist
+    .ci/build-dist {{ARCHITECTURES}}
 
 # Generate the code of node/proto anew, after a change of a .proto file.
 proto:
