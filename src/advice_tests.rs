@@ -10,7 +10,10 @@ use crate::cli::Cli;
 
 /// Parses a command line; returns the innermost subcommand and its matches.
 pub fn parse(line: &str) -> Result<(Command, ArgMatches), String> {
-    let words = line.split_whitespace().map(|word| word.trim_matches('\''));
+    let parts = line.split('"').enumerate();
+    let words = parts
+        .flat_map(|(at, it)| if at % 2 == 1 { vec![it] } else { it.split_whitespace().collect() })
+        .map(|word| word.trim_matches('\''));
     let matches = Cli::command().try_get_matches_from(words).map_err(|error| error.to_string())?;
     let (mut command, mut matches) = (Cli::command(), matches);
     while let Some((name, inner)) = matches.subcommand() {

@@ -18,9 +18,8 @@ use clap::{
     Subcommand,
 };
 
-use crate::commands::arguments::Whole;
 use crate::commands::attach::Attach;
-use crate::commands::backup::Restore;
+use crate::commands::backup::{Backup, Restore};
 use crate::commands::clients::{ClientFault, Clients, trace::Trace};
 use crate::commands::completions::Completions;
 use crate::commands::connect::Connect;
@@ -85,8 +84,8 @@ pub enum Command {
     Ls(Ls),
     /// Stop a cluster and keep its data
     Down(Down),
-    /// Save a snapshot of a local cluster next to its data
-    Backup(Whole),
+    /// Back up any etcd, once or continuously
+    Backup(Box<Backup>),
     /// Restore a whole local cluster from a snapshot
     Restore(Restore),
     /// Give the supervisor a user, for an etcd with authentication on

@@ -10,20 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use client::snapshot::Download;
+use client::snapshot::{Download, PART_WITHIN};
 use client::{Failure, FailureKind, Wire};
 use futures::future::BoxFuture;
 use node::backup::{self, Progress, Status};
-use tokio::io::{AsyncWriteExt, BufWriter};
+
 use tui::{ReportStep, SaveSnapshot, SaveStep, SavedSnapshot};
 
 use crate::output;
 use crate::snapshot_file::path_of;
 
-const BUFFER_BYTES: usize = 1 << 20;
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
-/// The longest pause of a member, unless the user sets a timeout.
-pub const PART_WITHIN: Duration = Duration::from_secs(120);
 
 /// What happens to a file that has the name already.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -120,17 +117,15 @@ pub async fn fetch(
     part_within: Duration,
     report: &ReportStep,
 ) -> anyhow::Result<String> {
-    const FAILED: &str = "cannot write the file";
-    let (mut download, mut version) = (Download::start(wire, part_within).await?, String::new());
-    let mut file =
-        BufWriter::with_capacity(BUFFER_BYTES, tokio::fs::File::from_std(file.try_clone()?));
-    while let Some(part) = download.next().await? {
-        file.write_all(&part.blob).await.context(FAILED)?;
-        report(SaveStep::Receiving { bytes: download.received, total: Some(download.size) });
-        version = part.version;
-    }
-    file.flush().await.context(FAILED)?;
-    file.get_ref().sync_all().await.context(FAILED)?;
+    let mut on_part = |bytes, size| {
+        report(SaveStep::Receiving { bytes, total: Some(size) });
+        anyhow::Ok(())
+    };
+    let version = Download::start(wire, part_within).await?.write_to(file, &mut on_part).await?;
+    tokio::fs::File::from_std(file.try_clone()?)
+        .sync_all()
+        .await
+        .context("cannot write the file")?;
     Ok(version)
 }
 

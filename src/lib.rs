@@ -120,6 +120,7 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
     let command = match command {
         Command::Connect(arguments) => return connect::run(arguments).await,
         Command::Context(arguments) => return context::run(arguments).await,
+        Command::Backup(arguments) => return backup::backup(&arguments).await,
         Command::Check(arguments) => return check::run(&arguments).await,
         Command::Report(arguments) => return report::run(&arguments).await,
         Command::Du(arguments) => return commands::du::run(arguments).await,
@@ -161,7 +162,7 @@ async fn with_state_dir(command: Command) -> anyhow::Result<ExitCode> {
         Command::Logs(arguments) => logs::run(home, &arguments).await,
         Command::Ls(arguments) => ls::run(home, &arguments).await,
         Command::Down(arguments) => down::run(home, &arguments).await,
-        Command::Backup(of) => backup::backup(home, &of).await,
+
         Command::Restore(arguments) => backup::restore(home, arguments).await,
         Command::Login(arguments) => login::run(home, arguments).await,
         Command::NodeAction(action) => node_action::run(home, action).await,
@@ -179,6 +180,7 @@ async fn with_state_dir(command: Command) -> anyhow::Result<ExitCode> {
         // Handled by `dispatch` or `main`.
         Command::Connect(_)
         | Command::Context(_)
+        | Command::Backup(_)
         | Command::Check(_)
         | Command::Report(_)
         | Command::Du(_)

@@ -20,6 +20,7 @@ const FUNCTION_LINES_MAX: usize = 70;
 /// Where sources are.
 const SOURCES: &[&str] = &[
     "src",
+    "node/backup-store/src",
     "node/bbolt/src",
     "node/client/src",
     "node/etcd-log/src",
@@ -47,6 +48,7 @@ const SOURCES: &[&str] = &[
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("node/proto", &[]),
     ("node/net", &["text"]),
+    ("node/backup-store", &["client", "node", "proto", "protocol", "text"]),
     ("node/bbolt", &[]),
     ("node/etcd-log", &[]),
     ("node", &["bbolt", "etcd_log", "net", "proto", "state", "text"]),
@@ -78,6 +80,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
 
 const WORKSPACE_CRATES: &[&str] = &[
     "advice",
+    "backup-store",
     "bbolt",
     "bench",
     "client",
@@ -106,7 +109,14 @@ const ROOT_ONLY: &[&str] = &["anyhow", "clap", "directories", "tracing-subscribe
 
 /// Pure modules and what they must not mention.
 const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
-    (&["node/state/src"], &["tokio", "tonic", "Instant::now", "SystemTime::now", "rand::"]),
+    (
+        &[
+            "node/state/src",
+            "node/backup-store/src/format",
+            "node/backup-store/src/follow/recorder",
+        ],
+        &["tokio", "tonic", "Instant::now", "SystemTime::now", "rand::"],
+    ),
     // Their harness would silently drop such a test.
     (&["tests/it"], &["tokio::test"]),
     // Tasks of clients are measured: `turns::spawn`.

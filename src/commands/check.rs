@@ -26,6 +26,12 @@ pub struct Check {
     /// Check all saved contexts and all local clusters that run
     #[arg(long, conflicts_with_all = ["names", "cluster", "context"])]
     pub all: bool,
+    /// Also warn if this backup store is old, broken, or of another cluster
+    #[arg(long, value_name = "DIR|s3://…", conflicts_with = "all")]
+    pub backup: Option<std::path::PathBuf>,
+    /// Age above which it is old [default: 5m for a continuous backup, otherwise 25h]
+    #[arg(long, value_name = "DURATION", requires = "backup", value_parser = text::parse::duration)]
+    pub backup_age: Option<std::time::Duration>,
     /// Print JSON
     #[arg(long)]
     pub json: bool,
@@ -112,10 +118,23 @@ pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
         clusters(arguments).await.unwrap_or_else(|error| vec![("all".to_owned(), Err(error))]);
     meter.print("querying the members …");
     let check = async |(name, found): (String, anyhow::Result<Found>)| match found {
-        Ok(found) => arguments.scope.examine(found).await.0,
-        Err(error) => Checked::unknown(&name, &error),
+        Ok(found) => {
+            let (checked, survey) = arguments.scope.examine(found).await;
+            (checked, survey.cluster.answers().next().map(|it| it.cluster_id))
+        }
+        Err(error) => (Checked::unknown(&name, &error), None),
     };
-    let mut checked = join_all(clusters.into_iter().map(check)).await;
+    let with_backup = |(Checked { cluster, mut findings, .. }, id)| {
+        findings.extend(
+            arguments
+                .backup
+                .as_ref()
+                .map(|it| super::backup_to::finding(it, arguments.backup_age, id)),
+        );
+        Checked::new(cluster, findings)
+    };
+    let mut checked: Vec<_> =
+        join_all(clusters.into_iter().map(check)).await.into_iter().map(with_backup).collect();
     drop(meter);
     checked.order_by_key(|it| std::cmp::Reverse(it.status));
     let status = checked.first().map_or(Verdict::Unknown, |it| it.status);

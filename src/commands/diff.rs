@@ -21,17 +21,18 @@ use crate::output::{self, Meter};
     group = ArgGroup::new("there").required(true).multiple(true),
     after_help = "+ is a key only here, - only there, ~ has another value.\nExit codes: 0 the same, 1 different, 2 not compared, or not all keys."
 )]
+#[command(mut_arg("at", |it| it.requires("snapshot").conflicts_with_all(["revision", "with"])))]
 pub struct Diff {
     /// Only the keys with this prefix
     pub prefix: Option<Prefix>,
     /// Compare with this context, local cluster or URL; a URL gets no user and no TLS files
     #[arg(long, value_name = "CLUSTER", group = "there", conflicts_with = "snapshot")]
     pub with: Option<String>,
-    /// Compare with a snapshot file
+    /// Compare with a snapshot file, data directory or backup store
     #[arg(long, value_name = "FILE", group = "there")]
     pub snapshot: Option<PathBuf>,
     #[command(flatten)]
-    pub damage: open::Damage,
+    pub reading: open::Reading,
     /// Compare with this revision
     #[arg(long, group = "there", alias = "rev", value_parser = text::parse::positive::<i64>)]
     pub revision: Option<i64>,
@@ -61,7 +62,7 @@ async fn compare_with_other(arguments: &Diff) -> anyhow::Result<ExitCode> {
     let context = here.edits(here.pool().await?)?;
     match (&arguments.snapshot, &arguments.with) {
         (Some(file), _) => {
-            open::with_file(arguments.damage.source(file), async |there| {
+            open::with_file(arguments.reading.source_for(file, arguments.revision), async |there| {
                 compare(arguments, context, Some(there)).await
             })
             .await

@@ -21,10 +21,13 @@ use crate::state_dir;
 const TOP: usize = 10;
 
 #[derive(Debug, Args)]
+#[command(mut_arg("at", |it| it.visible_alias("revision").alias("rev")))]
 pub struct Du {
-    /// Local cluster, saved context, client URLs, snapshot file (may be compressed), or data directory
+    /// Local cluster, saved context, client URLs, snapshot file (may be compressed), data directory, or backup store
     #[arg(value_name = "CLUSTER|FILE")]
     pub what: Option<String>,
+    #[command(flatten)]
+    pub moment: super::open::Moment,
     /// Measure only the keys that begin with this
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true)]
     pub prefix: String,
@@ -67,8 +70,14 @@ async fn measure(arguments: &Du) -> anyhow::Result<Space> {
     let mut meter = Meter::default();
     let report = |progress: Progress| meter.print(&progress.to_string());
     if let Some(path) = file_named(arguments) {
-        let measured = of_file(&path, &request(None)?, report).await;
+        let measured = of_file(&path, &arguments.moment, &request(None)?, report).await;
         return measured.map_err(|it| Source::of(&path).explain(it));
+    }
+    if arguments.moment.at.is_some() {
+        return Err(PlaygroundError::Usage(
+            "--at needs the path of a backup store or a snapshot".to_owned(),
+        )
+        .into());
     }
     let found = arguments.target.find(arguments.what.as_deref()).await?;
     let request = request(found.separator)?;
@@ -81,22 +90,30 @@ fn file_named(arguments: &Du) -> Option<PathBuf> {
     let name = arguments.what.as_deref().filter(|_| !arguments.target.has_name())?;
     let path = Path::new(name);
     let is_path = !name.contains(':') && (name.contains('/') || name.ends_with(".db"));
-    (is_path || path.is_file() || path.join("member").is_dir()).then(|| path.to_owned())
+    (is_path
+        || backup_store::is_store(path)
+            && !super::target::is_local(name)
+            && !super::target::is_saved(name)
+        || path.is_file()
+        || path.join("member").is_dir())
+    .then(|| path.to_owned())
 }
 
 async fn of_file(
     named: &Path,
+    moment: &super::open::Moment,
     request: &SpaceRequest,
     report: impl FnMut(Progress),
 ) -> anyhow::Result<Space> {
     playground::dirs::create_dir(&request.directory)?;
     // A rebuilt file would not show the free pages of etcd's database.
     let member = node::doctor::member_directory(named);
-    let is_etcds = matches!(
-        node::doctor::engine(named, &member, &member.join("wal")),
-        Ok(node::doctor::Engine::Etcd)
-    );
-    let source = Source::of(&if is_etcds { member.join("snap/db") } else { named.to_owned() });
+    let is_etcds = moment.at.is_none()
+        && matches!(
+            node::doctor::engine(named, &member, &member.join("wal")),
+            Ok(node::doctor::Engine::Etcd)
+        );
+    let source = moment.source(&if is_etcds { member.join("snap/db") } else { named.to_owned() });
     let snapshot = SnapshotFile::open(&source, &request.directory, &Default::default())?;
     let path = &snapshot.path;
     if snapshot.hash()? == Hash::Check {

@@ -28,17 +28,18 @@ const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 done wi
 
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
+#[command(mut_arg("at", |it| it.visible_alias("revision").alias("rev").requires("snapshot").conflicts_with_all(["cluster", "context"])))]
 pub struct Export {
     /// File to create: .json, .yaml, .env, or .sh for etcdctl commands
     pub file: PathBuf,
     /// Only the keys with this prefix
     #[arg(long)]
     pub prefix: Option<Prefix>,
-    /// Take the keys from a snapshot file or a data directory
+    /// Take the keys from a snapshot file, data directory or backup store
     #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "context"])]
     pub snapshot: Option<PathBuf>,
     #[command(flatten)]
-    pub damage: open::Damage,
+    pub reading: open::Reading,
     /// Print JSON
     #[arg(long)]
     pub json: bool,
@@ -69,14 +70,15 @@ pub struct Import {
 
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
+#[command(mut_arg("at", |it| it.requires("snapshot").conflicts_with("revision")))]
 pub struct PutBack {
     /// Prefix of the keys; '' for all
     pub prefix: Prefix,
-    /// Take them from a snapshot file or a data directory
+    /// Take them from a snapshot file, data directory or backup store
     #[arg(long, value_name = "FILE", required_unless_present = "revision")]
     pub snapshot: Option<PathBuf>,
     #[command(flatten)]
-    pub damage: open::Damage,
+    pub reading: open::Reading,
     /// Take them from this revision, of the cluster or of the snapshot
     #[arg(long, alias = "rev", value_parser = text::parse::positive::<i64>)]
     pub revision: Option<i64>,
@@ -113,7 +115,7 @@ pub async fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
         carry_out(context, &found.title, request, false, arguments.json).await
     };
     match &arguments.snapshot {
-        Some(file) => open::with_file(arguments.damage.source(file), export).await,
+        Some(file) => open::with_file(arguments.reading.source(file), export).await,
         None => export(arguments.target.find(None).await?).await,
     }
 }
@@ -173,7 +175,7 @@ pub async fn put_back(arguments: &PutBack) -> anyhow::Result<ExitCode> {
         EditSource::PutBack { ranges, revision, into: Some(cluster.title.clone()), extent };
     let request =
         EditRequest { title: format!("put back {prefix} from {}", file.display()), source };
-    open::with_file(arguments.damage.source(file), async |shown| {
+    open::with_file(arguments.reading.source_for(file, arguments.revision), async |shown| {
         let context =
             EditContext { others: Some(cluster.as_other()), ..shown.edits(shown.pool().await?)? };
         carry_out(context, &cluster.title, request, flags.permission.dry_run, flags.json).await

@@ -27,7 +27,7 @@ pub async fn follow(mut left: UiExit) -> anyhow::Result<ExitCode> {
             UiExit::Shell(status) => return Ok(status),
             UiExit::Visit(place) => place,
             // The sessions have shown it already.
-            UiExit::OpenFile(_) | UiExit::CloseFile => Place::Home,
+            UiExit::OpenFile(_) | UiExit::CloseFile | UiExit::ShowTime { .. } => Place::Home,
         };
         left = match visit(&place, notice.take()).await {
             Err(error) if place != Place::Home => {

@@ -6,6 +6,7 @@ pub mod app;
 pub mod arguments;
 pub mod attach;
 pub mod backup;
+pub mod backup_to;
 pub mod bench;
 pub mod check;
 pub mod clients;

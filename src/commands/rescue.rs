@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::Context as _;
 use clap::Args;
 use operations::plans::{Argument, PlanKind};
 
@@ -40,13 +39,16 @@ pub struct Upgrade {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("at", |it| it.visible_alias("revision").alias("rev").requires("snapshot")))]
 pub struct Recover {
     /// The first member of the new cluster [default: the one with the newest data]
     #[arg(long, value_name = "MEMBER")]
     pub from: Option<String>,
-    /// Take the data from this snapshot file, data directory or archive, on this machine
+    /// Take the data from this snapshot file, data directory or backup store
     #[arg(long, value_name = "FILE")]
     pub snapshot: Option<PathBuf>,
+    #[command(flatten)]
+    pub moment: super::open::Moment,
     #[command(flatten)]
     pub plan: Rolling,
 }
@@ -90,10 +92,11 @@ pub async fn upgrade(arguments: &Upgrade) -> anyhow::Result<ExitCode> {
 pub async fn recover(arguments: &Recover) -> anyhow::Result<ExitCode> {
     let found = arguments.plan.find().await?;
 
-    let file = arguments.snapshot.as_ref().map(|file| {
-        std::fs::canonicalize(file).with_context(|| format!("cannot read {}", file.display()))
-    });
-    let plain = file.map(|file| super::snapshot::Plain::of(&file?)).transpose()?;
+    let plain = arguments
+        .snapshot
+        .as_ref()
+        .map(|it| super::snapshot::Plain::of(&arguments.moment.source(it)))
+        .transpose()?;
     let (snapshot, member) = (plain.as_ref().map(|it| it.path.clone()), arguments.from.clone());
     let source =
         (snapshot.is_some() || member.is_some()).then_some(Argument::Source { snapshot, member });

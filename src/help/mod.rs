@@ -19,7 +19,6 @@ const ONLY_LOCAL: &[(&[&str], &str)] = &[
     (&["up", "attach", "learn"], "`connect` opens any etcd"),
     (&["down"], "`stop all` stops the members of a remote cluster"),
     (&["env"], "etcdctl cannot use contexts and routes, but `get`, `put`, `del` and `watch` can"),
-    (&["backup"], "`snapshot save FILE` backs up any etcd"),
     (&["restore"], "`recover --snapshot FILE` restores a remote cluster"),
     (&["login"], "commands log in to a remote cluster with --user"),
     (&["grow", "shrink"], "add and remove remote members in the UI, with `connect --write`"),
@@ -39,14 +38,7 @@ const UNNAMED: &[(&[&str], &str)] = &[
     (&["drill run"], DRILLS_NEED_A_CONTEXT),
     (&["run", "bench compare"], "it creates temporary clusters of its own"),
     (
-        &[
-            "open",
-            "doctor",
-            "snapshot status",
-            "snapshot restore",
-            "snapshot export",
-            "drill compare",
-        ],
+        &["doctor", "snapshot status", "snapshot restore", "snapshot export", "drill compare"],
         "it reads files, and contacts no cluster",
     ),
     (&["context add", "context test", "context remove"], "its first argument names the context"),

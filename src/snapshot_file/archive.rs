@@ -85,6 +85,9 @@ struct Search<'a> {
 impl Search<'_> {
     /// Reads an entry of an archive.
     fn entry(&mut self, file: &mut dyn Read, name: &str, depth: usize) -> Result<(), Error> {
+        if name.rsplit('/').next().is_some_and(backup_store::is_store_file) {
+            return Err(Error::Other("an archive of a backup store: extract it first"));
+        }
         if !extracted::is_of_member(name) {
             return self.stream(file, name, depth);
         }

@@ -1,4 +1,4 @@
-//! The reader of data at rest: a snapshot, a data directory with its log, or an archive of either.
+//! The reader of data at rest: a snapshot, a data directory with its log, an archive of either, or a backup store.
 //! Every command that reads one begins here, and gets a plain database file.
 //!
 //! # Invariants
@@ -15,13 +15,15 @@ mod zstd;
 
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
+
 use std::path::{Path, PathBuf};
 
+use backup_store::{At, Store};
 use node::backup::{self, Progress, file::Hash};
 
 pub use archive::free_bytes;
 use archive::{Contents, DEPTH_MAX, UNPACKED_BYTES_MAX};
+pub use backup_store::path_of;
 
 /// Why a file is no snapshot that can be read.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +54,10 @@ pub enum Error {
     Database(#[from] backup::Error),
     #[error(transparent)]
     Directory(#[from] node::doctor::Problem),
+    #[error(transparent)]
+    Store(#[from] backup_store::Error),
+    #[error("only a backup store knows times: give --at a revision")]
+    NoTimes,
     #[error("a running member writes to it; save a snapshot of that member instead")]
     Changing,
     #[error("{0}; {advice} accepts that", advice = advice::salvage(.1))]
@@ -66,11 +72,22 @@ pub struct Source {
     pub wal_dir: Option<PathBuf>,
     /// Whether damaged data is read as far as possible.
     pub salvage: bool,
+    pub at: At,
+    pub identity: Option<PathBuf>,
+    /// Whether a state from a backup store keeps its earlier revisions.
+    pub with_history: bool,
 }
 
 impl Source {
     pub fn of(named: &Path) -> Self {
         Self { named: named.to_owned(), ..Self::default() }
+    }
+
+    pub fn store(&self) -> Result<Option<Store>, Error> {
+        let of_variable =
+            std::env::var_os("ETCD_TUI_IDENTITY").filter(|it| !it.is_empty()).map(PathBuf::from);
+        let open = || Store::open(&self.named, self.identity.as_deref().or(of_variable.as_deref()));
+        Ok(backup_store::is_store(&self.named).then(open).transpose()?)
     }
 
     /// An error of reading it, with the command that helps if the data is damaged.
@@ -105,11 +122,9 @@ pub struct SnapshotFile {
     pub losses: Vec<String>,
     /// Whether it is from a directory of our member.
     is_ours: bool,
-}
-
-/// A path by which an open file is opened again.
-pub fn path_of(unnamed: &File) -> PathBuf {
-    format!("/proc/{}/fd/{}", std::process::id(), unnamed.as_raw_fd()).into()
+    /// The timeline and the time of a state from a backup store.
+    pub in_store: Option<(u64, u64)>,
+    remarks: Vec<String>,
 }
 
 /// The data directory in an archive.
@@ -123,6 +138,44 @@ pub fn directory_in(named: &Path, room: &Path) -> Result<extracted::Extracted, E
 impl SnapshotFile {
     /// Copies are made on the disk of the directory `room`.
     pub fn open(source: &Source, room: &Path, progress: &Progress) -> Result<Self, Error> {
+        let Source { at, with_history, salvage, .. } = *source;
+        if let Some(store) = source.store()? {
+            let it = store.restore(backup_store::Request {
+                at,
+                with_history,
+                salvage,
+                room,
+                progress,
+            })?;
+            let log = tui::LogTail { has_gap: !it.losses.is_empty(), ..Default::default() };
+            let (revision, in_store) = (Some(it.revision), Some((it.timeline, it.unix_ms)));
+            return Ok(Self {
+                revision,
+                in_store,
+                log,
+                losses: it.losses,
+                remarks: it.notes,
+                ..Self::of_copy(it.file)
+            });
+        }
+        let latest = Self::open_latest(source, room, progress)?;
+        let (latest, revision) = match at {
+            At::Latest => return Ok(latest),
+            At::Time(_) => return Err(Error::NoTimes),
+            At::Revision(revision, _) => (latest.into_stable(room)?, revision),
+        };
+        backup::file::Backup::open(&latest.path, latest.hash()?, progress)?;
+        let (file, remark) = backup_store::rewind(&latest.path, revision, room, progress)?;
+        Ok(Self {
+            path: path_of(&file),
+            unpacked: Some(file),
+            revision: Some(revision),
+            remarks: Vec::from_iter(remark),
+            ..latest
+        })
+    }
+
+    fn open_latest(source: &Source, room: &Path, progress: &Progress) -> Result<Self, Error> {
         let reading = directory::Reading { source, room, progress };
         if source.named.is_dir() {
             return reading.directory(&source.named);
@@ -169,7 +222,12 @@ impl SnapshotFile {
         });
         let notes =
             self.log.added().into_iter().chain(left_out).chain(self.losses.clone()).chain(effect);
-        notes.map(|note| format!("{}: {note}", source.named.display())).collect()
+        self.remarks
+            .iter()
+            .cloned()
+            .chain(notes)
+            .map(|note| format!("{}: {note}", source.named.display()))
+            .collect()
     }
 
     /// Whether the database ends with a SHA-256. Fails if it is cut off, or no database.

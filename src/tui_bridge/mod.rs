@@ -74,6 +74,8 @@ pub enum UiExit {
     OpenFile(PathBuf),
     /// To come back from a snapshot file to the cluster beside it.
     CloseFile,
+    /// To look at another time of a backup store.
+    ShowTime { at: String, compare: bool },
     /// For another cluster, or the list of all.
     Visit(Place),
 }
@@ -111,7 +113,7 @@ pub async fn open_local(
         tui::Outcome::Detached | tui::Outcome::LeftRunning => None,
         tui::Outcome::StopAll { purge } => Some(purge),
         tui::Outcome::OpenFile(file) => return Ok(UiExit::OpenFile(file)),
-        tui::Outcome::CloseFile => return Ok(UiExit::CloseFile),
+        tui::Outcome::CloseFile | tui::Outcome::ShowTime { .. } => return Ok(UiExit::CloseFile),
         tui::Outcome::Visit(place) => return Ok(UiExit::Visit(place)),
     };
     let said = match leave {
@@ -199,6 +201,7 @@ pub async fn open(session: tui::Session, frame: Option<&Frame>) -> anyhow::Resul
         None => Ok(match tui::run(session).await? {
             tui::Outcome::OpenFile(file) => UiExit::OpenFile(file),
             tui::Outcome::CloseFile => UiExit::CloseFile,
+            tui::Outcome::ShowTime { at, compare } => UiExit::ShowTime { at, compare },
             tui::Outcome::Visit(place) => UiExit::Visit(place),
             // A remote cluster cannot be stopped from here.
             tui::Outcome::Detached | tui::Outcome::LeftRunning | tui::Outcome::StopAll { .. } => {

@@ -5,6 +5,7 @@
 #[macro_use]
 extern crate test_attribute;
 
+mod backups;
 mod bench;
 mod blackhole;
 mod bootstrap;

@@ -27,7 +27,7 @@ mod values;
 mod widgets;
 
 pub use app::palette::CLUSTER_COMMANDS;
-pub use cluster::shared::{LogTail, SnapshotFile, typed_name};
+pub use cluster::shared::{LogTail, SnapshotFile, StoreView, typed_name};
 pub use effects::clusters::{Answer, Clusters};
 pub use effects::snapshot::{
     OpenSnapshot, Opening, ReportOpening, ReportStep, SaveSnapshot, Saving,
@@ -196,7 +196,9 @@ impl Session {
             model.keymap = std::mem::take(&mut model.keymap).with(own, &model.titles())?;
         }
         if model.shared.session.file.is_some() {
-            model.current = model.index_of("Keys").unwrap_or(model.current);
+            let on_axis = model.shared.session.store().is_some_and(|it| it.begins_on_axis);
+            model.current =
+                model.index_of(if on_axis { "Time" } else { "Keys" }).unwrap_or(model.current);
         }
         if let Some(done) = self.course {
             model.screens.learn = LearnScreen::new(course::builtin(), done);
@@ -259,7 +261,7 @@ pub fn snapshot(
         model.current = index;
         // Whether a local cluster has the other screens is known only when its supervisor has answered.
         let shown = model.screen();
-        if matches!(shown.title(), "Logs" | "Learn")
+        if matches!(shown.title(), "Logs" | "Learn" | "Time")
             && let Some(reason) = shown.absence(&model.shared)
         {
             return Err(TuiError::Absent(screen.to_owned(), reason));

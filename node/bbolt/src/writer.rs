@@ -37,6 +37,11 @@ pub struct Head {
     pub size: u64,
 }
 
+impl Head {
+    /// The length of [`Self::pages`].
+    pub const BYTES: u64 = 2 * PAGE_BYTES as u64;
+}
+
 /// A B+ tree that is being written.
 #[derive(Default)]
 struct Tree {

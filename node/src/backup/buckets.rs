@@ -71,7 +71,7 @@ pub(super) struct LeaseRow {
     remaining_ttl: i64,
 }
 
-fn revision_key(revision: Revision, tombstone: bool) -> Vec<u8> {
+pub(super) fn revision_key(revision: Revision, tombstone: bool) -> Vec<u8> {
     let mut key = Vec::with_capacity(REVISION_BYTES + 1);
     key.extend_from_slice(&revision.main.to_be_bytes());
     key.push(b'_');

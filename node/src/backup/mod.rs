@@ -11,6 +11,7 @@
 //! | [`mod@restore`] | creates the data directory of a member of a new cluster from a file |
 //! | [`tail`], `request` | apply the committed entries of etcd's log that its database lacks |
 //! | [`rebuild`], [`salvage`] | make a file from etcd's data directory, and from a damaged one |
+//! | [`rows`] | reads and replaces the versions of keys in a file |
 //! | [`offline`] | exports or defragments the data directory of a stopped member |
 //!
 //! `api::snapshot` sends backups to clients.
@@ -33,6 +34,7 @@ pub mod progress;
 pub mod rebuild;
 mod request;
 pub mod restore;
+pub mod rows;
 pub mod salvage;
 pub mod status;
 pub mod tail;

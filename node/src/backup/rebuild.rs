@@ -66,9 +66,7 @@ impl Rebuilt {
     /// Writes the file to `out`, which should have a buffer.
     pub fn write(&mut self, out: &mut dyn Write, progress: &Progress) -> Result<(), Error> {
         let failed = |error| Error::from(bbolt::Error::Io("write", error));
-        // etcd 3.6 refuses a database without a term.
-        self.state.applied.term = self.state.applied.term.max(1);
-        self.state.applied.voters = self.state.members.voters().map(|it| it.id).collect();
+
         let head = self.write_pages(&mut io::sink(), progress)?;
         let mut hashed = Hashed { out, hash: Context::new(&SHA256) };
         hashed.write_all(&head.pages).map_err(failed)?;
@@ -79,7 +77,11 @@ impl Rebuilt {
         out.write_all(hash.as_ref()).and_then(|()| out.flush()).map_err(failed)
     }
 
-    fn write_pages(&self, out: &mut dyn Write, progress: &Progress) -> Result<bbolt::Head, Error> {
+    fn write_pages(
+        &mut self,
+        out: &mut dyn Write,
+        progress: &Progress,
+    ) -> Result<bbolt::Head, Error> {
         let mut writer = bbolt::Writer::new(out);
         let mut keys = writer.begin(buckets::KEY.as_bytes());
         if let Some(base) = &self.base {
@@ -94,11 +96,22 @@ impl Rebuilt {
             keys.put(&key, &value)?;
         }
         keys.finish()?;
-        let mut tables = buckets::tables(&self.state);
-        tables.insert(buckets::LEASE, buckets::lease_rows(&buckets::leases(&self.state)));
-        for (name, rows) in &tables {
-            writer.bucket(name.as_bytes(), rows)?;
-        }
-        Ok(writer.finish()?.0)
+        finish(writer, &mut self.state)
     }
+}
+
+/// Writes all buckets except that of the keys.
+pub(super) fn finish(
+    mut writer: bbolt::Writer<&mut dyn Write>,
+    state: &mut State,
+) -> Result<bbolt::Head, Error> {
+    // etcd 3.6 refuses a database without a term.
+    state.applied.term = state.applied.term.max(1);
+    state.applied.voters = state.members.voters().map(|it| it.id).collect();
+    let mut tables = buckets::tables(state);
+    tables.insert(buckets::LEASE, buckets::lease_rows(&buckets::leases(state)));
+    for (name, rows) in &tables {
+        writer.bucket(name.as_bytes(), rows)?;
+    }
+    Ok(writer.finish()?.0)
 }

@@ -1,6 +1,7 @@
 //! Summarizes a database file with the values of `etcdutl snapshot status`.
 
 use std::collections::HashSet;
+use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 
 use etcd_log::crc32c;
@@ -39,7 +40,8 @@ pub fn verify(path: &Path, progress: &Progress) -> Result<Status, Error> {
 
 fn summarize(backup: &mut Backup) -> Result<Status, Error> {
     let mut status = Status { total_size: backup.size(), ..Status::default() };
-    let mut live: HashSet<Vec<u8>> = HashSet::new();
+    // Hashes take a fifth of the memory of keys.
+    let (hasher, mut live) = (RandomState::new(), HashSet::new());
     for name in backup.reader().buckets() {
         let mut hash = crc32c::crc32c_append(status.hash, &name);
         let is_keys = name == buckets::KEY.as_bytes();
@@ -53,7 +55,7 @@ fn summarize(backup: &mut Backup) -> Result<Status, Error> {
             if is_keys {
                 let (revision, tombstone) = buckets::parse_revision_key(&key)?;
                 status.revision = revision.main;
-                let key = buckets::key_of(&value)?;
+                let key = hasher.hash_one(buckets::key_of(&value)?);
                 if tombstone {
                     live.remove(&key);
                 } else {

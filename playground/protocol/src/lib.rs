@@ -25,6 +25,7 @@ pub mod log_line;
 pub mod node_fault;
 pub mod request;
 pub mod selector;
+pub mod time_axis;
 pub mod timeline;
 pub mod view;
 

@@ -120,6 +120,13 @@ pub async fn run(arguments: Doctor) -> anyhow::Result<ExitCode> {
             UsageError("--wal-dir belongs to one member: name one directory".to_owned()).into()
         );
     }
+    if let [store] = &directories[..]
+        && backup_store::is_store(store)
+    {
+        let problem =
+            super::snapshot::store_status(&crate::snapshot_file::Source::of(store), json)?;
+        return Ok(ExitCode::from(if problem.is_some() { 3 } else { 0 }));
+    }
     let (finished, finish) = oneshot::channel();
     let work = async {
         let wal_dir = wal_dir.clone();

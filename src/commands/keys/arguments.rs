@@ -78,6 +78,7 @@ pub enum Order {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("at", |it| it.requires("snapshot").conflicts_with_all(["rev", "cluster", "context", "ssh", "kube"])))]
 pub struct Get {
     #[command(flatten)]
     pub range: Range,
@@ -117,11 +118,11 @@ pub struct Get {
     /// Only keys that were created at this revision or earlier
     #[arg(long, value_name = "REV", hide_short_help = true)]
     pub max_create_rev: Option<i64>,
-    /// Read a snapshot file or a data directory instead of a cluster
+    /// Read a snapshot file, data directory or backup store instead of a cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "context", "ssh", "kube"])]
     pub snapshot: Option<PathBuf>,
     #[command(flatten)]
-    pub damage: open::Damage,
+    pub reading: open::Reading,
     #[command(flatten)]
     pub output: Output,
     #[command(flatten)]

@@ -132,7 +132,7 @@ async fn get(arguments: &Get) -> anyhow::Result<ExitCode> {
     };
     match &arguments.snapshot {
         Some(file) => {
-            open::with_file(arguments.damage.source(file), async |found| {
+            open::with_file(arguments.reading.source_for(file, arguments.rev), async |found| {
                 or_interrupted(read(found), || "the output is incomplete".to_owned()).await
             })
             .await

@@ -25,6 +25,7 @@ use crate::{etcd_flags, output};
 use file::ClusterFile;
 
 #[derive(Debug, Default, Args)]
+#[command(mut_arg("at", |it| it.visible_alias("revision").alias("rev").requires("from_snapshot")))]
 pub struct NewCluster {
     /// Number of nodes of a new cluster, 1 to 9 [default: 3]
     #[arg(short, long, value_name = "N", allow_negative_numbers = true)]
@@ -32,9 +33,11 @@ pub struct NewCluster {
     /// First port of a new cluster [default: the first free block from 23790]
     #[arg(long, value_name = "P")]
     pub base_port: Option<u16>,
-    /// Start a new cluster with the data of a snapshot file, from etcd or from etcd-tui
+    /// Start a new cluster with the data of a snapshot file, data directory or backup store
     #[arg(long, value_name = "FILE")]
     pub from_snapshot: Option<PathBuf>,
+    #[command(flatten)]
+    pub moment: super::open::Moment,
     /// Start a new cluster with the keys of a file, in any format that import reads
     #[arg(long, value_name = "FILE")]
     pub seed: Option<PathBuf>,
@@ -76,7 +79,7 @@ pub struct LikeProduction {
 #[derive(Debug, Default)]
 pub struct Order {
     pub request: UpRequest,
-    snapshot: Option<PathBuf>,
+    snapshot: Option<crate::snapshot_file::Source>,
     pub keys: Option<PathBuf>,
     pub users: Vec<NewUser>,
 }
@@ -129,7 +132,10 @@ impl NewCluster {
             ..UpRequest::default()
         };
         check_flags(&request)?;
-        let (snapshot, keys) = (self.from_snapshot.clone(), self.seed.clone().or(file.seed));
+        let (snapshot, keys) = (
+            self.from_snapshot.as_ref().map(|it| self.moment.source(it)),
+            self.seed.clone().or(file.seed),
+        );
         Ok(Order { request, snapshot, keys, users })
     }
 
@@ -199,7 +205,7 @@ impl Order {
         let has_contents = self.keys.is_some() || !self.users.is_empty();
         // Until it has its contents, the cluster ends with this process.
         let request = UpRequest { tied: self.request.tied || has_contents, ..self.request.clone() };
-        let seed = self.snapshot.as_deref().map(snapshot::seed);
+        let seed = self.snapshot.as_ref().map(snapshot::seed);
         let seed = seed.as_ref().map(|seed| seed as launch::Seed);
         let up = launch::up(home, &request, &std::env::current_exe()?, seed).await?;
         for remark in &up.remarks {

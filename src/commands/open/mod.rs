@@ -5,17 +5,18 @@
 //! shown again afterwards.
 
 mod directory;
+mod flags;
 mod viewer;
 
-use super::target::Found;
+use super::target::{Found, Target};
 use crate::contexts::Connection;
-use crate::state_dir;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use anyhow::bail;
+use backup_store::At;
 use clap::Args;
 use client::User;
 
@@ -32,30 +33,33 @@ use crate::snapshot_file::Source;
 use crate::state_dir::CourseProgress;
 use crate::tui_bridge::{self, UiExit};
 pub use directory::{Directory, delete_abandoned, delete_copies};
+pub use flags::{Moment, Reading};
 use viewer::Viewer;
 
 #[derive(Debug, Args)]
+#[command(mut_arg("cluster", |it| it.help("Live cluster to compare with and to put keys back into")))]
+#[command(mut_arg("at", |it| it.visible_alias("revision").alias("rev")))]
 pub struct Open {
-    /// Snapshot file, data directory, or an archive of either
+    /// Snapshot file, data directory, archive of either, or backup store
     pub file: PathBuf,
     #[command(flatten)]
-    pub damage: Damage,
+    pub reading: Reading,
     #[command(flatten)]
     pub frame: Frame,
-}
-
-/// The flag of commands that read data at rest.
-#[derive(Debug, Args)]
-pub struct Damage {
-    /// Read a damaged snapshot or data directory as far as possible; the exit code is 3 if data is missing
+    /// Allow putting keys back into a remote cluster
     #[arg(long)]
-    pub salvage: bool,
+    pub write: bool,
+    #[command(flatten)]
+    pub target: Target,
 }
 
-impl Damage {
-    pub fn source(&self, named: &Path) -> Source {
-        Source { salvage: self.salvage, ..Source::of(named) }
-    }
+/// The cluster beside a file.
+#[derive(Default)]
+struct Beside {
+    /// The session that is shown again afterwards.
+    returns_to: Option<String>,
+    connection: Option<Connection>,
+    takes_keys: bool,
 }
 
 pub async fn run(home: &Home, arguments: Open) -> anyhow::Result<ExitCode> {
@@ -63,12 +67,28 @@ pub async fn run(home: &Home, arguments: Open) -> anyhow::Result<ExitCode> {
     if frame.is_none() && !tui_bridge::has_terminal() {
         bail!("the terminal UI needs a terminal; --frame 120x36 keys works without one");
     }
-    let viewer = open(home, &arguments.damage.source(&arguments.file)).await?;
-    let is_incomplete = arguments.damage.salvage && viewer.log.has_gap;
-    match show(viewer, &arguments.file, None, frame.as_ref()).await? {
+    let mut beside = Beside::default();
+    if arguments.target.has_name() || arguments.target.client.has_typed("endpoints") {
+        let Found { title, endpoints, credentials, connection, .. } =
+            arguments.target.find(None).await?;
+        beside.takes_keys = arguments.write || connection.is_none();
+        beside.connection = connection.or(Some(Connection {
+            fleet: None,
+            title,
+            endpoints,
+            credentials,
+            write: true,
+            color: None,
+            separator: None,
+        }));
+    }
+    let source = Source { with_history: true, ..arguments.reading.source(&arguments.file) };
+    let viewer = open(home, &source).await?;
+    let is_incomplete = arguments.reading.salvage && viewer.log.has_gap;
+    match show(home, viewer, source, beside, frame.as_ref()).await? {
         UiExit::Shell(status) => Ok(if is_incomplete { ExitCode::from(3) } else { status }),
         // The pages for that are not there.
-        UiExit::OpenFile(_) | UiExit::CloseFile | UiExit::Visit(_) => Ok(ExitCode::SUCCESS),
+        _ => Ok(ExitCode::SUCCESS),
     }
 }
 
@@ -147,9 +167,13 @@ impl Opened {
                 if let Some(unseen) = opened.take() {
                     unseen.discard();
                 }
-                let viewer = Viewer::open(&home, Source::of(&named), &report)
-                    .await
-                    .map_err(|error| output::sentence(&error))?;
+                let viewer = Viewer::open(
+                    &home,
+                    Source { with_history: true, ..Source::of(&named) },
+                    &report,
+                )
+                .await
+                .map_err(|error| output::sentence(&error))?;
                 *opened.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(viewer);
                 Ok(())
             })
@@ -171,7 +195,13 @@ pub async fn with_files(
         let left = session(opened.opener(home)).await;
         let left = match (left, opened.take()) {
             (Ok(UiExit::OpenFile(file)), Some(viewer)) => {
-                show(viewer, &file, Some((title, beside.clone())), None).await
+                let beside = Beside {
+                    returns_to: Some(title.to_owned()),
+                    connection: beside.clone(),
+                    takes_keys: beside.is_some(),
+                };
+                show(home, viewer, Source { with_history: true, ..Source::of(&file) }, beside, None)
+                    .await
             }
             (left, Some(unseen)) => {
                 unseen.stop().await;
@@ -217,33 +247,64 @@ pub async fn local_cluster(
     .await
 }
 
-/// Shows a file until the user leaves, or prints one frame. `beside` is the cluster to go back to.
+/// Shows a file until the user leaves, or prints one frame. Each time of a backup store gets a session of its own.
 async fn show(
-    viewer: Viewer,
-    named: &Path,
-    beside: Option<(&str, Option<Connection>)>,
+    home: &Home,
+    mut viewer: Viewer,
+    source: Source,
+    beside: Beside,
     frame: Option<&tui_bridge::Frame>,
 ) -> anyhow::Result<UiExit> {
-    let saved_unix_ms =
+    let named = &source.named;
+    let written =
         saved_unix_ms(&member_directory(named).join("snap/db")).or_else(|| saved_unix_ms(named));
-    let (beside, connection) = beside.unzip();
-    let connection = connection.flatten();
-    let (beside, takes_keys) = (beside.map(str::to_owned), connection.is_some());
-    let log = viewer.log;
-    let session = tui::Session {
-        clusters: Some(tui_bridge::known_clusters(connection)),
-        title: title(named),
-        endpoints: vec![viewer.url()],
-        file: Some(tui::SnapshotFile { saved_unix_ms, beside, takes_keys, log }),
-        read_only: true,
-        // For the journal of keys that are put back.
-        state_directory: state_dir::open().ok().map(|home| home.path().to_owned()),
-        credentials: viewer.credentials()?,
-        ..tui::Session::default()
-    };
-    let left = tui_bridge::open(session, frame).await;
-    viewer.stop().await;
-    left
+    let points = source.store()?.map(|it| it.axis()).transpose()?.unwrap_or_default();
+    let (mut store, mut notice) = (
+        tui::StoreView { points, begins_on_axis: source.at == At::Latest, ..Default::default() },
+        None,
+    );
+    loop {
+        let file = tui::SnapshotFile {
+            saved_unix_ms: viewer.in_store.map(|((_, unix_ms), _)| unix_ms).or(written),
+            beside: beside.returns_to.clone(),
+            cluster: beside.connection.as_ref().map(|it| it.title.clone()),
+            takes_keys: beside.takes_keys,
+            log: viewer.log,
+            store: viewer.in_store.map(|((timeline, _), revision)| tui::StoreView {
+                timeline,
+                revision,
+                ..store.clone()
+            }),
+        };
+        let shown = file
+            .store
+            .as_ref()
+            .map_or(At::Latest, |it| At::Revision(it.revision, Some(it.timeline)));
+        let session = tui::Session {
+            clusters: Some(tui_bridge::known_clusters(beside.connection.clone())),
+            title: title(named),
+            endpoints: vec![viewer.url()],
+            file: Some(file),
+            read_only: true,
+            // For the journal of keys that are put back.
+            state_directory: Some(home.path().to_owned()),
+            credentials: viewer.credentials()?,
+            notice: notice.take(),
+            ..tui::Session::default()
+        };
+        let left = tui_bridge::open(session, frame).await;
+        viewer.stop().await;
+        let Ok(UiExit::ShowTime { at, compare }) = left else { return left };
+        let restore = async |at| open(home, &Source { at, ..source.clone() }).await;
+        viewer = match async { restore(at.parse()?).await }.await {
+            Err(error) if !error.is::<Interrupted>() => {
+                notice = Some(error.root_cause().to_string());
+                restore(shown).await?
+            }
+            opened => opened?,
+        };
+        (store.begins_on_axis, store.compare) = (notice.is_some(), compare && notice.is_none());
+    }
 }
 
 /// The name of the file, or the end of its path if every member calls it the same.

@@ -35,6 +35,8 @@ pub struct Viewer {
     /// What the log has added to the file.
     pub log: tui::LogTail,
     pub notes: Vec<String>,
+    /// The timeline, the time and the revision of a state from a backup store.
+    pub in_store: Option<((u64, u64), i64)>,
     server: Server,
     directory: Directory,
     socket: PathBuf,
@@ -108,6 +110,7 @@ impl Viewer {
         };
         backup::restore(&options)?;
         let (log, notes) = (snapshot.log, snapshot.notes(source));
+        let in_store = snapshot.in_store.zip(snapshot.revision);
         drop(snapshot);
         stages.send_replace(Stage::Loading);
         let socket = directory.dirs.announce_socket()?;
@@ -119,7 +122,7 @@ impl Viewer {
             }
             anyhow::Ok(server)
         })?;
-        Ok(Self { log, notes, server, directory, socket })
+        Ok(Self { log, notes, in_store, server, directory, socket })
     }
 
     pub fn url(&self) -> String {

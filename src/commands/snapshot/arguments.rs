@@ -12,7 +12,7 @@ use clap::{ArgAction, Args, Subcommand, ValueEnum};
 /// Commands that need only a file; etcdutl has the same.
 #[derive(Debug, Subcommand)]
 pub enum FileCommand {
-    /// Print hash, revision, number of keys and size of a snapshot file
+    /// Print hash, revision, number of keys and size of a snapshot file, or verify a backup store
     Status(Status),
     /// Create the data directory of a member of a new cluster from a snapshot file
     Restore(Restore),
@@ -24,7 +24,7 @@ pub enum Command {
     Save(Box<Save>),
     #[command(flatten)]
     File(FileCommand),
-    /// Make a snapshot from the data directory of a stopped member, even a damaged one
+    /// Make a snapshot from a backup store, or from a data directory, even a damaged one
     Export(Export),
 }
 
@@ -50,9 +50,12 @@ pub enum Format {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("at", |it| it.visible_alias("revision").alias("rev")))]
 pub struct Status {
-    /// Snapshot file or data directory, also in zip, gzip, zstd or tar
+    /// Snapshot file or data directory (also in zip, gzip, zstd or tar), or backup store
     pub file: PathBuf,
+    #[command(flatten)]
+    pub moment: crate::commands::open::Moment,
     /// Output format
     #[arg(short, long, value_enum, default_value = "simple")]
     pub write_out: Format,
@@ -62,9 +65,12 @@ pub struct Status {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("at", |it| it.visible_alias("revision").alias("rev")))]
 pub struct Restore {
-    /// Snapshot file or data directory, also in zip, gzip, zstd or tar
+    /// Snapshot file or data directory (also in zip, gzip, zstd or tar), or backup store
     pub file: PathBuf,
+    #[command(flatten)]
+    pub moment: crate::commands::open::Moment,
     /// Data directory to create; it must be empty or missing [default: NAME.etcd]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
@@ -118,14 +124,15 @@ pub enum ExportFormat {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("at", |it| it.visible_alias("revision").alias("rev")))]
 pub struct Export {
     /// Snapshot file to write; it must not exist
     pub file: PathBuf,
-    /// Data directory of etcd or of etcd-tui, a snapshot, or an archive of either; it is only read
+    /// Data directory of etcd or of etcd-tui, snapshot, archive of either, or backup store; it is only read
     #[arg(long, visible_alias = "snapshot", value_name = "DIR")]
     pub data_dir: PathBuf,
     #[command(flatten)]
-    pub damage: crate::commands::open::Damage,
+    pub reading: crate::commands::open::Reading,
     /// Directory of its write-ahead log, if not in the data directory
     #[arg(long, value_name = "DIR")]
     pub wal_dir: Option<PathBuf>,

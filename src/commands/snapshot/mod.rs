@@ -13,7 +13,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use arguments::{Command, Export, FileCommand, Restore, Status};
 use node::backup::{self, Progress, Restored, file::Hash};
 use node::bootstrap::initial_cluster::InitialCluster;
@@ -47,8 +47,25 @@ fn file(command: &FileCommand) -> anyhow::Result<()> {
     }
 }
 
+/// Prints what a backup store covers. Returns its first problem.
+pub fn store_status(source: &Source, as_json: bool) -> anyhow::Result<Option<String>> {
+    let store =
+        source.store().map_err(|it| source.explain(it))?.context("it is not a backup store")?;
+    let status = store.status(&std::env::temp_dir()).map_err(|it| source.explain(it))?;
+    output::print_either(as_json, &json!(status), &status.text())?;
+    Ok(status.problems.into_iter().next())
+}
+
 fn status(arguments: &Status) -> anyhow::Result<()> {
-    let file = SnapshotFile::open_whole(&Source::of(&arguments.file), &std::env::temp_dir())?;
+    if arguments.moment.at.is_none() && backup_store::is_store(&arguments.file) {
+        let problem = store_status(
+            &arguments.moment.source(&arguments.file),
+            arguments.json || arguments.write_out == arguments::Format::Json,
+        )?;
+        return problem.map_or(Ok(()), |it| bail!("{}: {it}", arguments.file.display()));
+    }
+    let file =
+        SnapshotFile::open_whole(&arguments.moment.source(&arguments.file), &std::env::temp_dir())?;
     let status = backup::status(&file.path, &Progress::default())?;
     let format = if arguments.json { arguments::Format::Json } else { arguments.write_out };
     output::print(&print::status(&status, format))?;
@@ -144,7 +161,7 @@ fn restore(arguments: &Restore) -> anyhow::Result<Made> {
         None => format!("{}.etcd", arguments.name).into(),
     };
     let room = data_dir.ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
-    let file = SnapshotFile::open_whole(&Source::of(&arguments.file), room)?;
+    let file = SnapshotFile::open_whole(&arguments.moment.source(&arguments.file), room)?;
     let hash = hash(&file, arguments)?;
     if let Some(etcdutl) = etcdutl {
         // etcdutl leaves a part of the directory behind if the file is damaged.
@@ -172,7 +189,7 @@ fn restore(arguments: &Restore) -> anyhow::Result<Made> {
 }
 
 /// Restores the data of every node of a new local cluster from a file, for `up --from-snapshot`.
-pub fn seed(file: &Path) -> impl Fn(&ClusterSpec, &ClusterDirs) -> Result<(), PlaygroundError> {
+pub fn seed(source: &Source) -> impl Fn(&ClusterSpec, &ClusterDirs) -> Result<(), PlaygroundError> {
     move |spec, dirs| {
         if spec.engine != Engine::Builtin {
             return Err(PlaygroundError::Refused(
@@ -182,10 +199,10 @@ pub fn seed(file: &Path) -> impl Fn(&ClusterSpec, &ClusterDirs) -> Result<(), Pl
             ));
         }
         let refused = |error: &dyn std::fmt::Display| {
-            PlaygroundError::Refused(format!("{}: {error}", file.display()))
+            PlaygroundError::Refused(format!("{}: {error}", source.named.display()))
         };
         let room = dirs.path().ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
-        let snapshot = SnapshotFile::open_whole(&Source::of(file), room)
+        let snapshot = SnapshotFile::open_whole(source, room)
             .map_err(|it| PlaygroundError::Refused(output::sentence(&it)))?;
         let hash = snapshot.hash().map_err(|it| refused(&it))?;
         let members = spec.nodes.iter().map(|node| (node.name.clone(), vec![node.peer_url()]));
@@ -238,7 +255,7 @@ fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
     let arguments::ExportFormat::Etcd = arguments.format;
     let source = Source {
         wal_dir: arguments.wal_dir.clone(),
-        ..arguments.damage.source(&arguments.data_dir)
+        ..arguments.reading.source(&arguments.data_dir)
     };
     let part = download::Part::create(&arguments.file, download::Existing::Refuse)?;
     let room = download::directory_of(&arguments.file);
@@ -265,7 +282,7 @@ fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(if losses.is_empty() { 0 } else { 3 }))
 }
 
-/// A plain snapshot for a plan or the supervisor. Its path depends only on the name of the source, so that an
+/// A plain snapshot for a plan or the supervisor. Its path depends only on the source and its revision, so that an
 /// interrupted plan can resume.
 pub struct Plain {
     pub path: PathBuf,
@@ -274,15 +291,19 @@ pub struct Plain {
 }
 
 impl Plain {
-    pub fn of(named: &Path) -> anyhow::Result<Self> {
+    pub fn of(source: &Source) -> anyhow::Result<Self> {
         let room = crate::state_dir::open()?.path().join("extracted");
         playground::dirs::create_dir(&room)?;
-        let file = SnapshotFile::open_whole(&Source::of(named), &room)?;
+        let file = SnapshotFile::open_whole(source, &room)?;
+        // The supervisor has another working directory.
+        let named = source.named.canonicalize().unwrap_or_else(|_| source.named.clone());
         if !file.is_unpacked() {
-            return Ok(Self { path: named.to_owned(), _link: None, _file: file });
+            return Ok(Self { path: named, _link: None, _file: file });
         }
         let mut hasher = DefaultHasher::new();
         hasher.write(named.as_os_str().as_encoded_bytes());
+        hasher.write_i64(file.revision.unwrap_or(0));
+        hasher.write_u64(file.in_store.unwrap_or_default().0);
         let path = room.join(format!(
             "{:016x}-{}",
             hasher.finish(),

@@ -67,7 +67,7 @@ async fn receive(
             .await
             .ok()
             .context("it took longer than --command-timeout")?,
-        None => download::fetch(wire, file, download::PART_WITHIN, &report).await,
+        None => download::fetch(wire, file, client::snapshot::PART_WITHIN, &report).await,
     };
     Ok((version?, download::verify(file, &report).await?))
 }

@@ -12,8 +12,18 @@ mod config;
 #[allow(dead_code, unused_imports)]
 mod etcd_flags;
 
+#[path = "../../../node/backup-store/src/at.rs"]
+#[allow(dead_code)]
+mod at;
+#[path = "../../../node/backup-store/src/format.rs"]
+#[allow(dead_code)]
+mod format;
+#[path = "../../../node/backup-store/src/fuzz.rs"]
+mod store;
+
 static ENTRY: LazyLock<fn(&[u8]) -> bool> =
     LazyLock::new(|| match std::env::var("FUZZ_TARGET").unwrap_or_default().as_str() {
+        "backup-store" => store::store_file,
         "bbolt" => node::backup::fuzz::database,
         "config" => config::config_file,
         "etcd-log" => node::backup::fuzz::etcd_log,

@@ -76,6 +76,7 @@ const LONG: &[&str] = &[
     "clients::patroni",
     "drills::a_recovery",
     "programs::drills::the_correct",
+    "backups",
     "links",
     "faults",
     "scripts",

@@ -92,6 +92,11 @@ pub fn go_service() -> Result<PathBuf, String> {
     from_tools("go-service", "services", "ETCD_TUI_SERVICES_DIR")
 }
 
+/// An S3 server.
+pub fn seaweedfs() -> Result<PathBuf, String> {
+    from_tools("weed", "seaweedfs/bin", "ETCD_TUI_SEAWEEDFS_DIR")
+}
+
 /// OpenSSL's command, or why it is missing.
 pub fn openssl() -> Result<PathBuf, String> {
     let program = PathBuf::from("openssl");

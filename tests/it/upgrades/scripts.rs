@@ -88,6 +88,8 @@ fn no_json_field_is_lost() {
         add(line, "--cluster c --json");
     }
     add("snapshot save", &format!("{file} --cluster c --json"));
+    add("backup --to", &format!("{file}.store --cluster c --json"));
+    add("snapshot status --json", &format!("{file}.store"));
     add("context add", &format!("p {url} --json"));
     for line in ["context list", "context test p", "config", "app list", "drill rollback"] {
         add(line, "--json");

@@ -40,6 +40,10 @@ pub fn date_and_minute(unix_ms: u64, offset_s: i32) -> String {
     local.map_or_else(|| "?".to_owned(), |local| local.strftime("%Y-%m-%d %H:%M").to_string())
 }
 
+pub fn date_and_second(unix_ms: u64, offset_s: i32) -> String {
+    format!("{}:{:02}", date_and_minute(unix_ms, offset_s), unix_ms / 1_000 % 60)
+}
+
 /// Milliseconds since 1970 as `2026-01-02T03-04-05Z`, for names of files.
 pub fn file_stamp(unix_ms: u64) -> String {
     let timestamp = i64::try_from(unix_ms).ok().and_then(|it| Timestamp::from_millisecond(it).ok());

@@ -11,6 +11,9 @@ impl Model {
         match command {
             ClusterCommand::Visit(place) => self.visit(Outcome::Visit(place)),
             ClusterCommand::ShowFile(file) => self.visit(Outcome::OpenFile(file)),
+            ClusterCommand::ShowTime { at, compare } => {
+                self.visit(Outcome::ShowTime { at, compare })
+            }
             ClusterCommand::Edit(name) => {
                 screens.connection.begin(out, name);
                 self.show("Connection");

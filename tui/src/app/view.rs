@@ -103,7 +103,7 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
         (false, false) => (Tone::Warn, "REMOTE WRITABLE"),
     };
     let (kind, state) = match &session.file {
-        Some(file) => ("SNAPSHOT FILE", (Tone::Text, saved(file, session.utc_offset_s))),
+        Some(file) => saved(file, session.utc_offset_s),
         None => {
             let (tone, glyph) = health_style(cluster.health().state);
             (kind, (tone, format!("{glyph} {}", cluster.health_label())))
@@ -186,12 +186,15 @@ fn log_tail(file: &SnapshotFile) -> impl Iterator<Item = (u8, Piece)> {
         .filter_map(|(order, tone, text)| Some((order, (tone, format!("  {}", text?)))))
 }
 
-/// When a snapshot file was written.
-fn saved(file: &SnapshotFile, offset_s: i32) -> String {
-    match file.saved_unix_ms {
+fn saved(file: &SnapshotFile, offset_s: i32) -> (&'static str, Piece) {
+    let text = match file.saved_unix_ms {
+        Some(unix_ms) if file.store.is_some() => {
+            format!("as of {} {}", time::date_and_second(unix_ms, offset_s), text::zone(offset_s))
+        }
         Some(unix_ms) => format!("written {}", time::date_and_minute(unix_ms, offset_s)),
         None => "read-only".to_owned(),
-    }
+    };
+    (if file.store.is_some() { "BACKUP" } else { "SNAPSHOT FILE" }, (Tone::Text, text))
 }
 
 /// Draws the screens. One that the session does not have is grey, and a click says why.

@@ -75,6 +75,10 @@ impl SessionInfo {
         self.local || self.has_hosts
     }
 
+    pub fn store(&self) -> Option<&StoreView> {
+        self.file.as_ref()?.store.as_ref()
+    }
+
     /// What is typed to confirm what cannot be undone.
     pub fn typed_name(&self) -> String {
         typed_name(&self.title)
@@ -97,9 +101,23 @@ pub struct SnapshotFile {
     pub saved_unix_ms: Option<u64>,
     /// What is shown again when the file is closed: the name of a cluster. Without it, the session ends.
     pub beside: Option<String>,
+    /// The live cluster that it can be compared with.
+    pub cluster: Option<String>,
     /// Whether keys of the file can be put back into that cluster.
     pub takes_keys: bool,
     pub log: LogTail,
+    pub store: Option<StoreView>,
+}
+
+/// The backup store from which the shown state was restored.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoreView {
+    pub points: Vec<protocol::time_axis::Point>,
+    pub timeline: u64,
+    pub revision: i64,
+    pub begins_on_axis: bool,
+    /// Whether the session begins with the difference to the live cluster.
+    pub compare: bool,
 }
 
 /// What the log of an etcd's data directory has added to its database file.

@@ -137,6 +137,10 @@ pub enum ClusterCommand {
     Visit(Place),
     /// Show a snapshot file that has been opened, and then this cluster again.
     ShowFile(PathBuf),
+    ShowTime {
+        at: String,
+        compare: bool,
+    },
     /// Open the page on which a saved connection is changed, or a new one made.
     Edit(Option<String>),
     /// Test a saved connection.

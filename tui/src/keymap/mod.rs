@@ -237,6 +237,7 @@ mod tests {
         "Plan",
         "Edit",
         "Journal",
+        "Time",
         "Compare",
         "Backup",
         "File",

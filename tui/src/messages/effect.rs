@@ -234,6 +234,8 @@ pub enum Outcome {
     OpenFile(PathBuf),
     /// The snapshot file is to be closed, and the cluster beside it shown again.
     CloseFile,
+    /// Another time of the backup store is to be shown, and with `compare` its difference to the cluster.
+    ShowTime { at: String, compare: bool },
     /// This is to be shown instead. A local cluster keeps running.
     Visit(Place),
 }

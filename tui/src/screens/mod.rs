@@ -28,6 +28,7 @@ pub mod logs;
 pub mod metrics;
 pub mod plan;
 pub mod space;
+pub mod time;
 
 use crate::cluster::shared::Shared;
 use crate::commands::{Entry, Outbox};
@@ -83,6 +84,7 @@ screens! {
     file: file::FileScreen,
     plan: plan::PlanScreen,
     space: space::SpaceScreen,
+    time: time::TimeScreen,
     home: home::HomeScreen,
     connection: connection::ConnectionScreen,
 }

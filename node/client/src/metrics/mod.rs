@@ -67,6 +67,7 @@ fn take_number(page: &mut MetricsPage, sample: &Sample<'_>) {
             let has_room = page.snapshots_to.len() < PEERS_MOST;
             return page.snapshots_to.extend(to.filter(|_| sample.value > 0.0 && has_room));
         }
+        "etcd_debugging_auth_revision" => &mut page.auth_revision,
         "etcd_server_is_leader" => &mut page.leads,
         "etcd_server_proposals_committed_total" => &mut page.committed,
         "etcd_server_proposals_applied_total" => &mut page.applied,

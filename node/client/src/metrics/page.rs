@@ -33,6 +33,7 @@ pub struct MetricsPage {
     /// When its process has started, in seconds since 1970.
     pub started: Option<f64>,
     pub watchers: Option<f64>,
+    pub auth_revision: Option<f64>,
     pub received: Option<f64>,
     pub sent: Option<f64>,
 }

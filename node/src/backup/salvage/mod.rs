@@ -21,7 +21,7 @@ use crate::state::mvcc::{Kv, Record};
 use pages::Pages;
 
 /// The TTL of a lease that is known only from its keys.
-const ASSUMED_TTL: i64 = 3600;
+pub const ASSUMED_TTL: i64 = 3600;
 
 /// What a salvaged snapshot lacks.
 #[derive(Debug, thiserror::Error)]

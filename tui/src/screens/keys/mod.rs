@@ -156,6 +156,17 @@ impl Screen for KeysScreen {
                 false => vec![Action::Save, Action::EditOutside, Action::Cancel],
             };
         }
+        if shared.session.store().is_some() && self.tree.past.is_none() {
+            return vec![
+                Action::TimeAxis,
+                Action::PutBack,
+                Action::Open,
+                Action::Earlier,
+                Action::Filter,
+                Action::Compare,
+                Action::Export,
+            ];
+        }
         if shared.session.file.as_ref().is_some_and(|file| file.takes_keys)
             && self.tree.past.is_none()
         {
@@ -233,6 +244,7 @@ impl Screen for KeysScreen {
             Action::EditOutside => self.edit_value(shared, out, true),
             Action::Delete => self.ask_to_delete(shared, out),
             Action::History => self.show_history(out),
+            Action::TimeAxis => out.run(Command::Show("Time")),
             Action::Past => self.ask_for_revision(out),
             Action::Earlier => self.step_in_time(shared, out, true),
             Action::Later => self.step_in_time(shared, out, false),

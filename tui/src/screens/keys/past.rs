@@ -187,8 +187,9 @@ impl KeysScreen {
     /// cursor. Of a directory, the keys that do not exist any more are shown.
     pub(super) fn put_back(&mut self, shared: &Shared, out: &mut Outbox) {
         if let Some(file) = &shared.session.file {
-            let Some(into) = file.beside.clone().filter(|_| file.takes_keys) else {
-                return out.notify(Tone::Text, "connect to a cluster, and `:open` this file there");
+            let Some(into) = file.cluster.clone().filter(|_| file.takes_keys) else {
+                return out
+                    .notify(Tone::Text, "to put keys back, open this with --cluster NAME --write");
             };
             return self.put_back_selected(out, self.tree.past.unwrap_or(0), Some(into));
         }

@@ -465,6 +465,11 @@ fn file_shown_beside_a_cluster() {
     check("file-shown", &mut scene);
 }
 
+#[test]
+fn time_axis() {
+    check("time", &mut crate::screens::time::tests::axis());
+}
+
 /// The user of a cluster that was saved as read-only wants to change it.
 #[test]
 fn write_prompt() {

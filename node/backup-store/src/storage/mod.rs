@@ -1,0 +1,86 @@
+//! Where the files of a store are: in a directory, or under a prefix in S3.
+//!
+//! Invariant: a file appears whole or not at all, and no write takes the last free space of a disk, which may
+//! be that of a member.
+
+mod directory;
+mod s3;
+mod s3_lock;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::fd::AsRawFd as _;
+use std::path::{Path, PathBuf};
+
+use crate::format::{ChangesName, ROOT, Snapshot};
+use crate::{Error, Result};
+
+const LOCK: &str = "lock";
+const RESERVE_BYTES_MAX: u64 = 256 << 20;
+
+pub trait Storage: Send + Sync {
+    /// Names and sizes.
+    fn list(&self) -> Result<BTreeMap<String, u64>>;
+    fn get(&self, name: &str) -> Result<Box<dyn Read>>;
+    fn put(&self, name: &str, contents: &mut dyn Read, bytes: u64) -> Result<()>;
+    /// Succeeds for a missing file too.
+    fn delete(&self, name: &str) -> Result<()>;
+    /// Creates the place, and makes this its only writer.
+    fn lock(&mut self) -> Result<()>;
+    /// For an exit while another thread still has this value.
+    fn unlock(&self) {}
+    fn directory(&self) -> Option<&Path> {
+        None
+    }
+}
+
+pub fn open(place: &Path) -> Result<Box<dyn Storage>> {
+    match place.to_str().and_then(|it| it.split_once("://")) {
+        Some(("s3", rest)) => Ok(Box::new(s3_lock::Locking::new(s3::S3::new(rest)?))),
+        Some(_) => {
+            Err(Error::Refused("a backup store is a directory or s3://BUCKET/PREFIX".to_owned()))
+        }
+        None => Ok(Box::new(directory::Directory { path: place.to_owned(), lock: None })),
+    }
+}
+
+/// Whether only a store has a file with this name.
+pub fn is_store_file(name: &str) -> bool {
+    ChangesName::parse(name).is_some()
+        || name.ends_with(".json") && Snapshot::number_in(name).is_some()
+}
+
+pub fn is_store(place: &Path) -> bool {
+    let mut names =
+        std::fs::read_dir(place).into_iter().flatten().flatten().map(|it| it.file_name());
+    place.to_str().is_some_and(|it| it.starts_with("s3://"))
+        || !place.join("member").is_dir()
+            && names.any(|it| it == ROOT || it.to_str().is_some_and(is_store_file))
+}
+
+/// Fails unless a twentieth of the disk, or [`RESERVE_BYTES_MAX`], stays free after so many bytes.
+pub fn check_room(directory: &Path, bytes: u64) -> Result<()> {
+    let failed = Error::io("write to", directory.display());
+    let disk = nix::sys::statvfs::statvfs(directory).map_err(|it| failed(it.into()))?;
+    let [free, total] =
+        [disk.blocks_available(), disk.blocks()].map(|it| it.saturating_mul(disk.fragment_size()));
+    let needed = bytes.saturating_add(RESERVE_BYTES_MAX.min(total / 20));
+    // Some network file systems report no size.
+    if total == 0 || free >= needed {
+        return Ok(());
+    }
+    let text = format!("the disk is almost full, and needs {} MiB free", needed.div_ceil(1 << 20));
+    Err(failed(io::Error::new(io::ErrorKind::StorageFull, text)))
+}
+
+/// A file without a name, for about so many bytes.
+pub fn temporary(room: &Path, bytes: u64) -> Result<File> {
+    check_room(room, bytes)?;
+    tempfile::tempfile_in(room).map_err(Error::io("write to", room.display()))
+}
+
+/// A path by which an open file is opened again, also by other processes of this user.
+pub fn path_of(unnamed: &File) -> PathBuf {
+    format!("/proc/{}/fd/{}", std::process::id(), unnamed.as_raw_fd()).into()
+}

@@ -1,0 +1,128 @@
+//! `backup --to`, and `check --backup`: a backup store of any etcd.
+//!
+//! Invariant: a store that cannot be read is never reported as good.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use backup_store::{Error, Event, Options, Recipient, Store, time_text};
+use clap::Args;
+use operations::checks::{Finding, Verdict};
+use operations::time::unix_ms;
+
+use super::interrupt::{Interrupted, stop_signal};
+use super::target::Found;
+use crate::output;
+
+const CONTINUOUS_AGE_MAX: Duration = Duration::from_secs(5 * 60);
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(25 * 3600);
+
+#[derive(Debug, Args)]
+pub struct StoreFlags {
+    /// Backup store to add a snapshot to; S3 uses the AWS_* variables
+    #[arg(long, value_name = "DIR|s3://BUCKET/PREFIX")]
+    pub to: Option<PathBuf>,
+    /// Keep running and record every change, so that any second can be restored with --at
+    #[arg(long, requires = "to")]
+    follow: bool,
+    /// Prune what is not needed to restore this period, e.g. 7d [default: keep all]
+    #[arg(long, value_name = "DURATION", requires = "to", value_parser = period)]
+    keep: Option<Duration>,
+    /// Time between snapshots
+    #[arg(long, value_name = "DURATION", requires = "follow", default_value = "6h", value_parser = period)]
+    snapshot_every: Duration,
+    /// Encrypt to this public age key; may be repeated
+    #[arg(long, value_name = "RECIPIENT", requires = "to")]
+    encrypt_to: Vec<String>,
+}
+
+fn period(text: &str) -> anyhow::Result<Duration> {
+    Some(text::parse::duration(text)?)
+        .filter(|it| it.as_secs() > 0)
+        .context("it must be at least 1s")
+}
+
+/// A closed or full output must not end the backup.
+fn print(event: &Event, as_json: bool) {
+    use std::io::Write as _;
+    let (time, mut document) = (time_text(unix_ms()), serde_json::json!(event));
+    document["time"] = time.clone().into();
+    let line = if as_json {
+        document.to_string()
+    } else {
+        format!("{time} {}", output::visible(&event.to_string()))
+    };
+    let _ = match event {
+        Event::Warning { .. } if !as_json => writeln!(std::io::stderr(), "{line}"),
+        _ => writeln!(std::io::stdout(), "{line}"),
+    };
+}
+
+pub async fn run(
+    found: &Found,
+    place: &Path,
+    flags: &StoreFlags,
+    as_json: bool,
+) -> anyhow::Result<ExitCode> {
+    // clap would print a private key that was given by mistake.
+    let recipients: Result<Vec<Recipient>, _> =
+        flags.encrypt_to.iter().map(|it| it.parse()).collect();
+    let options = Options {
+        place: place.to_owned(),
+        recipients: recipients
+            .map_err(|why| protocol::UsageError(format!("--encrypt-to: {why}")))?,
+        follow: flags.follow,
+        keep: flags.keep,
+        snapshot_every: flags.snapshot_every,
+        endpoints: found.endpoints.clone(),
+        credentials: found.credentials.clone(),
+        report: Arc::new(move |event| print(&event, as_json)),
+    };
+    let is_done = backup_store::back_up(options, Box::pin(stop_signal())).await;
+    match is_done
+        .with_context(|| format!("cannot back up {} to {}", found.title, place.display()))?
+    {
+        true => Ok(ExitCode::SUCCESS),
+        false => Err(Interrupted("the backup is not complete".to_owned()).into()),
+    }
+}
+
+pub fn finding(place: &Path, age_max: Option<Duration>, cluster_id: Option<u64>) -> Finding {
+    let (status, text) = match Store::open(place, None).and_then(|it| it.latest()) {
+        Err(error @ (Error::Io { .. } | Error::LaterFormat(_))) => {
+            (Verdict::Unknown, error.to_string())
+        }
+        Err(error) => (Verdict::Warning, error.to_string()),
+        Ok(latest) => {
+            let age = Duration::from_millis(unix_ms().saturating_sub(latest.unix_ms));
+            let age_max = age_max.unwrap_or(if latest.is_continuous {
+                CONTINUOUS_AGE_MAX
+            } else {
+                SNAPSHOT_AGE_MAX
+            });
+            let state = format!(
+                "its latest state, revision {}, is {} old",
+                latest.revision,
+                text::duration(age.as_secs())
+            );
+            match latest.problems.first() {
+                Some(problem) => (
+                    Verdict::Warning,
+                    format!("{problem}; `snapshot status` shows what is still covered"),
+                ),
+                None if cluster_id.is_some_and(|it| text::member_id(it) != latest.cluster_id) => (
+                    Verdict::Warning,
+                    format!("it is a backup of another cluster, {}", latest.cluster_id),
+                ),
+                None if age > age_max => {
+                    (Verdict::Warning, format!("{state}: check that the backup runs"))
+                }
+                None => (Verdict::Ok, state),
+            }
+        }
+    };
+    Finding { check: "backup", status, text: format!("{}: {text}", place.display()) }
+}

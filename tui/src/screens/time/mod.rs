@@ -1,0 +1,190 @@
+//! The page Time: the writes, deletions and gaps of a backup store, and the choice of the time that is shown.
+//!
+//! Invariant: a session shows one restored state. Another time ends it, and the program starts the next.
+
+#[cfg(test)]
+pub mod tests;
+mod view;
+
+use super::Screen;
+use crate::cluster::shared::{Shared, StoreView};
+use crate::commands::{ClusterCommand, Command, Entry, Outbox};
+use crate::keymap::action::Action;
+use crate::widgets::canvas::Canvas;
+use crate::widgets::table::{Table, Tabular};
+use crate::widgets::theme::Tone;
+use operations::edits::Comparison;
+use protocol::time_axis::PointKind;
+use ratatui::layout::Rect;
+use text::order::Order as _;
+use view::{Line, Scale};
+
+#[derive(Debug, Default)]
+pub struct TimeScreen {
+    /// The newest first.
+    table: Table<Line>,
+    has_compared: bool,
+}
+
+impl TimeScreen {
+    fn select(&mut self, shared: &Shared, id: Option<usize>) {
+        id.map(|id| self.table.select(&id, shared.now));
+    }
+
+    fn load(&mut self, shared: &Shared, store: &StoreView) {
+        let lines = store.points.iter().rev().enumerate().map(|(id, it)| Line::new(id, it, shared));
+        self.table.set(lines.collect(), shared.now);
+        let is_shown = |it: &&Line| {
+            (it.point.timeline, it.point.revision) <= (store.timeline, store.revision)
+                && !matches!(it.point.kind, PointKind::Gap { .. })
+        };
+        self.select(shared, self.table.rows().iter().find(is_shown).map(|it| it.id));
+    }
+
+    /// Moves to the nearest point in another column of the axis.
+    fn step(&mut self, shared: &Shared, back: bool) {
+        let (Some(current), rows) = (self.table.current(), self.table.rows()) else { return };
+        let scale = Scale::of(rows, shared.size);
+        let is_elsewhere =
+            |it: &&Line| scale.column(it.point.unix_ms) != scale.column(current.point.unix_ms);
+        let next = if back {
+            rows[current.id..].iter().find(is_elsewhere)
+        } else {
+            rows[..current.id].iter().rfind(is_elsewhere)
+        };
+        self.select(shared, next.map(|it| it.id));
+    }
+
+    /// Moves to the largest deletion, and from one to the next smaller.
+    fn next_deletion(&mut self, shared: &Shared, out: &mut Outbox) {
+        let size = |it: &Line| {
+            if let PointKind::BeforeDeletion(keys) = it.point.kind {
+                Some((keys, it.id))
+            } else {
+                None
+            }
+        };
+        let mut all: Vec<_> = self.table.rows().iter().filter_map(size).collect();
+        all.order_by_key(|it| std::cmp::Reverse(it.0));
+        let current = self.table.current().and_then(size);
+        match all.iter().skip_while(|it| Some(**it) != current).nth(1).or(all.first()) {
+            Some((_, id)) => self.select(shared, Some(*id)),
+            None => out.notify(Tone::Text, "this backup has no unusual deletion"),
+        }
+    }
+
+    fn show(&self, shared: &Shared, out: &mut Outbox, compare: bool) {
+        let (Some(Line { point, .. }), Some(store)) =
+            (self.table.current(), shared.session.store())
+        else {
+            return;
+        };
+        let is_shown = (point.timeline, point.revision) == (store.timeline, store.revision);
+        match comparison(shared) {
+            _ if matches!(point.kind, PointKind::Gap { .. }) => out.notify(
+                Tone::Warn,
+                "this time is not covered: choose a row before or after the gap",
+            ),
+            None if compare => out.notify(
+                Tone::Warn,
+                "there is no cluster to compare with: open the backup with --cluster",
+            ),
+            Some(comparison) if compare && is_shown => out.run(comparison),
+            _ if is_shown => out.run(Command::Show("Keys")),
+            _ => out.run(Command::Clusters(ClusterCommand::ShowTime {
+                at: format!("{}@{}", point.revision, point.timeline),
+                compare,
+            })),
+        }
+    }
+}
+
+fn comparison(shared: &Shared) -> Option<Command> {
+    let cluster = shared.session.file.as_ref()?.cluster.clone()?;
+    Some(Command::Compare(Comparison { cluster: Some(cluster), ..Comparison::default() }))
+}
+
+impl Screen for TimeScreen {
+    fn title(&self) -> &'static str {
+        "Time"
+    }
+
+    fn number(&self) -> Option<u8> {
+        None
+    }
+
+    fn about(&self) -> &'static str {
+        "the time axis of a backup"
+    }
+
+    fn absence(&self, shared: &Shared) -> Option<String> {
+        shared
+            .session
+            .store()
+            .is_none()
+            .then(|| "only a backup store has a time axis: `:open` one".to_owned())
+    }
+
+    fn draw(&self, shared: &Shared, canvas: &mut Canvas<'_>) {
+        view::draw(self, shared, canvas);
+    }
+
+    fn hints(&self, _shared: &Shared) -> Vec<Action> {
+        vec![
+            Action::Open,
+            Action::NextDeletion,
+            Action::Compare,
+            Action::GoToTime,
+            Action::Earlier,
+            Action::Later,
+            Action::Back,
+        ]
+    }
+
+    fn table(&mut self, shared: &Shared) -> Option<(&mut dyn Tabular, Rect)> {
+        Some((&mut self.table, view::parts(shared.size).1))
+    }
+
+    fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
+        match action {
+            Action::Open | Action::Compare => self.show(shared, out, action == Action::Compare),
+            Action::Earlier | Action::Later => self.step(shared, action == Action::Earlier),
+            Action::NextDeletion => self.next_deletion(shared, out),
+            Action::GoToTime => out.prompt("time (03:12, 10 min ago) or revision: ", ""),
+            Action::Back => out.run(Command::Show("Keys")),
+            _ => {}
+        }
+    }
+
+    fn updated(&mut self, shared: &Shared, out: &mut Outbox, _is_shown: bool) {
+        let Some(store) = shared.session.store() else { return };
+        if self.table.rows().is_empty() {
+            self.load(shared, store);
+        }
+        if store.compare
+            && shared.cluster.revision().is_some()
+            && !std::mem::replace(&mut self.has_compared, true)
+        {
+            comparison(shared).into_iter().for_each(|it| out.run(it));
+        }
+    }
+
+    fn entries(&self, shared: &Shared) -> Vec<Entry> {
+        Vec::from_iter(shared.session.store().map(|_| {
+            Entry::new("time", "show the time axis of this backup", Command::Show("Time"))
+        }))
+    }
+
+    fn prompt_entered(
+        &mut self,
+        _shared: &Shared,
+        out: &mut Outbox,
+        text: &str,
+    ) -> Result<(), String> {
+        out.run(Command::Clusters(ClusterCommand::ShowTime {
+            at: text.replace(',', ""),
+            compare: false,
+        }));
+        Ok(())
+    }
+}
