@@ -40,9 +40,10 @@ pub struct StoreFlags {
 }
 
 fn period(text: &str) -> anyhow::Result<Duration> {
-    Some(text::parse::duration(text)?)
+    text::parse::duration(text)
+        .ok()
         .filter(|it| it.as_secs() > 0)
-        .context("it must be at least 1s")
+        .context("write a duration like 30m, 6h or 7d, of at least 1s")
 }
 
 /// A closed or full output must not end the backup.

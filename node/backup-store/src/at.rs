@@ -43,7 +43,7 @@ impl At {
             return Ok(Self::Revision(revision, timeline));
         }
         let time = match text.parse::<Timestamp>() {
-            _ if text == "latest" => return Ok(Self::Latest),
+            _ if ["latest", "now"].contains(&text) => return Ok(Self::Latest),
             _ if text.ends_with(" ago") => text
                 .parse::<Span>()
                 .and_then(|it| now.checked_add(it))

@@ -155,10 +155,22 @@ impl Store {
         bases.retain(|it| {
             it.revision == revision || catalog.chain(it).flatten().any(|it| it.revision >= revision)
         });
+        // Snapshots of an idle cluster.
+        bases.dedup_by(|a, b| {
+            [a.revision, b.revision] == [revision; 2]
+                && (&a.cluster_id, a.keys) == (&b.cluster_id, b.keys)
+        });
         let choice = |it: &Snapshot| {
-            format!("--at {revision}@{} (from {})", it.timeline, time_text(it.unix_ms))
+            format!(
+                "--at {revision}@{} (from {})",
+                it.timeline,
+                time_text(it.unix_ms.next_multiple_of(1_000))
+            )
         };
         match bases[..] {
+            [] if timeline.is_some() => Err(Error::Refused(format!(
+                "that timeline has no revision {revision}: `snapshot status` lists what is covered"
+            ))),
             [] => self.refuse(
                 catalog,
                 &format!("revision {revision}"),

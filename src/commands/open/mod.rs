@@ -260,7 +260,12 @@ async fn show(
         saved_unix_ms(&member_directory(named).join("snap/db")).or_else(|| saved_unix_ms(named));
     let points = source.store()?.map(|it| it.axis()).transpose()?.unwrap_or_default();
     let (mut store, mut notice) = (
-        tui::StoreView { points, begins_on_axis: source.at == At::Latest, ..Default::default() },
+        tui::StoreView {
+            syntax_error: Some(|text| text.parse::<At>().err().map(|it| it.to_string())),
+            points,
+            begins_on_axis: source.at == At::Latest,
+            ..Default::default()
+        },
         None,
     );
     loop {
@@ -303,7 +308,8 @@ async fn show(
             }
             opened => opened?,
         };
-        (store.begins_on_axis, store.compare) = (notice.is_some(), compare && notice.is_none());
+        (store.begins_on_axis, store.compare) =
+            (compare || notice.is_some(), compare && notice.is_none());
     }
 }
 

@@ -302,12 +302,13 @@ impl Plain {
         }
         let mut hasher = DefaultHasher::new();
         hasher.write(named.as_os_str().as_encoded_bytes());
-        hasher.write_i64(file.revision.unwrap_or(0));
+
         hasher.write_u64(file.in_store.unwrap_or_default().0);
         let path = room.join(format!(
-            "{:016x}-{}",
+            "{:016x}-{}{}",
             hasher.finish(),
-            named.file_name().unwrap_or_default().display()
+            named.file_name().unwrap_or_default().display(),
+            file.revision.map(|it| format!("-at-revision-{it}")).unwrap_or_default()
         ));
         // The link of a process that was killed.
         let _ = std::fs::remove_file(&path);

@@ -137,6 +137,7 @@ fn every_reader_takes_a_time_of_a_store() {
     backup.until(SAVED);
     lab.says(1, "backup prod --to STORE", "another backup is writing");
     lab.ctl("put /app/a precious");
+    lab.cluster.wait_for_version();
     let index = lab.cluster.client(0).status().unwrap().raft_index;
     let at = format!("STORE --at {}", lab.covered());
     assert_eq!(lab.cluster.client(0).status().unwrap().raft_index, index);
@@ -167,18 +168,28 @@ fn every_reader_takes_a_time_of_a_store() {
     let (home, store) = (lab.path(""), lab.path("store"));
     let variables = ["ETCD_TUI_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"]
         .map(|it| (it, home.to_str().unwrap()));
-    let mut terminal =
-        Terminal::run(30, 120, &variables, &["open", store.to_str().unwrap(), "--cluster", "prod"]);
+    let mut terminal = Terminal::run(
+        30,
+        120,
+        &variables,
+        &["open", store.to_str().unwrap(), "--cluster", "prod", "--write"],
+    );
     terminal.shows("before deleting 1 key");
     terminal.press("d=");
     terminal.shows("/app/a");
-    terminal.press("q");
-    assert_eq!(terminal.ends(), 0);
+    terminal.press("*u");
+    terminal.shows("back 1 key from a snapshot into prod");
+    terminal.signal(nix::sys::signal::Signal::SIGTERM);
+    terminal.ends();
     lab.run(0, &format!("put-back /app/ --cluster prod --write --snapshot {at}"));
     assert!(lab.ctl("get /app/a").contains("precious"));
     lab.run(0, "snapshot save plain.db --cluster prod");
     lab.says(0, "snapshot status plain.db --at 3", ", 3, 0, ");
     lab.says(1, "snapshot status plain.db --at 2", "from 3 to 4");
+    for _ in 0..2 {
+        lab.run(0, "backup prod --to cron");
+    }
+    lab.says(0, "get /app/a --snapshot cron --at 4", "precious");
     fs::remove_file(store.join("snapshot-000001.db")).unwrap();
     lab.says(1, check, "snapshot-000001.db is missing");
 }

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use super::lab::Lab;
+use crate::support::etcdctl::Running;
 use crate::support::eventually;
 
 const MEMBERS: [&str; 3] = ["cp1", "cp2", "cp3"];
@@ -103,4 +104,30 @@ fn a_host_that_is_cut_off_is_no_reason_to_recover_or_to_replace() {
     lab.says(1, "replace cp1 --context prod --write", "cannot connect to the peer port");
     lab.says(1, "stop cp2 --context prod --write", "writes may stop");
     assert_eq!(lab.column("pid"), before);
+}
+
+#[test]
+fn a_backup_outlives_its_route_and_recovers_a_lost_cluster() {
+    let Some(lab) = Lab::start("plain") else { return };
+    lab.says(0, "context add prod --ssh cp1 --read-key", "saved prod");
+    let store = lab.machine.home.path().join("store").display().to_string();
+    let mut backup = Running::start(lab.command(&format!("backup prod --to {store} --follow")));
+    backup.until("saved and verified");
+    lab.output("inside", &["pkill", "-KILL", "-f", "^sshd[-a-z]*: [a-z]"]);
+    lab.etcdctl(2, "put key good");
+    lab.etcdctl(2, "put key bad");
+    backup.until("following");
+    eventually("the changes", || {
+        Some(lab.says(0, &format!("snapshot status {store}"), "verified"))
+            .filter(|it| it.contains(" to 3 "))
+            .ok_or(String::new())
+    });
+    lab.says(0, "stop all --context prod --write --force", "is stopped");
+    for host in [2, 3] {
+        lab.on(host, "rm -r /var/lib/lab/member");
+    }
+    lab.says(0, &format!("recover prod --snapshot {store} --at 2 --write --force"), "revision 2");
+    lab.says(0, "get key --cluster prod", "good");
+    backup.until("taking a new snapshot");
+    backup.until("saved and verified");
 }

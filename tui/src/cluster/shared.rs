@@ -95,7 +95,7 @@ impl SessionInfo {
 }
 
 /// What the header says about a snapshot file.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct SnapshotFile {
     /// When the file was written.
     pub saved_unix_ms: Option<u64>,
@@ -110,8 +110,10 @@ pub struct SnapshotFile {
 }
 
 /// The backup store from which the shown state was restored.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct StoreView {
+    /// Says why a text is not a time.
+    pub syntax_error: Option<fn(&str) -> Option<String>>,
     pub points: Vec<protocol::time_axis::Point>,
     pub timeline: u64,
     pub revision: i64,

@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     const CLUSTER: Mode = Mode::Screen("Cluster");
-    const SCREENS: [&str; 22] = [
+    const SCREENS: [&str; 23] = [
         "Cluster",
         "Keys",
         "Changes",

@@ -90,7 +90,12 @@ impl<'a> Follower<'a> {
                         if kind == FailureKind::TokenRefused {
                             self.backup.options.credentials.session.forget_token();
                         }
-                        self.backup.warn_once(&mut self.warning, format!("{failure}; retrying"));
+                        let member =
+                            if had_watch { format!("{}: ", self.url) } else { String::new() };
+                        self.backup.warn_once(
+                            &mut self.warning,
+                            format!("retrying after: {member}{failure}"),
+                        );
                     }
                 },
                 End::Backlog => self.backup.warn(end.to_string()),

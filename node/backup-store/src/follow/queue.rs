@@ -75,12 +75,11 @@ fn store_all(backup: &Backup, queue: &mpsc::Receiver<Changes>) -> Result<()> {
         number += 1;
         let name = store(backup, number, &file)?;
         backup.stored.send_modify(|it| *it = (name, it.1 + bytes));
+        let is_noted =
+            number % FILES_PER_ROOT == 0 || collects_for.is_zero() && !file.blocks.is_empty();
         recent.push((name, file));
-        let noted = if number % FILES_PER_ROOT == 0 {
-            writer.update_root(|it| it.last_changes = number)
-        } else {
-            Ok(())
-        };
+        let noted =
+            if is_noted { writer.update_root(|it| it.last_changes = number) } else { Ok(()) };
         if let Err(error) = writer.merge(&mut recent).and(noted) {
             backup.warn(error.to_string());
         }

@@ -1,6 +1,6 @@
 //! Decides when a snapshot is due, takes it from the watched member, and prunes the store.
 //!
-//! Invariant: a member spends at most a tenth of its time sending snapshots, whatever triggers them.
+//! Invariant: except for one retry, a member spends at most a tenth of its time sending snapshots, whatever triggers them.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -241,7 +241,11 @@ pub async fn keep_taking(backup: &Arc<Backup>, last: Option<Snapshot>) -> Error 
                     ));
                 }
             }
-            (next, prune_due) = ((began + took * 10).max(Instant::now() + pause), began);
+            let is_first_failure = pause == TICK * 2;
+            (next, prune_due) = (
+                (began + took * if is_first_failure { 1 } else { 10 }).max(Instant::now() + pause),
+                began,
+            );
         }
         if prune_due <= Instant::now() {
             prune(backup)

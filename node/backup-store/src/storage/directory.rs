@@ -92,6 +92,11 @@ impl Storage for Directory {
 
     fn lock(&mut self) -> Result<()> {
         let failed = Error::io("write to", self.path.display());
+        if self.path.is_file() {
+            return Err(Error::Refused(
+                "it is a file: name a directory, or use `snapshot save`".to_owned(),
+            ));
+        }
         if self.path.join("member").is_dir() {
             return Err(Error::Refused(
                 "it is the data directory of a member: choose another one".to_owned(),

@@ -175,7 +175,14 @@ impl S3 {
                 response = attempt();
             }
         }
-        let response = response.map_err(|it| self.failed(it.to_string().replace(url, name)))?;
+        let response = response.map_err(|error| {
+            let is_tls =
+                matches!(&error, ureq::Error::Io(it) if it.kind() == io::ErrorKind::InvalidData);
+            self.failed(
+                error.to_string().replace(url, name)
+                    + if is_tls { "; AWS_CA_BUNDLE names a private CA" } else { "" },
+            )
+        })?;
         if response.status().is_success() {
             return Ok(response);
         }

@@ -12,7 +12,11 @@ use crate::messages::effect::Effect;
 use crate::messages::msg::{Msg, RequestId};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::table::{Table, Tabular};
-use operations::edits::{Compared, Comparison, DifferentKey};
+use crate::widgets::theme::Tone;
+use client::key_range::KeyRange;
+use operations::edits::{
+    Compared, Comparison, Difference, DifferentKey, EditRequest, EditSource, Extent,
+};
 use ratatui::layout::Rect;
 
 #[derive(Debug, Default)]
@@ -30,6 +34,43 @@ impl CompareScreen {
         let id = out.next_id();
         *self = Self { comparison: comparison.clone(), id, ..Self::default() };
         out.send(Effect::Compare(id, comparison));
+    }
+
+    /// Whether a file is compared with the same keys of the cluster that may take them.
+    fn can_put_back(&self, shared: &Shared) -> bool {
+        let Comparison { here, there, cluster, .. } = &self.comparison;
+        here == there
+            && shared
+                .session
+                .file
+                .as_ref()
+                .is_some_and(|it| it.takes_keys && it.cluster == *cluster)
+    }
+
+    fn put_back(&self, shared: &Shared, out: &mut Outbox) {
+        let Some(cluster) = self.comparison.cluster.clone().filter(|_| self.can_put_back(shared))
+        else {
+            return out
+                .notify(Tone::Text, "to put keys back, open a backup with --cluster NAME --write");
+        };
+        let chosen =
+            self.table.chosen().into_iter().filter(|it| it.difference != Difference::OnlyThere);
+        let range =
+            |name| KeyRange::of_permission(&[self.comparison.here.clone(), name].concat(), &[]);
+        let ranges: Vec<_> =
+            chosen.filter_map(|it| text::unescape(&it.name).ok()).map(range).collect();
+        if ranges.is_empty() {
+            return out.notify(Tone::Text, "choose keys that are only here, or different");
+        }
+        let title =
+            format!("put back {} from a snapshot into {cluster}", text::keys(ranges.len() as u64));
+        let source = EditSource::PutBack {
+            ranges,
+            revision: 0,
+            into: Some(cluster),
+            extent: Extent::Changed,
+        };
+        out.run(Command::Edit(EditRequest { title, source }));
     }
 }
 
@@ -50,16 +91,19 @@ impl Screen for CompareScreen {
         view::draw(self, shared, canvas);
     }
 
-    fn hints(&self, _shared: &Shared) -> Vec<Action> {
-        vec![Action::Filter, Action::Refresh, Action::Back]
+    fn hints(&self, shared: &Shared) -> Vec<Action> {
+        let of_file =
+            [Action::PutBack, Action::MarkAll].into_iter().filter(|_| self.can_put_back(shared));
+        of_file.chain([Action::Filter, Action::Refresh, Action::Back]).collect()
     }
 
     fn table(&mut self, shared: &Shared) -> Option<(&mut dyn Tabular, Rect)> {
         Some((&mut self.table, view::parts(shared.size).list))
     }
 
-    fn act(&mut self, _shared: &Shared, out: &mut Outbox, action: Action) {
+    fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
         match action {
+            Action::PutBack => self.put_back(shared, out),
             Action::Refresh => self.begin(out, self.comparison.clone()),
             Action::Back => {
                 out.send(Effect::StopComparing);

@@ -50,14 +50,21 @@ fn describe(difference: Difference) -> (Tone, &'static str) {
 pub fn draw(screen: &CompareScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let parts = parts(shared.size);
     let (comparison, compared) = (&screen.comparison, &screen.compared);
-    let there = text::escape(&comparison.there);
+    let name = |prefix: &[u8]| {
+        if prefix.is_empty() { "all keys".to_owned() } else { text::escape(prefix) }
+    };
+    let there = name(&comparison.there);
     let there = match &comparison.cluster {
         Some(url) => format!("{there} on {}", text::printable(url)),
         None => there,
     };
     let sides: [Piece; 4] = [
         (Tone::Dim, " here ".to_owned()),
-        (Tone::Title, text::escape(&comparison.here)),
+        (
+            Tone::Title,
+            name(&comparison.here)
+                + if shared.session.file.is_some() { " in the backup" } else { "" },
+        ),
         (Tone::Dim, "  there ".to_owned()),
         (Tone::Title, there),
     ];

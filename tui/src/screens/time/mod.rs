@@ -177,14 +177,13 @@ impl Screen for TimeScreen {
 
     fn prompt_entered(
         &mut self,
-        _shared: &Shared,
+        shared: &Shared,
         out: &mut Outbox,
         text: &str,
     ) -> Result<(), String> {
-        out.run(Command::Clusters(ClusterCommand::ShowTime {
-            at: text.replace(',', ""),
-            compare: false,
-        }));
+        let at = text.replace(',', "");
+        shared.session.store().and_then(|it| it.syntax_error?(&at)).map_or(Ok(()), Err)?;
+        out.run(Command::Clusters(ClusterCommand::ShowTime { at, compare: false }));
         Ok(())
     }
 }

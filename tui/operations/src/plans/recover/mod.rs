@@ -50,7 +50,7 @@ impl Shared {
         match self.is_needed(seen) {
             true => Check::Ready(Consequence::new(severity, effect)),
             false if self.0.lock().snapshot.is_some() => {
-                Check::LeftOut("the cluster has a quorum, so the snapshot is not used".to_owned())
+                Check::LeftOut("the cluster has a quorum, so the snapshot is not used; `put-back --exact` rolls its keys back".to_owned())
             }
             false => Check::Done("not needed: the cluster has a quorum".to_owned()),
         }
