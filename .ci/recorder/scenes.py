@@ -45,7 +45,7 @@ def failover(lab: Lab) -> Pictures:
         camera.say("The leader is dead. Writes wait for an election.", key="y")
         camera.until("at risk", rf"Leader .* (?!{leader})n\d +│", "writes work")
         camera.say("The other two have elected a leader. The clients have failed over.")
-        camera.until("acknowledged writes are there")
+        camera.until("acknowledged")
         camera.hold(6)
         yield "cluster", still(ui.until("at risk", "writes work"))
         camera.say("Replace the dead member.", key="R")
