@@ -64,7 +64,9 @@ impl io::Read for Bytes<'_, '_> {
         if in_number && !seen.in_number {
             seen.number.clear();
         }
-        seen.number.extend(in_number.then_some(byte));
+        if in_number {
+            seen.number.push(byte);
+        }
         seen.in_number = in_number;
         if !byte.is_ascii_whitespace() {
             seen.line = source.line;

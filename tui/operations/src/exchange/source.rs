@@ -67,7 +67,9 @@ impl<'a> Source<'a> {
 
     /// The next byte as it is in the text.
     pub fn byte(&mut self) -> Option<u8> {
-        self.fill()?;
+        if self.at == self.part.len() {
+            self.fill()?;
+        }
         let byte = self.part.as_bytes()[self.at];
         self.at += 1;
         self.line += usize::from(byte == b'\n');
