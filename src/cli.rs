@@ -186,7 +186,7 @@ pub struct EtcdFlags {
 const GROUPS: &[(&str, &[&str])] = &[
     (
         "Local clusters",
-        &["up", "attach", "env", "ls", "down", "grow", "shrink", "backup", "restore", "login"],
+        &["up", "attach", "env", "ls", "down", "grow", "shrink", "restore", "login"],
     ),
     (
         "Keys, on any etcd",
@@ -198,7 +198,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         "Members, local or over --ssh or --kube",
         &["kill", "start", "stop", "restart", "pause", "resume", "replace", "wipe"],
     ),
-    ("Snapshots and data directories", &["snapshot", "open", "doctor"]),
+    ("Backups and data directories", &["backup", "snapshot", "open", "doctor"]),
     ("Tests of your application", &["run", "wait", "clients", "trace", "client"]),
     ("Faults of local clusters", &["partition", "isolate", "heal", "fault", "link", "bridge"]),
     ("Drills and course", &["learn", "drill", "app"]),
@@ -232,8 +232,9 @@ pub fn definition() -> Definition {
 
 /// The arguments of this process; wrong ones end it with a message.
 pub fn parse() -> Cli {
-    let matches =
-        definition().try_get_matches().unwrap_or_else(|error| exit(&help::improved(error)));
+    let matches = without_unused_variables(definition())
+        .try_get_matches()
+        .unwrap_or_else(|error| exit(&help::improved(error)));
     let mut innermost = &matches;
     while let Some((_, inner)) = innermost.subcommand() {
         innermost = inner;
@@ -241,6 +242,24 @@ pub fn parse() -> Cli {
     help::check_local_name(innermost).unwrap_or_else(|error| exit(&error));
     client_arguments::set_typed(typed(innermost));
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit(&error))
+}
+
+/// `backup` and `open` connect only with a flag. Without it, a malformed `ETCDCTL_*` must not fail them.
+fn without_unused_variables(definition: Definition) -> Definition {
+    let words: Vec<String> =
+        std::env::args_os().map(|it| it.to_string_lossy().into_owned()).collect();
+    let (command, flags): (_, &[&str]) = match words.get(1).map(String::as_str) {
+        Some(name @ "backup") => (name, &["--to"]),
+        Some(name @ "open") => (name, &help::NAMING_FLAGS),
+        _ => return definition,
+    };
+    if words
+        .iter()
+        .any(|word| flags.iter().chain(&["--help", "--control"]).any(|it| word.starts_with(it)))
+    {
+        return definition;
+    }
+    definition.mut_subcommand(command, |it| it.mut_args(|it| it.env(None)))
 }
 
 /// The settings of the terminal UI, if `arguments` has nothing else.

@@ -53,10 +53,7 @@ pub async fn backup(Backup { name, store, json, target }: &Backup) -> anyhow::Re
     }
     let (home, target) = (&crate::state_dir::open()?, target.with_cluster(name.as_deref())?);
     let Some(cluster) = target.local_name(None)? else {
-        return Err(PlaygroundError::Usage(
-            "a backup of a remote cluster needs a place: add --to DIR".to_owned(),
-        )
-        .into());
+        anyhow::bail!("a backup of a remote cluster needs a place: add --to DIR");
     };
     let lines = super::answer(home, cluster, Request::Backup).await?;
     let (warnings, saved) = lines.split_at(lines.len().saturating_sub(1));

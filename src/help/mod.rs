@@ -9,7 +9,7 @@ use clap::{ArgMatches, Command, Error};
 /// Sections that begin with `# COMMAND`, or several commands separated by commas.
 const DETAILS: &str = include_str!("details.txt");
 
-const NAMING_FLAGS: [&str; 5] = ["--cluster", "--context", "--endpoints", "--ssh", "--kube"];
+pub const NAMING_FLAGS: [&str; 5] = ["--cluster", "--context", "--endpoints", "--ssh", "--kube"];
 
 pub const DRILLS_NEED_A_CONTEXT: &str =
     "drills break a cluster, so a remote one must be saved first, with `context add --write`";

@@ -15,7 +15,7 @@ pub enum FileCommand {
     /// Print hash, revision, number of keys and size of a snapshot file, or verify a backup store
     Status(Status),
     /// Create the data directory of a member of a new cluster from a snapshot file
-    Restore(Restore),
+    Restore(Box<Restore>),
 }
 
 #[derive(Debug, Subcommand)]

@@ -160,6 +160,18 @@ fn every_reader_takes_a_time_of_a_store() {
     }
     lab.run(0, &format!("up copy -d -n 1 --from-snapshot {at}"));
     lab.says(0, "get /app/a --cluster copy", "precious");
+    for line in ["backup copy", "open STORE --frame 80x20 time"] {
+        assert!(
+            lab.command(line)
+                .env("ETCDCTL_INSECURE_TRANSPORT", "junk")
+                .output()
+                .unwrap()
+                .status
+                .success(),
+            "{line}"
+        );
+    }
+    lab.says(1, "backup prod", "--to DIR");
     let check = "check prod --skip metrics --backup STORE";
     lab.says(0, check, "revision 3");
     lab.says(1, &format!("{check} --backup-age 1ms"), "check that the backup runs");
@@ -179,10 +191,15 @@ fn every_reader_takes_a_time_of_a_store() {
     terminal.shows("/app/a");
     terminal.press("*u");
     terminal.shows("back 1 key from a snapshot into prod");
+    terminal.shows("type prod");
+    terminal.press("prod\r");
+    eventually("the key", || {
+        Some(lab.ctl("get /app/a")).filter(|it| it.contains("precious")).ok_or(String::new())
+    });
     terminal.signal(nix::sys::signal::Signal::SIGTERM);
     terminal.ends();
-    lab.run(0, &format!("put-back /app/ --cluster prod --write --snapshot {at}"));
-    assert!(lab.ctl("get /app/a").contains("precious"));
+    lab.says(0, &format!("put-back /app/ --cluster prod --write --snapshot {at}"), "1 unchanged");
+
     lab.run(0, "snapshot save plain.db --cluster prod");
     lab.says(0, "snapshot status plain.db --at 3", ", 3, 0, ");
     lab.says(1, "snapshot status plain.db --at 2", "from 3 to 4");
