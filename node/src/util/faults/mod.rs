@@ -39,6 +39,8 @@ pub struct DiskFaults {
     fsync_delay_ms: AtomicU64,
     /// The error number that every write fails with; 0 for none.
     write_error: AtomicI32,
+    /// Held while a request is answered. A failed write ends the process, so it waits for this.
+    answering: parking_lot::Mutex<()>,
     synced: File,
 }
 
@@ -47,15 +49,19 @@ impl DiskFaults {
         Ok(Self {
             fsync_delay_ms: AtomicU64::new(0),
             write_error: AtomicI32::new(0),
+            answering: parking_lot::Mutex::default(),
             synced: File::create(synced)?,
         })
     }
 
     /// Called before each write to the WAL; returns the injected error.
     pub(crate) fn before_write(&self) -> io::Result<()> {
-        match self.write_error.load(Ordering::Relaxed) {
+        match self.write_error.load(Ordering::Acquire) {
             0 => Ok(()),
-            number => Err(io::Error::from_raw_os_error(number)),
+            number => {
+                drop(self.answering.lock());
+                Err(io::Error::from_raw_os_error(number))
+            }
         }
     }
 
@@ -78,7 +84,7 @@ impl DiskFaults {
 
     fn set(&self, request: &FaultRequest) {
         self.fsync_delay_ms.store(request.fsync_delay_ms, Ordering::Relaxed);
-        self.write_error.store(request.write_error, Ordering::Relaxed);
+        self.write_error.store(request.write_error, Ordering::Release);
         wall_clock::set_offset(request.clock_offset_seconds);
     }
 }
@@ -108,6 +114,7 @@ fn poll_file(path: &Path, answer: &Path, known: &mut String, faults: &DiskFaults
     if text == *known {
         return;
     }
+    let _answering = faults.answering.lock();
     let response = match text.parse::<FaultRequest>() {
         Ok(request) => {
             faults.set(&request);
@@ -151,6 +158,23 @@ mod tests {
         assert!(faults.before_write().is_err(), "a refused text changes nothing");
         assert_eq!(ask("number=2\n"), "number=2\n");
         assert!(faults.before_write().is_ok());
+    }
+
+    #[test]
+    fn a_write_fails_only_after_its_fault_was_answered() {
+        for _ in 0..20 {
+            let dir = tempfile::tempdir().unwrap();
+            let (path, answer) = (dir.path().join("f"), dir.path().join("f.applied"));
+            let faults = DiskFaults::new(&dir.path().join("f.synced")).unwrap();
+            std::fs::write(&path, "write_error=eio\n").unwrap();
+            std::thread::scope(|scope| {
+                scope.spawn(|| poll_file(&path, &answer, &mut String::new(), &faults));
+                while faults.before_write().is_ok() {
+                    std::hint::spin_loop();
+                }
+                assert_eq!(std::fs::read_to_string(&answer).unwrap(), "write_error=eio\n");
+            });
+        }
     }
 
     #[test]
