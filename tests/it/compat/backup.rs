@@ -292,7 +292,7 @@ fn a_stopped_member_is_exported_and_restored() {
     // After SIGKILL, the acknowledged writes are in the log only.
     source.nodes[0].kill();
     ours(&words).unwrap();
-    assert!(ours(&words).unwrap_err().contains("File exists"));
+    assert!(ours(&words).unwrap_err().contains("exists already"));
     let target = restored(Engine::Ours, 1, &file, &[]);
     let after = Etcdctl::new(Ctl::V35, &target.endpoints());
     assert_eq!((facts(&after, &lease), revision(&after)), (before, at));

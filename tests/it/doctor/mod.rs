@@ -5,7 +5,7 @@ mod salvage;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read;
-use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -334,7 +334,7 @@ fn a_start_on_the_directory_of_the_other_program_leaves_it_as_good_as_it_was() {
     assert!(said.contains("revision 13"), "{said}");
 
     // What a member leaves that could not join.
-    fs::create_dir(ours.join("member/state")).unwrap();
+    fs::DirBuilder::new().mode(0o700).create(ours.join("member/state")).unwrap();
     for part in ["wal", "snap", "state"].map(|name| ours.join("member").join(name)) {
         fs::read_dir(&part).unwrap().map(|it| it.unwrap().path()).for_each(|path| {
             fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).unwrap();
