@@ -1,7 +1,7 @@
 //! Which times and revisions a store can restore.
 //!
-//! Invariant: the time between two probes is covered only if they are close, or have the same revision. Changes
-//! that were fetched after an outage can be restored by revision, but their times are not known.
+//! Invariant: the time between two probes is covered only if they are close and of one watch, or have the same
+//! revision. Changes that were fetched after an outage can be restored only by revision.
 
 use std::collections::HashMap;
 
@@ -48,7 +48,7 @@ pub struct Stretch {
 
 impl Snapshot {
     pub(crate) fn probe(&self) -> Probe {
-        Probe { unix_ms: self.unix_ms, revision: self.revision }
+        Probe { unix_ms: self.unix_ms, revision: self.revision, is_first: false }
     }
 }
 
@@ -59,7 +59,7 @@ impl Stretch {
         index: &mut dyn FnMut(&ChangesName) -> Result<Index>,
     ) -> Result<Self> {
         let next = catalog.next_in_timeline(snapshot).map(Snapshot::probe);
-        let end = next.unwrap_or(Probe { unix_ms: u64::MAX, revision: i64::MAX });
+        let end = next.unwrap_or(Probe { unix_ms: u64::MAX, revision: i64::MAX, is_first: false });
         let mut it = Self { probes: vec![snapshot.probe()], blocks: Vec::new(), damage: None };
         let mut reached = snapshot.revision;
         for file in catalog.chain(snapshot) {
@@ -93,7 +93,8 @@ impl Stretch {
                 0 => *last == probe,
                 _ => {
                     last.revision == probe.revision
-                        || last.unix_ms.abs_diff(probe.unix_ms) <= PROBES_APART_MAX_MS
+                        || !probe.is_first
+                            && last.unix_ms.abs_diff(probe.unix_ms) <= PROBES_APART_MAX_MS
                 }
             };
             match spans.last_mut().filter(|it| it.timeline == timeline && continues(&it.until)) {

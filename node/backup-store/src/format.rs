@@ -165,6 +165,9 @@ pub struct Position {
     /// Why the timeline began.
     #[prost(string, tag = "8")]
     pub reason: String,
+    /// The bytes in use; 0 if unknown.
+    #[prost(uint64, tag = "9")]
+    pub database_bytes: u64,
 }
 
 /// Whole revisions, compressed and encrypted together.
@@ -199,6 +202,10 @@ pub struct Probe {
     pub unix_ms: u64,
     #[prost(int64, tag = "2")]
     pub revision: i64,
+    /// Whether it is the first of a watch, so that the changes before it were seen late.
+    #[prost(bool, tag = "3")]
+    #[serde(skip)]
+    pub is_first: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

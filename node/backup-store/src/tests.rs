@@ -124,6 +124,11 @@ fn a_time_has_no_later_write_and_is_refused_where_changes_came_late() {
     assert!(scene.at(2000).unwrap_err().contains("before the beginning"));
     assert!(scene.at(22_000).unwrap_err().contains("after the end"));
     assert_eq!(scene.restore(At::Revision(10, None), false), Ok(10));
+    // However short the outage is.
+    scene.recorder.watch();
+    scene.recorder.on_events(&[put(21, "v")], 0).unwrap();
+    scene.write([22, 23]);
+    assert!(scene.at(21_500).is_err() && scene.at(22_500) == Ok(22));
 }
 
 #[test]
@@ -239,6 +244,13 @@ fn a_timeline_ends_where_the_history_may_be_another() {
     assert_eq!(resumed().on_events(&[put(5, "b"), put(6, "a")], 0), Err(Break::Restored));
     assert_eq!(resumed().on_events(&[put(6, "a")], 0), Err(Break::Restored));
     assert_eq!(resumed().on_events(&[put(5, "a"), put(7, "a")], 0), Err(Break::Skipped));
+    let large =
+        Recorder::new(Position { database_bytes: 1000 << 20, ..Position::default() }, false);
+    assert_eq!(
+        [(900, 1100), (900, 1300), (9, 1300)]
+            .map(|(revision, mib)| large.check_growth(revision, mib << 20).is_ok()),
+        [true, false, true]
+    );
     for (header, now, why) in [
         (header(4), 9000, Break::Restored),
         (ResponseHeader { raft_term: 2, ..header(9) }, 9000, Break::Restored),

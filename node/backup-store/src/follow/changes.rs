@@ -145,6 +145,10 @@ impl<'a> Follower<'a> {
         }
         let (revision, limit) = (self.recorder.watch(), cluster.pool.limit(CONNECT_WITHIN));
         self.recorder.on_probe(&header, now_ms());
+        if let Some(bytes) = cluster.database_bytes(wire.clone()).await {
+            self.recorder.check_growth(header.revision, bytes)?;
+            self.recorder.position.database_bytes = bytes;
+        }
         let mut watch = Watch::open(
             wire.clone(),
             vec![watch::create(&KeyRange::of_prefix(b""), revision)],
@@ -175,7 +179,14 @@ impl<'a> Follower<'a> {
         let cluster = &self.backup.cluster;
         let probe = async |known: i64, at: Instant| {
             tokio::time::sleep_until(at).await;
-            (known, Instant::now(), cluster.probe(wire.clone(), RESPONSE_WITHIN).await)
+            (
+                known,
+                Instant::now(),
+                tokio::join!(
+                    cluster.probe(wire.clone(), RESPONSE_WITHIN),
+                    cluster.database_bytes(wire.clone())
+                ),
+            )
         };
         let query = async |ids: Vec<i64>| {
             sleep(LEASES_EVERY).await;
@@ -197,10 +208,11 @@ impl<'a> Follower<'a> {
                     self.recorder.on_events(&response.events, now_ms())?;
                     progressed = Instant::now();
                 }
-                (known, sent, header) = &mut probing => {
+                (known, sent, (header, bytes)) = &mut probing => {
                     let header = header?;
                     self.recorder.check(&header, known, now_ms())?;
                     if !self.recorder.is_behind() {
+                        self.recorder.position.database_bytes = bytes.unwrap_or(0);
                         progressed = Instant::now();
                     } else if progressed.elapsed() > SILENCE_MAX {
                         return Err(Failure::new(FailureKind::Timeout, "the watch has stalled").into());

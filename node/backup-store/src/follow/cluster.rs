@@ -10,6 +10,7 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 use proto::etcdserverpb::{
     AuthStatusRequest, LeaseTimeToLiveRequest, RangeRequest, ResponseHeader,
 };
+use proto::etcdserverpb::{StatusRequest, maintenance_client::MaintenanceClient};
 use proto::etcdserverpb::{auth_client::AuthClient, lease_client::LeaseClient};
 
 use super::Options;
@@ -92,6 +93,14 @@ impl Cluster {
             let others = others.filter(|it| !self.given.contains(it) && is_safe(it));
             self.pool.set_endpoints(&self.given.iter().cloned().chain(others).collect::<Vec<_>>());
         }
+    }
+
+    pub async fn database_bytes(&self, wire: Wire) -> Option<u64> {
+        let status = self
+            .pool
+            .within(RESPONSE_WITHIN, MaintenanceClient::new(wire).status(StatusRequest {}))
+            .await;
+        status.ok()?.db_size_in_use.try_into().ok()
     }
 
     pub async fn granted_ttl(&self, wire: Wire, id: i64) -> Result<i64, Failure> {

@@ -42,6 +42,7 @@ pub struct Recorder {
     is_secret: bool,
     /// A watch begins at the last recorded revision, which shows whether the history is still the same.
     awaits_overlap: bool,
+    awaits_probe: bool,
     waiting: VecDeque<Probe>,
     index: Index,
     block: Block,
@@ -59,6 +60,7 @@ impl Recorder {
     /// Returns the start revision for a new watch.
     pub fn watch(&mut self) -> i64 {
         self.awaits_overlap = true;
+        self.awaits_probe = true;
         self.waiting.clear();
         self.position.revision
     }
@@ -80,12 +82,25 @@ impl Recorder {
         }
     }
 
+    /// Missed values may be far larger than earlier ones. The databases of two members differ a little.
+    pub fn check_growth(&self, revision: i64, database_bytes: u64) -> Result<(), Break> {
+        let before = self.position.database_bytes;
+        let growth = database_bytes.saturating_sub(before.saturating_add(before / 10));
+        let at_most = revision.abs_diff(self.position.revision).saturating_mul(BLOCK_BYTES as u64);
+        if before > 0 && growth.min(at_most) > BEHIND_BYTES_MAX {
+            Err(Break::TooFar)
+        } else {
+            Ok(())
+        }
+    }
+
     pub fn on_probe(&mut self, header: &ResponseHeader, now_ms: u64) {
         (self.position.term, self.position.unix_ms) =
             (header.raft_term, self.position.unix_ms.max(now_ms));
         self.waiting.push_back(Probe {
             unix_ms: self.position.unix_ms,
             revision: header.revision.max(self.position.revision),
+            is_first: std::mem::take(&mut self.awaits_probe),
         });
         self.confirm();
     }
