@@ -116,7 +116,7 @@ pub fn print_messages(as_json: bool, messages: &[String]) -> anyhow::Result<()> 
     }
 }
 
-/// Whether the user types this name on the terminal. Other tasks continue meanwhile.
+/// Prompts for `name`, and returns whether it was typed. It does not block other tasks.
 pub async fn confirms(risk: &str, name: &str) -> bool {
     let prompt = format!("{risk}.\nType {name} to continue: ");
     let (sender, typed) = tokio::sync::oneshot::channel();

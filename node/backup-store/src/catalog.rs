@@ -116,7 +116,7 @@ impl Store {
         Ok(Catalog { root, sizes, snapshots, changes, problems })
     }
 
-    /// Repeats a reading that is not `clean`, if the writer has merged or pruned files meanwhile.
+    /// The writer may merge or prune files during `read`. If it did, a result that is not `clean` is retried.
     pub(crate) fn reading<T>(
         &self,
         clean: fn(&T) -> bool,

@@ -1,6 +1,6 @@
 //! A watch that moves to another endpoint when its member fails, hangs or is cut off.
 //!
-//! Invariant: every event is printed once. If some were compacted meanwhile, the watch fails.
+//! Invariant: every event is printed once. The watch fails if a compaction removes events that it has missed.
 
 use super::{KeysError, Printer, RESPONSE_WITHIN, RETRY_AFTER};
 use client::watch::{Watch, cancelled};
