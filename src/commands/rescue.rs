@@ -54,13 +54,18 @@ pub struct Recover {
 }
 
 impl Rolling {
+    /// A name that is also a context means the local cluster.
     async fn find(&self) -> anyhow::Result<Found> {
-        let found = match self.target.local_name(self.name.as_deref())? {
+        self.find_in(&self.target.with_cluster(self.name.as_deref())?, None).await
+    }
+
+    async fn find_in(&self, target: &Target, name: Option<&str>) -> anyhow::Result<Found> {
+        let found = match target.local_name(name)? {
             Some(name) => {
                 super::env::warn_of_other_cluster(&crate::state_dir::open()?, name);
-                self.target.local(name).await?
+                target.local(name).await?
             }
-            None => self.target.find(self.name.as_deref()).await?,
+            None => target.find(name).await?,
         };
         found.permits(self.flags.permission)?;
         Ok(found)
@@ -90,7 +95,9 @@ pub async fn upgrade(arguments: &Upgrade) -> anyhow::Result<ExitCode> {
 }
 
 pub async fn recover(arguments: &Recover) -> anyhow::Result<ExitCode> {
-    let found = arguments.plan.find().await?;
+    // It can lose data, so an ambiguous name is refused.
+    let found =
+        arguments.plan.find_in(&arguments.plan.target, arguments.plan.name.as_deref()).await?;
 
     let plain = arguments
         .snapshot

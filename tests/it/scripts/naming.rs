@@ -88,14 +88,16 @@ fn a_name_of_two_clusters_never_chooses_one_silently() {
     let (machine, port) = (&Machine::new(), ports::reserve());
     machine.ok(&["up", "c", "-d", "-n", "1"]);
     machine.ok(&["context", "add", "c", &format!("127.0.0.1:{}", port.number)]);
-    for command in
-        ["check", "report", "du", "free-space", "rolling-restart", "upgrade --to x", "recover"]
-    {
+    for command in ["check", "report", "du", "free-space", "recover"] {
         let (code, said) = run(machine, &format!("{command} c"));
         assert!(
             code >= 2 && said.contains("write --cluster c or --context c"),
             "{command}: {said}"
         );
+    }
+    for line in ["rolling-restart c --dry-run", "upgrade c --to x --dry-run"] {
+        let (_, said) = run(machine, line);
+        assert!(said.contains("using the local one"), "{line}: {said}");
     }
     for line in [
         "ps c",
