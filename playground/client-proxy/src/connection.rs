@@ -24,9 +24,10 @@ use node::net::cork::cork;
 use node::net::{Connection, Url};
 use node::util::when_woken::when_woken;
 use parking_lot::Mutex;
+use protocol::call_fault::{CallFault, CallRule};
 use proxy::grpc::link::{Link, LinkError, Pings, Windows};
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, broadcast, watch};
 use tonic::body::Body;
 
 use crate::hub::Hub;
@@ -125,7 +126,7 @@ async fn serve_until_broken(door: Door, connection: Connection) -> Option<()> {
         false => None,
     }
     .unzip();
-    let mut disconnects = hub.disconnects.subscribe();
+    let mut faults = hub.connection_faults.subscribe();
     let client = hub.ledger.lock().connected(caller, &door.member, accepted_us, |pid| {
         playground::process_tree::parent(pid).is_some()
     });
@@ -141,17 +142,6 @@ async fn serve_until_broken(door: Door, connection: Connection) -> Option<()> {
         }
         None => (Box::new(connection), std::future::ready(Ok(())).boxed()),
     };
-    let disconnected = async {
-        loop {
-            match disconnects.recv().await {
-                Ok(it) if it.has_client(&line.client) && it.has_member(&line.door.member) => {
-                    return line.break_off();
-                }
-                Ok(_) | Err(RecvError::Lagged(_)) => {}
-                Err(RecvError::Closed) => return,
-            }
-        }
-    };
     let stopping = line.clone();
     let stopping = async move {
         tokio::select! {
@@ -159,19 +149,19 @@ async fn serve_until_broken(door: Door, connection: Connection) -> Option<()> {
             Some(_) = futures::future::OptionFuture::from(ended) => {}
         }
     };
-    let mut broken = line.broken.subscribe();
+
     // Each call wakes this task several times, and each time concerns only one of these futures.
     let answered = answer_calls(line.clone(), stream, when_woken(stopping).boxed()).map(Ok);
     let served = futures::future::try_join(when_woken(carried), when_woken(answered));
-    let broken = when_woken(async {
+    let (mut served, mut is_silent) = (std::pin::pin!(served), false);
+    let mut silencing = hub.is_silencing.subscribe();
+    loop {
         tokio::select! {
-            _ = broken.wait_for(|is_broken| *is_broken) => {}
-            () = disconnected => {}
+            biased;
+            silenced = when_woken(line.silenced(&mut faults)) => is_silent = silenced.map(|()| true)?,
+            _ = silencing.wait_for(|is_on| !is_on), if is_silent => is_silent = false,
+            ended = &mut served, if !is_silent => return ended.ok().map(drop),
         }
-    });
-    tokio::select! {
-        ended = served => ended.ok().map(drop),
-        () = broken => None,
     }
 }
 
@@ -209,6 +199,27 @@ async fn answer_calls(
 }
 
 impl Line {
+    /// Waits until a fault silences the connection. `None` if it is to be closed instead.
+    async fn silenced(&self, faults: &mut broadcast::Receiver<CallRule>) -> Option<()> {
+        let mut broken = self.broken.subscribe();
+        loop {
+            let fault = tokio::select! {
+                _ = broken.wait_for(|is_broken| *is_broken) => return None,
+                fault = faults.recv() => fault,
+            };
+            match fault {
+                Ok(it) if it.has_client(&self.client) && it.has_member(&self.door.member) => {
+                    match it.fault {
+                        CallFault::SilenceConnection => return Some(()),
+                        _ => self.break_off(),
+                    }
+                }
+                Ok(_) | Err(RecvError::Lagged(_)) => {}
+                Err(RecvError::Closed) => return None,
+            }
+        }
+    }
+
     /// When a call that arrives now began. The first one began with the connection, unless that was idle.
     pub fn call_began_us(&self) -> u64 {
         let (now_us, accepted_us) =

@@ -12,7 +12,7 @@ use link_proxies::ClientLinks;
 use parking_lot::Mutex;
 use protocol::call::{Call, CallError};
 use protocol::call_fault::CallRule;
-use tokio::sync::{Semaphore, broadcast};
+use tokio::sync::{Semaphore, broadcast, watch};
 use tonic::Status;
 
 use crate::{framing, ledger::Ledger, rules::Rules, streams::Watching};
@@ -27,7 +27,10 @@ pub struct Hub {
     pub watching: Mutex<BTreeMap<u64, Arc<Mutex<Watching>>>>,
     /// The last login of each client of a local cluster. Setting its password again ends its tokens.
     pub logins: Mutex<BTreeMap<String, User>>,
-    pub disconnects: broadcast::Sender<CallRule>,
+    /// The faults that close or silence connections.
+    pub connection_faults: broadcast::Sender<CallRule>,
+    /// Whether silenced connections stay so.
+    pub is_silencing: watch::Sender<bool>,
     /// Before a remote cluster: the URL of each member, and that of its proxy.
     pub detours: Mutex<Vec<(String, String)>>,
     /// `None` before a remote cluster.
@@ -49,7 +52,8 @@ impl Hub {
             rules: Mutex::default(),
             watching: Mutex::default(),
             logins: Mutex::default(),
-            disconnects: broadcast::Sender::new(64),
+            connection_faults: broadcast::Sender::new(64),
+            is_silencing: watch::Sender::new(false),
             detours: Mutex::default(),
             links,
             room: Arc::new(Semaphore::new(framing::HELD_MAX)),

@@ -217,10 +217,13 @@ impl ClientProxies for Proxies {
                     stream.watches.count(rule)
                 }))
             }
-            CallFault::Disconnect => {
+            CallFault::Disconnect | CallFault::SilenceConnection => {
                 let open = self.hub.ledger.lock().connections(rule);
+                if rule.fault == CallFault::SilenceConnection && open > 0 {
+                    self.hub.is_silencing.send_replace(true);
+                }
                 // Fails if there is no connection.
-                let _ = self.hub.disconnects.send(rule.clone());
+                let _ = self.hub.connection_faults.send(rule.clone());
                 Ok(open)
             }
             _ => self.add(rule),
@@ -244,7 +247,8 @@ impl ClientProxies for Proxies {
             stream.wake();
             usize::from(std::mem::take(&mut stream.watches.is_silenced))
         };
-        rules + self.hub.watching.lock().values().map(release).sum::<usize>()
+        let silence = usize::from(self.hub.is_silencing.send_replace(false));
+        rules + silence + self.hub.watching.lock().values().map(release).sum::<usize>()
     }
 
     fn leases(&self, rule: &CallRule) -> Vec<LeaseId> {

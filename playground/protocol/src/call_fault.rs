@@ -19,6 +19,7 @@ pub enum CallFault {
     ExpireLeases,
     ExpireTokens,
     Disconnect,
+    SilenceConnection,
     NoLeader,
     LeaderChanged,
     Timeout,
@@ -28,13 +29,14 @@ pub enum CallFault {
 
 impl CallFault {
     /// Every fault.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::LoseAnswer,
         Self::SilenceWatch,
         Self::CompactWatch,
         Self::ExpireLeases,
         Self::ExpireTokens,
         Self::Disconnect,
+        Self::SilenceConnection,
         Self::NoLeader,
         Self::LeaderChanged,
         Self::Timeout,
@@ -51,6 +53,7 @@ impl CallFault {
             Self::ExpireLeases => "expire-leases",
             Self::ExpireTokens => "expire-tokens",
             Self::Disconnect => "disconnect",
+            Self::SilenceConnection => "silence-connection",
             Self::NoLeader => "no-leader",
             Self::LeaderChanged => "leader-changed",
             Self::Timeout => "timeout",
@@ -68,6 +71,9 @@ impl CallFault {
             Self::ExpireLeases => "The leases of the client expire now",
             Self::ExpireTokens => "The tokens of the client's user expire now",
             Self::Disconnect => "The connections of the client are closed now",
+            Self::SilenceConnection => {
+                "The connections that are open now pass nothing, and stay open"
+            }
             Self::NoLeader => "Calls that require a leader, and renewals of leases, are refused",
             Self::LeaderChanged => "Linearizable reads are refused",
             Self::Timeout => "Writes and linearizable reads time out and are not applied",
@@ -85,6 +91,7 @@ impl CallFault {
                 | Self::ExpireLeases
                 | Self::ExpireTokens
                 | Self::Disconnect
+                | Self::SilenceConnection
         )
     }
 }
@@ -131,12 +138,16 @@ impl CallRule {
 
     /// Checks that the fault has a use for each option.
     pub fn check(&self) -> Result<(), UsageError> {
-        use CallFault::{Disconnect, ExpireLeases, ExpireTokens};
+        use CallFault::{Disconnect, ExpireLeases, ExpireTokens, SilenceConnection};
         let fault = self.fault;
         let unused = [
             ("--method", self.method.is_some() && !fault.hits_calls()),
             ("--times", self.times.is_some() && !fault.hits_calls()),
-            ("--prefix", self.prefix.is_some() && matches!(fault, ExpireTokens | Disconnect)),
+            (
+                "--prefix",
+                self.prefix.is_some()
+                    && matches!(fault, ExpireTokens | Disconnect | SilenceConnection),
+            ),
             ("--at", self.at.is_some() && matches!(fault, ExpireTokens | ExpireLeases)),
         ];
         match unused.into_iter().find(|(_, is_unused)| *is_unused) {

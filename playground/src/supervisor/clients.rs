@@ -142,8 +142,9 @@ async fn inject(
             some(names.len(), "login")?;
             Ok(format!("expired the tokens of user {}", names.join(", ")))
         }
-        CallFault::Disconnect => Ok(format!(
-            "closed {}",
+        CallFault::Disconnect | CallFault::SilenceConnection => Ok(format!(
+            "{} {}",
+            if rule.fault == CallFault::Disconnect { "closed" } else { "silenced" },
             text::count(some(proxies.inject(rule)?, "connection")?, "connection")
         )),
         _ => {

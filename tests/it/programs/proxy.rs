@@ -67,6 +67,12 @@ fn faults_hit_grpc_and_the_gateway(engine: Engine) {
         etcd-tui ps | grep 'fault of calls: no-space --method Put'
         if etcdctl put /refused x; then exit 1; fi
         etcd-tui wait no value /refused --timeout 0
+        etcd-tui client silence-connection
+        etcdctl put /a/3 delayed
+        etcdctl get /a/3
+        if grep delayed grpc.log; then exit 1; fi
+        etcd-tui heal
+        until_ok grep delayed grpc.log
         etcd-tui client silence-watch
         etcdctl put /a/1 held
         until_ok shows '1 write behind, silenced'

@@ -16,7 +16,7 @@ use protocol::call_fault::{CallFault, CallRule};
 
 const COUNT: usize = CallFault::ALL.len();
 /// The columns for the name of a fault.
-const NAME: u16 = 18;
+const NAME: u16 = 19;
 
 /// The open list of faults. It is the question, so no other follows.
 #[derive(Debug)]
