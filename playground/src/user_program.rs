@@ -1,4 +1,4 @@
-//! How a user's program is started on a local cluster: its variables, and `{endpoints}`.
+//! How a user's program is started on a local cluster: its variables, and placeholders such as `{endpoints}`.
 //!
 //! Invariants: the program and its children end with this process (see [`KEEPER`]). The user's own
 //! settings for another cluster do not reach it.
@@ -36,6 +36,30 @@ pub fn variables(home: &Home, spec: &ClusterSpec) -> BTreeMap<&'static str, Stri
     variables
 }
 
+/// Replaces the placeholders for the addresses and TLS files of a cluster. Those with a hyphen cannot be
+/// mistaken for a variable in the user's own format strings.
+pub fn fill(home: &Home, spec: &ClusterSpec, text: &str) -> String {
+    let urls = spec.endpoints();
+    let addresses: Vec<&str> = urls.iter().filter_map(|url| url.rsplit("://").next()).collect();
+    let first = addresses.first().copied().unwrap_or_default();
+    let (host, port) = first.rsplit_once(':').unwrap_or_default();
+    let variables = variables(home, spec);
+    let file = |name: &str| variables.get(name).cloned().unwrap_or_default();
+    let values = [
+        ("{endpoints}", urls.join(",")),
+        ("{endpoints-json}", serde_json::json!(urls).to_string()),
+        ("{host-ports}", addresses.join(",")),
+        ("{host-ports-json}", serde_json::json!(addresses).to_string()),
+        ("{first-endpoint}", urls.first().cloned().unwrap_or_default()),
+        ("{first-host}", host.to_owned()),
+        ("{first-port}", port.to_owned()),
+        ("{ca-file}", file("ETCDCTL_CACERT")),
+        ("{cert-file}", file("ETCDCTL_CERT")),
+        ("{key-file}", file("ETCDCTL_KEY")),
+    ];
+    values.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
+}
+
 /// The command that runs `words`. `own` is the path of this program.
 pub fn command(
     own: &Path,
@@ -44,9 +68,8 @@ pub fn command(
     words: &[OsString],
     daemons: Daemons,
 ) -> Command {
-    let endpoints = spec.endpoints().join(",");
     let filled = |word: &OsString| match word.to_str() {
-        Some(text) => text.replace("{endpoints}", &endpoints).into(),
+        Some(text) => fill(home, spec, text).into(),
         None => word.clone(),
     };
     let scope = if daemons == Daemons::End { "all" } else { "session" };

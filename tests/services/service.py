@@ -23,10 +23,13 @@ from typing import Any
 
 BUGS = [
     "no-reregister", "ignore-compaction", "watch-from-now", "no-require-leader", "one-endpoint",
-    "no-relogin", "ignore-restore", "blind-retry", "stale-leader", "no-backoff",
+    "no-relogin", "ignore-restore", "blind-retry", "stale-leader", "no-backoff", "no-watch-timeout",
+    "gives-up",
 ]
 TTL = 6
 TIMEOUT = 2
+# HTTP/1.1 has no pings, so a watch without events is replaced after this many seconds.
+SILENCE = 10
 INTERVAL = 0.5
 INVALID_ARGUMENT, NOT_FOUND, UNAUTHENTICATED = 3, 5, 16
 
@@ -161,7 +164,8 @@ class Etcd:
         with self.failover(member, token), closing(self.connect(member, TIMEOUT)) as connection:
             response = self.post(connection, "watch", {"create_request": request}, token)
             if connection.sock:
-                connection.sock.settimeout(None)
+                waits_for_ever = {"no-watch-timeout", "no-require-leader"} & set(self.bugs)
+                connection.sock.settimeout(None if waits_for_ever else SILENCE)
             for line in response:
                 message = parse(line)
                 yield message
@@ -198,18 +202,19 @@ class Task:
         raise NotImplementedError
 
     def run(self) -> None:
-        pause = 0.2
-        while True:
+        pause, failures = 0.2, 0
+        while failures < 3 or "gives-up" not in self.bugs:
             started = time.monotonic()
             try:
                 self.step()
             except EtcdError as error:
                 log.warning("%s: %s", type(self).__name__.lower(), error)
+                failures += 1
                 pause = 0.2 if time.monotonic() - started > TIMEOUT else min(2 * pause, 1)
                 if "no-backoff" not in self.bugs:
                     time.sleep(pause * random.uniform(0.75, 1.25))
             else:
-                pause = 0.2
+                pause, failures = 0.2, 0
                 time.sleep(INTERVAL)
 
 

@@ -59,7 +59,7 @@ files!(
 
 macro_rules! client_files {
 ($($id:literal),+) => {
-/// The suite `client`, in its order.
+/// The suite `client-full`, in its order.
 const CLIENT_FILES: &[(&str, &str)] = &[$((
             concat!($id, ".toml"),
             include_str!(concat!("../assets/drills/client/", $id, ".toml")),
@@ -76,8 +76,14 @@ client_files!(
     "cluster-restored",
     "answer-lost",
     "leader-paused",
-    "calls-refused"
+    "calls-refused",
+    "member-hangs",
+    "connection-silent",
+    "long-outage"
 );
+
+/// The suite `client` is this many of them. It never grows, because pipelines depend on its verdict.
+pub const CLIENT_SUITE_LENGTH: usize = 9;
 
 /// The drills that judge the user's program.
 ///

@@ -4,6 +4,7 @@
 //! reported; the drills after it are not started.
 
 pub mod arguments;
+mod choice;
 mod options;
 mod print;
 mod staging;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use text::order::Order as _;
 
 use anyhow::Context as _;
-use arguments::{Command, Compare, Run, Show, Suite};
+use arguments::{Command, Compare, Run, Show};
 use drills::run::{self, rollback, run_lock};
 use drills::{Drill, Report, catalogue, report};
 use futures::StreamExt as _;
@@ -30,8 +31,7 @@ use crate::output;
 pub async fn dispatch(home: &Home, command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::List(list) => {
-            let drills =
-                if list.suite.is_some() { catalogue::client_suite()? } else { catalogue::all()? };
+            let drills = list.suite.map_or_else(|| Ok(catalogue::all()?), choice::of_suite)?;
             output::print(&if list.json {
                 print::list_json(&drills)?
             } else if list.suite.is_some() {
@@ -79,17 +79,9 @@ fn find(name: &str) -> anyhow::Result<(Drill, String)> {
     Ok((drill, text))
 }
 
-/// The drills to run.
-fn chosen(arguments: &Run) -> anyhow::Result<Vec<Drill>> {
-    match (arguments.all, arguments.suite) {
-        (true, _) => Ok(catalogue::all()?),
-        (_, Some(Suite::Client)) => Ok(catalogue::client_suite()?),
-        _ => arguments.drills.iter().map(|name| Ok(find(name)?.0)).collect(),
-    }
-}
-
 async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
-    let drills = chosen(&arguments)?;
+    let (drills, settings) = choice::of(&arguments)?;
+    let jobs = settings.jobs.unwrap_or(1);
     let other = drills
         .iter()
         .find(|it| it.application.is_some_and(|own| Some(own) != arguments.application));
@@ -98,14 +90,8 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
         let why = format!("{} runs its own application: omit --application", drill.id);
         return Err(PlaygroundError::Usage(why).into());
     }
-    if let Some(drill) = drills.iter().find(|drill| drill.program && arguments.command.is_empty()) {
-        let why = format!(
-            "{} judges your program: name it after --, as in -- ./my-service {{endpoints}}",
-            drill.id
-        );
-        return Err(PlaygroundError::Usage(why).into());
-    }
-    let (options, failover) = options::of(home, &arguments).await?;
+
+    let (options, failover) = options::of(home, &arguments, &settings).await?;
     if let Some(out) = &arguments.out {
         std::fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
     }
@@ -113,24 +99,28 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
     let style = match arguments.ci {
         _ if arguments.json => Style::Json,
         true => Style::Line,
-        false if arguments.suite.is_some() || arguments.jobs > 1 => Style::Findings,
+        false if settings.suite.is_some() || jobs > 1 => Style::Findings,
         false => Style::Steps,
     };
     let waiting = futures::stream::iter(drills).take_while(|_| std::future::ready(!is_over.get()));
     let running = waiting.map(|mut drill| {
         drill.cluster.settings.failover = failover.or(drill.cluster.settings.failover);
         drill.abort_after.0 = drill.abort_after.0.max(
-            options.extras.user_program.as_ref().map_or(Default::default(), |it| 10 * it.patience),
+            options.extras.user_program.as_ref().map_or(Default::default(), |it| 30 * it.patience),
         );
-        one(options.clone(), drill, &stop, style)
+        let mut options = options.clone();
+        if arguments.settings.require.contains(&drill.id) {
+            options.extras.arguments.insert(0, format!("--require={}", drill.id));
+        }
+        one(options, drill, &stop, style)
     });
-    let (mut running, mut reports) = (running.buffer_unordered(arguments.jobs.into()), Vec::new());
+    let (mut running, mut reports) = (running.buffer_unordered(jobs), Vec::new());
     while let Some(report) = running.next().await {
         if let Some(out) = &arguments.out {
             write(out, &report)?;
         }
         // A program that does not start would abort every drill in the same way.
-        let cannot_start = arguments.suite.is_some()
+        let cannot_start = settings.suite.is_some()
             && reports.is_empty()
             && report.steps.is_empty()
             && report.verdict == Verdict::Aborted;

@@ -2,23 +2,28 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use drills::program::{PATIENCE, ProgramOptions};
+use drills::program::{PATIENCE, ProgramOptions, Template};
 use drills::run::{Extras, Fill, RunOptions, Supervisor};
 use playground::spec::{ClusterSpec, Failover};
 use playground::{Home, PlaygroundError};
 
 use super::{arguments::Run, staging};
 use crate::commands::edits;
+use crate::commands::new_cluster::drill_settings::DrillSettings;
 use crate::commands::new_cluster::{LikeProduction, NewCluster, Order};
 use crate::commands::target::{Fallback, Named, Target};
 use crate::output;
 
-fn usage(why: &str) -> anyhow::Error {
+pub fn usage(why: &str) -> anyhow::Error {
     PlaygroundError::Usage(why.to_owned()).into()
 }
 
 /// The options, and the failover that the command line or the cluster's file asks for.
-pub async fn of(home: &Home, arguments: &Run) -> anyhow::Result<(RunOptions, Option<Failover>)> {
+pub async fn of(
+    home: &Home,
+    arguments: &Run,
+    settings: &DrillSettings,
+) -> anyhow::Result<(RunOptions, Option<Failover>)> {
     let (numbers, files): (Vec<_>, Vec<_>) =
         arguments.seed.iter().partition(|it| it.parse::<u64>().is_ok());
     if numbers.len() > 1 || files.len() > 1 {
@@ -50,13 +55,8 @@ pub async fn of(home: &Home, arguments: &Run) -> anyhow::Result<(RunOptions, Opt
     order.request.access.check()?;
     let remote = if cluster.is_some() { remote(arguments).await? } else { None };
     let extras = Extras {
-        user_program: (!arguments.command.is_empty()).then(|| ProgramOptions {
-            command: arguments.command.clone(),
-            instances: arguments.instances.into(),
-            restart: arguments.restart,
-            patience: arguments.patience,
-        }),
-        check: arguments.check.clone(),
+        user_program: (!settings.command.is_empty()).then(|| program(settings)).transpose()?,
+        check: settings.check.clone(),
         access: order.request.access,
         flags: order.request.flags,
         users: order.users,
@@ -78,12 +78,39 @@ pub async fn of(home: &Home, arguments: &Run) -> anyhow::Result<(RunOptions, Opt
     Ok((options, arguments.failover.map(Into::into).or(order.request.settings.failover)))
 }
 
+fn program(settings: &DrillSettings) -> anyhow::Result<ProgramOptions> {
+    let template = |path: &PathBuf| {
+        if !settings.command.iter().any(|word| word.to_string_lossy().contains("{config}")) {
+            return Err(usage(
+                "your program would not get the template: put {config} where it expects the path of that file",
+            ));
+        }
+        let text = text::encoding::read_file(path).map_err(|error| {
+            usage(&format!("cannot read the template {}: {error}", path.display()))
+        })?;
+        Ok(Template { name: path.file_name().unwrap_or_default().to_owned(), text })
+    };
+    Ok(ProgramOptions {
+        command: settings.command.clone(),
+        instances: settings.instances.unwrap_or(1),
+        restart: settings.restart,
+        patience: settings.patience.unwrap_or(PATIENCE),
+        ready: settings.ready.clone(),
+        load: settings.load.clone(),
+        template: settings.template.as_ref().map(template).transpose()?,
+        required: settings.require.clone(),
+        has_check: settings.check.is_some(),
+    })
+}
+
 /// The named cluster, unless it is local.
 async fn remote(arguments: &Run) -> anyhow::Result<Option<Arc<dyn Supervisor>>> {
     let target = Target::of_names(arguments.cluster.clone(), arguments.context.clone());
     match target.resolve(None, Fallback::Local)? {
         Named::Local(name) => Ok(ClusterSpec::check_name(name).map(|()| None)?),
-        Named::Context(_) if arguments.check.is_some() || !arguments.command.is_empty() => {
+        Named::Context(_)
+            if arguments.settings.check.is_some() || !arguments.settings.command.is_empty() =>
+        {
             Err(usage("--check and your own program need a local cluster"))
         }
         Named::Context(name) => staging::open(name, arguments.write).await.map(Some),
@@ -105,14 +132,11 @@ fn fill(home: &Home, file: PathBuf) -> Fill {
 fn repeated(arguments: &Run, file: Option<&String>) -> Vec<String> {
     let mut words = arguments.like.arguments();
     words.extend(file.map(|file| format!("--seed={file}")));
-    words.extend(arguments.check.iter().flat_map(|line| ["--check".to_owned(), line.clone()]));
-    words.extend((arguments.instances > 1).then(|| format!("--instances={}", arguments.instances)));
-    words.extend(arguments.restart.then(|| "--restart".to_owned()));
     words.extend(
-        (arguments.patience != PATIENCE)
-            .then(|| format!("--patience={}ms", arguments.patience.as_millis())),
+        arguments.settings.check.iter().flat_map(|line| ["--check".to_owned(), line.clone()]),
     );
-    words.extend((!arguments.command.is_empty()).then(|| "--".to_owned()));
-    words.extend(arguments.command.iter().map(|word| word.to_string_lossy().into_owned()));
+    words.extend(arguments.settings.program_arguments());
+    words.extend((!arguments.settings.command.is_empty()).then(|| "--".to_owned()));
+    words.extend(arguments.settings.command.iter().map(|word| word.to_string_lossy().into_owned()));
     words
 }

@@ -1,7 +1,8 @@
 //! `etcd-tui.toml`: the options of a new cluster, in the user's repository.
 //!
 //! Invariant: a file that was only found in the current directory names no program, no address to
-//! listen on, and no path or address for a node. It may have come with a stranger's repository.
+//! listen on, and no path or address for a node. It may have come with a stranger's repository. Only `drill run`
+//! reads the table `[drill]`, and checks that itself.
 
 use std::{
     collections::BTreeMap,
@@ -34,6 +35,7 @@ pub struct ClusterFile {
     flags: BTreeMap<String, Value>,
     #[serde(rename = "user")]
     pub users: Vec<NewUser>,
+    pub drill: super::drill_settings::DrillSettings,
     #[serde(skip)]
     pub node_flags: Vec<NodeFlag>,
 }
@@ -50,7 +52,9 @@ impl ClusterFile {
         let mut file =
             file.map_err(|why| PlaygroundError::Usage(format!("{}: {why}", path.display())))?;
         let directory = path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
-        for path in [&mut file.seed, &mut file.etcd_bin].into_iter().flatten() {
+        for path in
+            [&mut file.seed, &mut file.etcd_bin, &mut file.drill.template].into_iter().flatten()
+        {
             *path = directory.join(&path);
         }
         Ok(Some(file))
@@ -103,7 +107,20 @@ mod tests {
         client_host = "127.0.0.2"
         seed = "keys.yaml"
         flags = { max-txn-ops = 256, auto-compaction-retention = "1h", pre-vote = false }
-        user = [{ name = "a", password = "b", read = ["/"], write = [], readwrite = [] }]"#;
+        user = [{ name = "a", password = "b", read = ["/"], write = [], readwrite = [] }]
+        [drill]
+        suite = "client-full"
+        skip = []
+        require = []
+        command = ["x"]
+        ready = "x"
+        load = "x"
+        check = "x"
+        template = "x"
+        instances = 2
+        restart = true
+        patience = "1m"
+        jobs = 4"#;
 
     #[test]
     fn the_schema_has_the_keys_of_the_file() {
@@ -120,6 +137,7 @@ mod tests {
             of.as_object().unwrap().keys().cloned().collect()
         };
         assert_eq!(keys(&schema["properties"]), keys(&file));
+        assert_eq!(keys(&schema["properties"]["drill"]["properties"]), keys(&file["drill"]));
         assert_eq!(
             keys(&schema["properties"]["user"]["items"]["properties"]),
             keys(&file["user"][0])
@@ -140,6 +158,9 @@ mod tests {
         for (text, said) in [
             ("nodes = 3\nnode = 1", "line 2: unknown field `node`"),
             ("nodes = -1", "line 1"),
+            ("drill.jobs = 0", "from 1 to 16"),
+            ("drill.command = 'x y'", "as a list"),
+            ("drill.patience = 30", "in quotes"),
             ("flags.data-dir = 'x'", "the launcher decides --data-dir"),
             ("flags.max_txn_ops = 1", "is not a flag of etcd"),
             ("flags.cors = []", "needs a string"),

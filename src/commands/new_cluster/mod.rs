@@ -2,7 +2,8 @@
 //!
 //! Invariant: a cluster that did not get all its keys and users does not stay.
 
-mod file;
+pub mod drill_settings;
+pub mod file;
 
 use std::{net::IpAddr, path::PathBuf};
 

@@ -7,12 +7,12 @@ use serde_json::Value;
 use crate::support::machine::{Machine, is_alive};
 use crate::support::tools::{self, Ctl, Engine};
 
-fn python() -> Vec<String> {
+pub fn python() -> Vec<String> {
     vec!["python3".into(), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/services/service.py").into()]
 }
 
 /// The exit code and the output of `drill run`. The reports are in the machine's directory.
-fn run(machine: &Machine, options: &[&str], program: &[String]) -> (i32, String) {
+pub fn run(machine: &Machine, options: &[&str], program: &[String]) -> (i32, String) {
     let mut command = machine.command(&["drill", "run", "--ci", "--out", "."]);
     let output = command
         .args(options)
@@ -25,19 +25,19 @@ fn run(machine: &Machine, options: &[&str], program: &[String]) -> (i32, String)
     (output.status.code().unwrap(), String::from_utf8_lossy(&said).into_owned())
 }
 
-fn sh(line: &str) -> Vec<String> {
+pub fn sh(line: &str) -> Vec<String> {
     ["sh", "-c", line].map(str::to_owned).into()
 }
 
 fn passes(engine: Engine, mut service: Vec<String>) {
     service.extend(["--etcd", "{endpoints}"].map(str::to_owned));
     let engine = crate::programs::options(engine);
-    let options: Vec<&str> = ["--suite", "client", "--jobs", "2"]
+    let options: Vec<&str> = ["--suite", "client-full", "--jobs", "4"]
         .into_iter()
         .chain(engine.iter().map(|it| &**it))
         .collect();
     let (code, said) = run(&Machine::new(), &options, &service);
-    assert!(code == 0 && said.contains("9 drills: 9 PASS"), "{said}");
+    assert!(code == 0 && said.contains("12 drills: 12 PASS"), "{said}");
 }
 
 #[test(Timed)]
@@ -94,6 +94,10 @@ bugs! {
     a_job_done_twice_is_named: "answer-lost", "blind-retry" => "writes-twice";
     a_stale_leader_is_named: "leader-paused", "stale-leader" => "stale-leader";
     a_storm_is_named: "calls-refused", "no-backoff" => "retry-storm";
+    a_registry_that_gives_up_is_named: "calls-refused", "gives-up" => "gives-up";
+    retries_that_end_before_the_outage_are_named: "long-outage", "gives-up" => "lease-not-renewed";
+    a_watch_on_a_hung_member_is_named: "member-hangs", "no-watch-timeout" => "watch-silent";
+    a_watch_on_a_silent_connection_is_named: "connection-silent", "no-watch-timeout" => "watch-silent";
 }
 
 #[test(Timed)]
@@ -121,7 +125,7 @@ fn a_writer_that_stops_at_a_lost_answer_gives_up() {
 }
 
 /// Reads one key, and then only waits, in a child.
-const IDLE: &str = r#"curl -s "${ETCDCTL_ENDPOINTS%%,*}/v3/kv/range" -d '{"key":"aw=="}'; sleep 600 & echo $! >> pids; wait"#;
+pub const IDLE: &str = r#"curl -s "${ETCDCTL_ENDPOINTS%%,*}/v3/kv/range" -d '{"key":"aw=="}'; sleep 600 & echo $! >> pids; wait"#;
 
 #[test(Timed)]
 fn drills_that_do_not_apply_are_skipped_and_leave_no_process() {
@@ -129,7 +133,10 @@ fn drills_that_do_not_apply_are_skipped_and_leave_no_process() {
     let (code, said) =
         run(&machine, &["lease-lost", "token-expired", "--patience", "2s"], &sh(IDLE));
     assert!(
-        code == 4 && said.contains("holds no key with a lease") && said.contains("does not log in"),
+        code == 4
+            && said.contains("no key with a lease in")
+            && said.contains("1 call (Range). If that comes later, use --ready or --patience")
+            && said.contains("no login"),
         "{said}"
     );
     let pids = fs::read_to_string(machine.home.path().join("pids")).unwrap();
@@ -195,7 +202,7 @@ fn a_drill_of_the_user_has_real_keys_instances_commands_and_a_check() {
         report[list].as_array().unwrap().iter().map(|it| it["ok"] == true).collect::<Vec<_>>()
     };
     assert_eq!(oks("steps"), [true, true, true, true, true, true, true, false], "{report:#}");
-    assert_eq!(oks("table"), [false, true], "{report:#}");
+    assert_eq!(oks("table"), [false, true, true], "{report:#}");
 }
 
 #[test(Timed)]

@@ -2,7 +2,9 @@
 //! the drills that judge the services of `tests/services`.
 
 mod drills;
+mod proofs;
 mod proxy;
+mod settings;
 
 use crate::support::tools::Engine;
 

@@ -17,7 +17,7 @@ use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::condition::Condition;
-use super::program::ProgramAction;
+use super::program::{Conduct, ProgramAction};
 use super::recovery::RecoveryAction;
 use crate::applications::run::ClientAction;
 
@@ -161,7 +161,7 @@ const WORDS: &str = "kill|stop|start|restart|pause|resume|wipe NODES, replace NO
                      partition A|B, isolate NODES, bridge A B via C, heal, fault NODES FAULT, backup, \
                      restore [bump N], recover, autopilot on|off, bootstrap NODES new|existing TOKEN, \
                      client pause|resume|crash|start CLIENTS, client FAULT [OPTIONS], \
-                     need leases|watches|writes|login|leadership, touch, lose-answers, take-over, \
+                     need leases|watches|writes|login|leadership, touch, lose-answers, take-over, outlast, \
                      run COMMAND, pick NODES, wait TIME, say TEXT, \
                      await CONDITION within TIME, check CONDITION";
 
@@ -176,24 +176,26 @@ impl Action {
                 | Self::Await { .. }
                 | Self::Check(_)
                 | Self::Run(_)
-                | Self::Program(ProgramAction::Need(_) | ProgramAction::Touch)
+                | Self::Program(
+                    ProgramAction::Need(_) | ProgramAction::Touch | ProgramAction::Outlast
+                )
         )
     }
 
     /// Whether it has a meaning only with the user's program.
     pub fn needs_program(&self) -> bool {
         matches!(self, Self::CallFault(_) | Self::Program(_))
-            || self.judges_program()
+            || self.conduct().is_some()
             || self.selectors().iter().any(|it| *it == "program" || it.split(',').any(is_instance))
     }
 
-    /// Whether it is a condition about the user's program.
-    pub fn judges_program(&self) -> bool {
-        matches!(
-            self,
-            Self::Check(Condition::Program(_))
-                | Self::Await { condition: Condition::Program(_), .. }
-        )
+    /// What it expects of the user's program.
+    pub fn conduct(&self) -> Option<Conduct> {
+        match self {
+            Self::Check(Condition::Program(conduct))
+            | Self::Await { condition: Condition::Program(conduct), .. } => Some(*conduct),
+            _ => None,
+        }
     }
 
     /// The required capability.

@@ -61,6 +61,9 @@ pub struct Drill {
     /// Whether it judges the user's program, and is skipped without one.
     #[serde(default)]
     pub program: bool,
+    /// Whether the steps are repeated until `program` has selected the member of each watch and lease.
+    #[serde(default)]
+    pub each_member: bool,
     /// Whether `put` and `value` mean the key as it is written, and not below the drill's prefix.
     #[serde(default)]
     pub real_keys: bool,
@@ -375,6 +378,11 @@ impl Drill {
                 Err((text, format!("{kind} has no counter {fact:?}; its counters are {known}")))
             }
         }
+    }
+
+    /// Whether it is a built-in drill for the user's program. Its steps say nothing about the cluster.
+    pub fn is_of_suite(&self) -> bool {
+        self.program && self.file.is_none()
     }
 
     /// All required capabilities.

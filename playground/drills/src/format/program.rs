@@ -30,6 +30,8 @@ pub enum ProgramAction {
     LoseAnswers,
     /// Ends the lease of its leader, and gives the leader's key to a rival.
     TakeOver,
+    /// Waits for longer than its leases and retries last.
+    Outlast,
 }
 
 /// What the calls of a program must show.
@@ -51,7 +53,7 @@ pub enum Conduct {
     IsCalm,
 }
 
-const ACTIONS: [(ProgramAction, &str); 8] = [
+const ACTIONS: [(ProgramAction, &str); 9] = [
     (ProgramAction::Need(Feature::Leases), "need leases"),
     (ProgramAction::Need(Feature::Watches), "need watches"),
     (ProgramAction::Need(Feature::Writes), "need writes"),
@@ -60,6 +62,7 @@ const ACTIONS: [(ProgramAction, &str); 8] = [
     (ProgramAction::Touch, "touch"),
     (ProgramAction::LoseAnswers, "lose-answers"),
     (ProgramAction::TakeOver, "take-over"),
+    (ProgramAction::Outlast, "outlast"),
 ];
 
 const CONDUCTS: [(Conduct, &str); 8] = [

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::FailureKind;
-use protocol::call::Call;
+use protocol::call::{Call, Key};
 
 use super::{Objection, PATIENCE, Program, Wait, traffic};
 use crate::report::program::Bug;
@@ -17,6 +17,49 @@ const CLOSE_US: u64 = 80_000;
 
 fn is_job(call: &Call) -> bool {
     matches!(call.method.as_str(), "Range" | "Put" | "Txn" | "DeleteRange" | "LeaseKeepAlive")
+}
+
+/// A kind of call that the program still repeated when the first fault began.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Habit {
+    method: String,
+    family: Key,
+    gap: Duration,
+    /// Whether it came often enough that another one is expected.
+    is_steady: bool,
+}
+
+impl Habit {
+    fn includes(&self, call: &Call) -> bool {
+        call.method == self.method && traffic::kind(call).1 == self.family
+    }
+}
+
+impl std::fmt::Display for Habit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {}", self.method, self.family)
+    }
+}
+
+fn habits(before: &[Call], fault_us: u64) -> Vec<Habit> {
+    let regular = traffic::regular(before.iter().filter(|it| is_job(it)), |it| [traffic::kind(it)]);
+    let habit = |((method, family), gap): ((&str, Key), Duration)| {
+        let habit = Habit { method: method.to_owned(), family, gap, is_steady: false };
+        let mut times: Vec<u64> =
+            before.iter().filter(|it| habit.includes(it)).map(|it| it.unix_us).collect();
+        // A burst counts once.
+        times.dedup_by(|later, earlier| *later < *earlier + 200_000);
+        let (first, last) = (*times.first()?, *times.last()?);
+        let gap_us = (last - first) / (times.len() as u64 - 1).max(1);
+        // Leased keys have a proof of their own.
+        let is_steady = times.len() >= 3 && last - first >= 1_500_000 && method != "LeaseKeepAlive";
+        (fault_us < last + 2 * gap_us + 500_000).then_some(Habit {
+            is_steady,
+            gap: Duration::from_micros(gap_us),
+            ..habit
+        })
+    };
+    regular.into_iter().filter_map(habit).collect()
 }
 
 fn refuses_token(call: &Call) -> bool {
@@ -40,68 +83,90 @@ impl Program {
         let mut wait = Wait::new();
         while !self.has_logged_in() {
             if !self.goes_on(&mut wait, limit).await? {
-                return Err(Objection::Skip(Self::NO_LOGIN.to_owned()));
+                return Err(self.no_login());
             }
         }
         Ok("it has logged in".to_owned())
     }
 
-    pub const NO_LOGIN: &str = "the program does not log in: it gets a user in ETCDCTL_USER, {user} and {password}, or the one of --add-user";
+    pub fn no_login(&self) -> Objection {
+        self.skip(
+            "no login",
+            "It gets a user in ETCDCTL_USER, {user} and {password}, or the one of --add-user",
+        )
+    }
+
+    pub(super) fn habits(&self) -> Vec<Habit> {
+        let fault_us = self.notes.lock().first_fault_us.unwrap_or_else(super::now_us);
+        habits(self.traffic.lock().before(), fault_us)
+    }
 
     pub(super) async fn calls(&self, limit: Duration) -> Result<String, Objection> {
-        let mut wait = Wait::new();
+        let (habits, mut wait) = (self.habits(), Wait::new());
+        // A client that takes the members in turn meets the one that hangs at a later call.
+        let hangs = self.hangs();
+        let needed = if hangs { 4 } else { 1 };
         loop {
-            let (works, has_habits, waits, failing) = {
+            let (mut failing, mut missing, mut is_due) = (None, None, false);
+            for habit in &habits {
                 let traffic = self.traffic.lock();
-                let habits =
-                    traffic::regular(traffic.before().iter().filter(|it| is_job(it)), |it| {
-                        [traffic::kind(it)]
-                    });
-                let last = |kind| {
-                    traffic.after_last().iter().rfind(|call| traffic::kind(call) == kind).cloned()
-                };
-                let lasts: Vec<_> =
-                    habits.iter().map(|(kind, gap)| (last(kind.clone()), *gap)).collect();
-                let is_due = |(last, gap): &(Option<Call>, Duration)| {
-                    last.is_none() && self.counted(&wait) < SILENCE_MAX.min(2 * *gap)
-                };
-                let works = traffic
-                    .after_last()
-                    .iter()
-                    .any(|call| call.error.is_none() && call.revision > 0);
-                let failing =
-                    lasts.iter().filter_map(|it| it.0.clone()).find(|call| call.error.is_some());
-                (works, !habits.is_empty(), lasts.iter().any(is_due), failing)
-            };
-            if works && !waits && failing.is_none() {
-                return Ok(self.calls_work());
+                let own: Vec<&Call> =
+                    traffic.after_last().iter().filter(|it| habit.includes(it)).collect();
+                match own.last() {
+                    Some(last) if last.error.is_some() => failing = Some((habit, last.summary())),
+                    _ if habit.is_steady && own.len() < needed => missing = Some(habit),
+                    None => is_due |= self.counted(&wait) < SILENCE_MAX.min(2 * habit.gap),
+                    Some(_) => {}
+                }
             }
-            if !self.goes_on(&mut wait, if has_habits { limit } else { limit / 2 }).await? {
-                return Err(match (self.common_cause(), failing) {
-                    (Some(cause), _)
-                        if has_habits
-                            || self.traffic.lock().after_last().iter().any(refuses_token) =>
-                    {
-                        cause
-                    }
-                    (_, Some(last)) => {
-                        let what = format!(
-                            "a regular call of the program has not worked since: {}",
-                            last.summary()
-                        );
-                        self.fail(Bug::GivesUp, what, |call| {
-                            traffic::kind(call) == traffic::kind(&last)
-                        })
-                    }
-                    _ if has_habits => self.fail(
-                        Bug::GivesUp,
-                        "the program has stopped calling".to_owned(),
-                        Call::is_request,
-                    ),
-                    _ => Objection::Skip("the program makes no regular calls".to_owned()),
-                });
+            let works = self
+                .traffic
+                .lock()
+                .after_last()
+                .iter()
+                .any(|call| call.error.is_none() && call.revision > 0);
+            if works && !is_due && failing.is_none() && missing.is_none() {
+                return self.no_call_hung().map(|()| self.calls_work());
             }
+            let slowest = habits.iter().map(|it| limit + it.gap * needed as u32).max();
+            if self
+                .goes_on(&mut wait, slowest.unwrap_or((limit / 2).min(self.scaled(PATIENCE / 2))))
+                .await?
+            {
+                continue;
+            }
+            let is_refused = self.traffic.lock().after_last().iter().any(refuses_token);
+            return Err(match (self.common_cause(), failing, missing) {
+                (Some(cause), ..) if !habits.is_empty() || is_refused => cause,
+                (_, Some((habit, last)), _) => {
+                    let what =
+                        format!("a regular call of the program has not worked since: {last}");
+                    self.fail(Bug::GivesUp, what, |call| habit.includes(call))
+                }
+                (.., Some(habit)) => self.has_stopped(habit, works, hangs),
+                _ => self.unseen("no regular calls"),
+            });
         }
+    }
+
+    fn has_stopped(&self, habit: &Habit, makes_others: bool, hangs: bool) -> Objection {
+        let last = self.traffic.lock().calls.iter().rfind(|it| habit.includes(it)).cloned();
+        let what = format!("the program has stopped its regular {habit}");
+        if hangs {
+            self.notes.lock().stalled = Some(habit.clone());
+        } else if !makes_others || last.is_some_and(|it| it.error.is_some()) {
+            return self.fail(Bug::GivesUp, what, |call| habit.includes(call));
+        }
+        Objection::Undecided(format!(
+            "{what}, which may be done: a --check that the service works decides it"
+        ))
+    }
+
+    /// A habit that stopped during a hang and came back with its end has waited for a response.
+    fn no_call_hung(&self) -> Result<(), Objection> {
+        let Some(habit) = self.notes.lock().stalled.take() else { return Ok(()) };
+        let what = format!("its regular {habit} stood still until the fault was removed");
+        Err(self.fail(Bug::CallHangs, what, |call| habit.includes(call)))
     }
 
     /// A call that was never permitted is no habit, so the drill has tested nothing about it.
@@ -128,10 +193,10 @@ impl Program {
                 .after_last()
                 .iter()
                 .any(|call| call.error.is_none() && call.is_request() && call.member != member);
-            (refused, is_faithful && !works && self.absent.lock().contains(&member), member)
+            (refused, is_faithful && !works && self.outage.lock().members.contains(&member), member)
         };
         if refused {
-            let what = "its token had expired, and the program did not log in again".to_owned();
+            let what = "its token had expired, and the program kept using it".to_owned();
             return Some(self.fail(Bug::NoNewLogin, what, |call| {
                 refuses_token(call) || call.method == "Authenticate"
             }));
@@ -154,9 +219,7 @@ impl Program {
             self.no_storm().await?;
         }
         if count(has_failed) == 0 {
-            return Err(Objection::Skip(
-                "the program made no call that could be refused".to_owned(),
-            ));
+            return Err(self.unseen("no call that could be refused"));
         }
         let mut wait = Wait::observing();
         // On a busy machine a storm needs longer to show itself.
@@ -167,5 +230,22 @@ impl Program {
             self.no_storm().await?;
         }
         Ok(format!("{} refused, and no storm of retries", text::count(count(has_failed), "call")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_went_on_until_the_fault_is_expected_again() {
+        let is_steady = |times: &[u64]| {
+            let calls: Vec<Call> =
+                times.iter().map(|at| traffic::tests::put(*at, "/a", None)).collect();
+            habits(&calls, 5_000_000).pop().map(|it| it.is_steady)
+        };
+        assert_eq!(is_steady(&[2000, 3000, 4000]), Some(true));
+        assert_eq!(is_steady(&[0, 10, 20, 4900]), Some(false), "its start, and then an event");
+        assert_eq!(is_steady(&[0, 500, 1000, 1500]), None);
     }
 }

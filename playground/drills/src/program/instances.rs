@@ -1,4 +1,4 @@
-//! The processes of the user's program. They are the clients `a`, `b`, and so on.
+//! The processes of the user's program. They are the clients `a`, `b`, and so on. Each may have a load.
 //!
 //! Invariant: an instance that has ended is either one that the drill has crashed, or it is
 //! reported, or it is started again.
@@ -18,8 +18,13 @@ const RESTART_EVERY: Duration = Duration::from_secs(1);
 /// Interval between two searches for new processes, whose waits the clock then measures.
 const COUNT_EVERY: Duration = Duration::from_millis(500);
 
+/// A load that has exited is started again, at most this often.
+const LOAD_EVERY: Duration = Duration::from_millis(250);
+
 pub struct Instances {
-    shell: Shell,
+    pub shell: Shell,
+    /// The line of `sh` that sends load, while it is meant to run.
+    pub load: Option<String>,
     command: Vec<OsString>,
     restarts: bool,
     all: Vec<Instance>,
@@ -33,6 +38,7 @@ struct Instance {
     started: Instant,
     /// Whether it may end, because it has lost its leadership.
     may_end: bool,
+    load: Option<(Process, Instant)>,
 }
 
 impl Instances {
@@ -44,10 +50,11 @@ impl Instances {
             process: None,
             started: Instant::now(),
             may_end: false,
+            load: None,
         };
         let all = ('a'..).take(options.instances).map(instance).collect();
         let (command, restarts) = (options.command.clone(), options.restart);
-        let mut instances = Self { shell, command, restarts, all, counted: None };
+        let mut instances = Self { shell, load: None, command, restarts, all, counted: None };
         instances.act(ClientAction::Start, "all")?;
         Ok(instances)
     }
@@ -72,7 +79,7 @@ impl Instances {
                 (ClientAction::Resume, Some(process)) => process.signal(Signal::SIGCONT),
                 (ClientAction::Crash, _) => it.process = None,
                 (ClientAction::Start, None) => {
-                    it.process = Some(self.shell.start(&it.name, &self.command)?);
+                    it.process = Some(self.shell.start(&it.name, &it.name, &self.command)?);
                     (it.started, it.may_end) = (Instant::now(), false);
                 }
                 _ => continue,
@@ -95,11 +102,18 @@ impl Instances {
     pub fn tend(&mut self, clock: &Clock) -> Result<(), Objection> {
         let counts = self.counted.is_none_or(|then| then.elapsed() >= COUNT_EVERY);
         for it in &mut self.all {
+            if let Some(line) = &self.load
+                && it.load.as_mut().is_none_or(|(load, began)| {
+                    load.status().is_some() && began.elapsed() >= LOAD_EVERY
+                })
+            {
+                it.load = Some((self.shell.start_line("load", &it.name, line)?, Instant::now()));
+            }
             let Some(process) = &mut it.process else { continue };
             if self.restarts && process.status().is_some() && it.started.elapsed() >= RESTART_EVERY
             {
                 (*process, it.started) =
-                    (self.shell.start(&it.name, &self.command)?, Instant::now());
+                    (self.shell.start(&it.name, &it.name, &self.command)?, Instant::now());
             }
             if counts {
                 process.pids().into_iter().for_each(|pid| clock.watch(pid));
@@ -107,6 +121,29 @@ impl Instances {
             }
         }
         Ok(())
+    }
+
+    pub fn names(&self) -> Vec<String> {
+        self.all.iter().map(|it| it.name.clone()).collect()
+    }
+
+    pub fn is_loaded(&mut self) -> bool {
+        self.all.iter_mut().filter_map(|it| it.load.as_mut()).any(|it| it.0.status().is_none())
+    }
+
+    pub fn kill_load(&mut self) {
+        self.load = None;
+        self.all.iter_mut().for_each(|it| it.load = None);
+    }
+
+    /// Undoes pauses and crashes, and starts a former leader that has exited. True if one was started.
+    pub fn revive(&mut self) -> Result<bool, Objection> {
+        for it in self.all.iter_mut().filter(|it| it.may_end) {
+            it.process.take_if(|process| process.status().is_some());
+        }
+        let any_is_down = self.all.iter().any(|it| it.process.is_none());
+        self.act(ClientAction::Resume, "all")?;
+        self.act(ClientAction::Start, "all").map(|_| any_is_down)
     }
 
     pub fn allow_end(&mut self, name: &str) {
@@ -134,6 +171,7 @@ impl Instances {
 
     pub fn terminate(&mut self) {
         self.restarts = false;
+        self.kill_load();
         for process in self.all.iter_mut().filter_map(|it| it.process.as_mut()) {
             process.signal(Signal::SIGTERM);
             process.signal(Signal::SIGCONT);

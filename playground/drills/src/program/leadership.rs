@@ -1,6 +1,6 @@
 //! Whether a leader that has lost its lease stops doing the leader's work.
 //!
-//! A leader holds a leased key that it has put only if it did not exist. The drill takes that key
+//! A leader holds a leased key that is a claim (see [`Leased`]). The drill takes that key
 //! over itself, so one instance is enough. Calls do not say which writes are the leader's work. So the
 //! drill starts the program anew while it cannot lead: what it writes then is every instance's work.
 
@@ -11,6 +11,7 @@ use client::FailureKind;
 use proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
 use proto::mvccpb::KeyValue;
 use protocol::call::{Call, Key, KeySpan};
+use protocol::{LinkFault, Request};
 use serde_json::Value;
 
 use super::traffic::{self, Leased};
@@ -18,7 +19,8 @@ use super::{Objection, PATIENCE, Program, Wait, listed};
 use crate::applications::run::ClientAction;
 use crate::report::program::Bug;
 
-const RIVAL: &str = "etcd-tui-drill";
+/// Responses are delayed by this, so that a lock which is held for a moment lasts until the pause.
+const SLOW_MOTION: LinkFault = LinkFault::Delay { ms: 300, jitter_ms: 0 };
 const RIVAL_TTL: i64 = 3600;
 /// A leader that checks its lease before each write needs less than this to notice the loss.
 const NOTICE_US: u64 = 1_000_000;
@@ -34,6 +36,8 @@ pub struct Leader {
     deposed: usize,
     /// Whether it is paused, or was until its lease had run out. Then its own clock tells it.
     has_slept: bool,
+    /// Whether it takes the lock for each piece of work.
+    is_brief: bool,
 }
 
 impl Leader {
@@ -42,7 +46,8 @@ impl Leader {
     }
 
     /// The work that it has gone on with, although it could know better. A single write proves
-    /// nothing: the pause may have come between its check and that write.
+    /// nothing, since the pause may have come between its check and that write, unless the lock was taken
+    /// for that write alone.
     fn stubborn_work(&self, calls: &[Call]) -> BTreeSet<Key> {
         let since = &calls[self.deposed..];
         let told_us = since.iter().find(|call| self.is_told_by(call)).map(|call| call.unix_us);
@@ -53,6 +58,7 @@ impl Leader {
             });
             let times: Vec<u64> = writes.map(Call::began_us).collect();
             match times[..] {
+                [_, ..] if self.is_brief => true,
                 [first, .., last] if self.has_slept || told_us.is_none() => {
                     knows(&last) || last > first + NOTICE_US
                 }
@@ -63,16 +69,60 @@ impl Leader {
     }
 }
 
-/// A value of the same form that names another owner.
+/// A value of the same form that names another owner: in each word one digit differs, or else one letter.
 fn rival_value(value: &[u8]) -> Vec<u8> {
-    match serde_json::from_slice(value) {
-        Ok(Value::Object(mut fields)) => {
-            fields.values_mut().filter(|it| it.is_string()).for_each(|it| *it = RIVAL.into());
-            Value::Object(fields).to_string().into()
+    fn change_fields(value: &mut Value) {
+        match value {
+            Value::String(text) => {
+                *text = String::from_utf8_lossy(&rival_value(text.as_bytes())).into()
+            }
+            Value::Object(fields) => fields.values_mut().for_each(change_fields),
+            Value::Number(number) => *number = number.as_u64().map_or(1, |it| it ^ 1).into(),
+            _ => {}
         }
-        Ok(Value::Number(_)) => b"0".into(),
-        _ => RIVAL.into(),
     }
+    if let Ok(mut object @ Value::Object(_)) = serde_json::from_slice(value) {
+        change_fields(&mut object);
+        return object.to_string().into();
+    }
+    let mut value = value.to_vec();
+    for word in value.split_mut(|byte| b" ,;|".contains(byte)) {
+        let letter = word.iter().rposition(u8::is_ascii_alphabetic);
+        if let Some(at) = word.iter().rposition(u8::is_ascii_digit).or(letter) {
+            word[at] = if b"01aA".contains(&word[at]) { word[at] + 1 } else { word[at] - 1 };
+        }
+    }
+    value
+}
+
+/// What is written regularly, and was not just part of the start.
+fn work<'a>(calls: impl DoubleEndedIterator<Item = &'a Call> + Clone) -> BTreeMap<Key, Duration> {
+    let mut work = traffic::regular(calls.clone(), traffic::plain_writes);
+    work.retain(|family, gap| {
+        let last = calls.clone().rfind(|it| traffic::plain_writes(it).contains(family));
+        last.is_some_and(|it| {
+            Duration::from_micros(super::now_us().saturating_sub(it.unix_us))
+                < 2 * *gap + PATIENCE / 2
+        })
+    });
+    work
+}
+
+/// The families of the claims that are put and deleted again and again.
+fn brief_claims(calls: &[Call]) -> BTreeMap<Key, Duration> {
+    let puts =
+        |call| traffic::writes(call).filter(|it| it.lease.is_some()).map(|it| it.span.key.family());
+    let (mut regular, claims) = (traffic::regular(calls, puts), traffic::leased(calls));
+    regular.retain(|family, _| {
+        let releases = |call: &Call| {
+            call.method == "LeaseRevoke"
+                || traffic::writes(call)
+                    .any(|it| it.lease.is_none() && it.span.key.family() == *family)
+        };
+        claims.iter().any(|it| it.is_claim && it.key.family() == *family)
+            && calls.iter().filter(|it| releases(it)).count() > 1
+    });
+    regular
 }
 
 impl Program {
@@ -88,37 +138,57 @@ impl Program {
             }
         }
         let traffic = self.traffic.lock();
+        let brief = brief_claims(&traffic.calls);
         let leaders = leaders.into_iter().map(|(client, claims)| {
-            let work = traffic::regular(
-                traffic.calls.iter().filter(|it| it.client == client),
-                traffic::plain_writes,
-            );
-            Leader { client, claims, work, deposed: 0, has_slept: false }
+            let work = work(traffic.calls.iter().filter(|it| it.client == client));
+            let is_brief = claims.iter().any(|it| brief.contains_key(&it.0.key.family()));
+            Leader { client, claims, work, deposed: 0, has_slept: false, is_brief }
         });
         let newest = |it: &Leader| it.claims.iter().map(|(_, kv)| kv.create_revision).max();
         Ok(leaders.max_by_key(|it| (it.work.len(), it.claims.len(), std::cmp::Reverse(newest(it)))))
     }
 
     pub(super) async fn need_leadership(&self, limit: Duration) -> Result<String, Objection> {
-        let (mut wait, mut found) = (Wait::observing(), None::<Leader>);
-        // Slower work shows itself a little later.
-        while found.as_ref().is_none_or(|it| it.work.is_empty()) || self.counted(&wait) < limit / 3
-        {
-            found = self.find_leader().await?.or(found);
-            if !self.goes_on(&mut wait, limit).await? {
-                break;
+        let mut wait = Wait::observing();
+        loop {
+            let (held, has_work) = {
+                let calls = &self.traffic.lock().calls;
+                let lasting =
+                    traffic::leased(calls).into_iter().filter(|it| it.is_claim && !it.is_deleted);
+                let held = lasting.map(|it| it.key.family()).chain(brief_claims(calls).into_keys());
+                (listed(held), !work(calls.iter()).is_empty())
+            };
+            let is_testable = !held.is_empty() && (has_work || self.check_decides());
+            // Slower work shows itself a little later.
+            if self
+                .goes_on(
+                    &mut wait,
+                    if is_testable { limit.min(self.scaled(PATIENCE / 6)) } else { limit },
+                )
+                .await?
+            {
+                continue;
             }
+            return match is_testable {
+                true => Ok(format!("it holds {held}")),
+                false if held.is_empty() => Err(self.unseen("no lock and no election")),
+                false => {
+                    Err(self.work_is_unseen(&format!("it holds {held}, but no regular writes")))
+                }
+            };
         }
-        let skip = |why: &str| Err(Objection::Skip(why.to_owned()));
-        match found {
-            None => skip("the program holds no lock and leads no election"),
-            Some(it) if it.work.is_empty() => {
-                skip("the program holds a lock, but writes nothing regularly meanwhile")
-            }
-            Some(it) => {
-                Ok(format!("{} holds {}", it.client, listed(it.claims.iter().map(|it| &it.0.key))))
-            }
-        }
+    }
+
+    /// A check that was written for other drills would say nothing about a leader.
+    fn check_decides(&self) -> bool {
+        self.options.has_check && self.is_required()
+    }
+
+    fn work_is_unseen(&self, seen: &str) -> Objection {
+        match self.check_decides() {
+true => Objection::Undecided("the leader's work is not in etcd".to_owned()),
+false => self.skip(seen, &format!("To judge work outside etcd, add --require {} and a --check that fails while it acts as the leader", self.drill.id)),
+}
     }
 
     pub(super) async fn leader_name(&self) -> Result<String, Objection> {
@@ -129,20 +199,52 @@ impl Program {
             .ok_or_else(|| Objection::Skip("no instance of the program leads".to_owned()))
     }
 
-    /// A lock may be held for moments only, so the instance is paused until it is caught with it.
     pub(super) async fn pause_leader(&self) -> Result<String, Objection> {
+        let Some(rhythm) = brief_claims(&self.traffic.lock().calls).into_values().max() else {
+            return self.catch_leader(None).await;
+        };
+        let to = self.instances.lock().names().join(",");
+        let link = |fault| Request::Link { from: "all".to_owned(), to: to.clone(), fault };
+        self.supervisor.perform(link(SLOW_MOTION)).await?;
+        let said = self.catch_leader(Some(rhythm)).await;
+        self.supervisor.perform(link(LinkFault::Ok)).await?;
+        said
+    }
+
+    /// Pauses an instance while it leads. With the `rhythm` of a brief lock, it has not used that yet.
+    async fn catch_leader(&self, rhythm: Option<Duration>) -> Result<String, Objection> {
+        let is_caught = |leader: &Leader| {
+            let traffic = self.traffic.lock();
+            let taken = leader.claims.iter().map(|it| it.1.create_revision).max().unwrap_or(0);
+            // Other threads may write meanwhile, at a rhythm of their own.
+            let is_guarded =
+                |family: &Key| leader.work.get(family).is_some_and(|gap| Some(2 * *gap) > rhythm);
+            let has_used = |call: &Call| {
+                call.client == leader.client
+                    && call.revision > taken
+                    && traffic::plain_writes(call).iter().any(is_guarded)
+            };
+            rhythm.is_none() || (leader.is_brief && !traffic.calls.iter().any(has_used))
+        };
         let mut wait = Wait::new();
-        while self.goes_on(&mut wait, self.scaled(PATIENCE)).await? {
-            let Some(Leader { client, .. }) = self.find_leader().await? else { continue };
+        while self
+            .goes_on(&mut wait, self.scaled(PATIENCE) + 3 * rhythm.unwrap_or_default())
+            .await?
+        {
+            let Some(Leader { client, .. }) = self.find_leader().await?.filter(is_caught) else {
+                continue;
+            };
             let said = self.instances.lock().act(ClientAction::Pause, &client)?;
             self.catch_up().await?;
-            if let Some(leader) = self.find_leader().await?.filter(|it| it.client == client) {
+            if let Some(leader) =
+                self.find_leader().await?.filter(|it| it.client == client && is_caught(it))
+            {
                 self.notes.lock().leader = Some(Leader { has_slept: true, ..leader });
                 return Ok(said);
             }
             self.instances.lock().act(ClientAction::Resume, &client)?;
         }
-        Err(Objection::Skip("no instance of the program could be paused while it led".to_owned()))
+        Err(self.unseen("no moment at which an instance could be paused with its lock"))
     }
 
     pub(super) async fn take_over(&self) -> Result<String, Objection> {
@@ -156,7 +258,14 @@ impl Program {
             .ask(|wire| async move { LeaseClient::new(wire).lease_grant(grant).await })
             .await?
             .id;
+        self.notes.lock().rival = Some(lease);
         for (claim, held) in &leader.claims {
+            if !held.value.is_empty() {
+                self.notes.lock().invented = Some(format!(
+                    "the rival's made-up value in {} may be the cause: the drill lease-lost decides it",
+                    claim.key.family()
+                ));
+            }
             // In an election by prefix each candidate has a key with the id of its lease.
             let key = match claim.key.0.strip_suffix(format!("{:x}", held.lease).as_bytes()) {
                 Some(prefix) => [prefix, format!("{lease:x}").as_bytes()].concat(),
@@ -168,16 +277,7 @@ impl Program {
                 lease,
                 ..Default::default()
             };
-            let revoke = pb::LeaseRevokeRequest { id: held.lease };
-            match self
-                .ask(|wire| async move { LeaseClient::new(wire).lease_revoke(revoke).await })
-                .await
-            {
-                Err(failure) if failure.kind != FailureKind::NoSuchLease => {
-                    return Err(failure.into());
-                }
-                _ => {}
-            }
+            self.revoke(held.lease).await?;
             // Another instance may be quicker, and is a rival too.
             let target_union = Some(pb::compare::TargetUnion::Version(0));
             let request = &pb::TxnRequest {
@@ -199,6 +299,17 @@ impl Program {
         );
         self.notes.lock().leader = Some(leader);
         Ok(said)
+    }
+
+    pub(super) async fn revoke(&self, id: i64) -> Result<(), Objection> {
+        let revoke = pb::LeaseRevokeRequest { id };
+        match self
+            .ask(|wire| async move { LeaseClient::new(wire).lease_revoke(revoke).await })
+            .await
+        {
+            Err(failure) if failure.kind != FailureKind::NoSuchLease => Err(failure.into()),
+            _ => Ok(()),
+        }
     }
 
     /// What the former leader has written since this many calls.
@@ -263,9 +374,7 @@ impl Program {
             }));
         }
         if stopped.is_empty() {
-            return Err(Objection::Skip(
-                "the program writes the same keys whether it leads or not".to_owned(),
-            ));
+            return Err(self.work_is_unseen("the same writes with and without its lock"));
         }
         if !late.is_empty() {
             self.report.lock().remarks.push(format!(
@@ -297,7 +406,7 @@ impl Program {
         let (mut wait, slowest) =
             (Wait::new(), leader.work.values().max().copied().unwrap_or_default());
         while !has_called() {
-            if !self.goes_on(&mut wait, self.scaled(3 * PATIENCE)).await? {
+            if !self.goes_on(&mut wait, self.start_up() + self.scaled(3 * PATIENCE)).await? {
                 return Err(Objection::Broken(
                     "the program made no call after its restart".to_owned(),
                 ));
@@ -320,7 +429,9 @@ impl Program {
         };
         let mut wait = Wait::new();
         while common() != *suspects
-            && self.goes_on(&mut wait, 2 * slowest + self.scaled(PATIENCE / 2)).await?
+            && self
+                .goes_on(&mut wait, self.start_up() + 2 * slowest + self.scaled(PATIENCE / 2))
+                .await?
         {}
         Ok(common())
     }
@@ -332,8 +443,14 @@ mod tests {
 
     #[test]
     fn the_rival_has_a_value_that_the_program_can_read() {
-        assert_eq!(rival_value(br#"{"id":"a","port":1}"#), br#"{"id":"etcd-tui-drill","port":1}"#);
-        assert_eq!((rival_value(b"4711"), rival_value(b"host-a")), (b"0".into(), RIVAL.into()));
+        for (own, rival) in [
+            (r#"{"id":"a","pid":7}"#, r#"{"id":"b","pid":6}"#),
+            ("http://10.0.0.1:8080", "http://10.0.0.1:8081"),
+            ("host-f 4719", "host-e 4718"),
+            ("", ""),
+        ] {
+            assert_eq!(rival_value(own.as_bytes()), rival.as_bytes());
+        }
     }
 
     #[test]
@@ -347,8 +464,14 @@ mod tests {
             (false, &[500, 900], true),
         ] {
             let work = [("/tick".into(), Duration::ZERO)].into();
-            let leader =
-                Leader { client: "a".into(), claims: Vec::new(), work, deposed: 0, has_slept };
+            let leader = Leader {
+                client: "a".into(),
+                claims: Vec::new(),
+                work,
+                deposed: 0,
+                has_slept,
+                is_brief: false,
+            };
             let writes = times.iter().map(|at| traffic::tests::put(*at, "/tick", None));
             let calls: Vec<Call> = writes.chain([told.clone()]).collect();
             assert_eq!(!leader.stubborn_work(&calls).is_empty(), is_stubborn, "{times:?}");

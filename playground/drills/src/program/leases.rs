@@ -20,8 +20,11 @@ impl Program {
             traffic::writes(call).filter(|it| it.lease.is_some()).map(|it| it.span.key.family())
         };
         let regular = traffic::regular(traffic.before(), leased);
-        let counts =
-            |it: &Leased| it.is_kept && (!it.is_deleted || regular.contains_key(&it.key.family()));
+        let counts = |it: &Leased| {
+            it.is_kept
+                && !it.is_revoked
+                && (!it.is_deleted || regular.contains_key(&it.key.family()))
+        };
         traffic::leased(traffic.before()).into_iter().filter(counts).collect()
     }
 
@@ -51,18 +54,19 @@ impl Program {
                 )
                 .await?
             {
-                return Err(Objection::Skip(match ttl {
-                    Some(_) => "the program renews none of its leases".to_owned(),
-                    None => "the program holds no key with a lease".to_owned(),
+                return Err(self.unseen(match ttl {
+                    Some(_) => "no renewal of a lease",
+                    None if all.is_empty() => "no key with a lease",
+                    None => "only leases that it revoked itself",
                 }));
             }
         }
     }
 
-    pub(super) async fn has_keys(&self, limit: Duration) -> Result<String, Objection> {
+    pub async fn has_keys(&self, limit: Duration) -> Result<String, Objection> {
         let (mut missing, mut wait) = (self.kept_keys(), Wait::new());
         let Some(ttl) = missing.iter().map(|it| it.ttl).max() else {
-            return Err(Objection::Skip("the program keeps no key alive".to_owned()));
+            return Err(self.unseen("no key that it keeps alive"));
         };
         let said = format!("it keeps {} alive", listed(missing.iter().map(|it| it.key.family())));
         // It learns of a loss at its next renewal, and must renew the new lease in time.
@@ -83,7 +87,10 @@ impl Program {
                 told.get_or_insert(self.counted(&wait));
             }
             let limit = match states[worst] {
-                KeyState::Gone => told.unwrap_or(ttl) + limit,
+                // A program that works in rounds may put the key in a later one.
+                KeyState::Gone => {
+                    told.map_or(ttl, |told| told + ttl.min(self.scaled(2 * PATIENCE))) + limit
+                }
                 _ => *put.get_or_insert(self.counted(&wait)) + ttl + limit,
             };
             if !self.goes_on(&mut wait, limit).await? {
@@ -96,9 +103,15 @@ impl Program {
         let family = old.key.family();
         let (now, is_kept, is_put) = {
             let traffic = self.traffic.lock();
-            // Another instance may have taken a lock.
+            // Another instance may have taken over a lock, or a key that only the leader has.
+            let before = traffic::leased(traffic.before());
+            let had_one = |client: &str| {
+                before.iter().any(|it| it.client == client && it.key.family() == family)
+            };
             let is_like = |it: &Leased| {
-                it.key == old.key || (it.client == old.client && it.key.family() == family)
+                it.key == old.key
+                    || (it.key.family() == family
+                        && (it.client == old.client || !had_one(&it.client)))
             };
             let now: Vec<Leased> =
                 traffic::leased(&traffic.calls).into_iter().filter(is_like).collect();
@@ -135,7 +148,30 @@ impl Program {
             traffic::writes(call).any(|it| it.lease.is_some() && it.span.key.family() == family)
         };
         let was_put_again = self.traffic.lock().since_first().iter().any(is_put);
+        let is_attempt = |call: &&Call| {
+            call.error.is_some()
+                && (call.method == "LeaseGrant" || call.keys.iter().any(|it| it.lease.is_some()))
+        };
+        let attempts = self.traffic.lock().since_first().iter().filter(is_attempt).count();
+        let deletes = |call: &Call| {
+            traffic::writes(call).any(|it| it.lease.is_none() && it.span.key == *key)
+                || (call.method == "LeaseRevoke"
+                    && call.error.is_none()
+                    && call.lease == Some(old.lease))
+        };
+        if !was_told && !old.is_deleted && self.traffic.lock().since_first().iter().any(deletes) {
+            return Objection::Undecided(format!(
+                "the program removed {key} itself and did not put it again: a --check that the service works decides it"
+            ));
+        }
         let (bug, what) = match (was_put_again, was_told) {
+            (false, _) if attempts > 0 => (
+                Bug::GivesUp,
+                format!(
+                    "the program gave up after {}, and never put {key} again",
+                    text::count(attempts, "failed attempt")
+                ),
+            ),
             (true, _) => (
                 Bug::LeaseNotRenewed,
                 format!("the program put {key} again, but did not keep it alive"),

@@ -1,8 +1,9 @@
 //! Whether the program does a job twice when a write was applied and its answer was lost.
 //!
-//! Calls show that in two ways. The value of a job is written again, under a second key or
-//! beside a counter that is raised again; or after each of several
-//! lost answers the next job comes before its time. What they cannot show is left to `--check`.
+//! Calls prove that if the value of a job is written again, under a second key or beside a counter that
+//! is raised again. A write that adds to the lost one without naming its job is left to `--check`.
+//!
+//! Invariant: the time of a write never proves that it is a retry.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,12 +16,9 @@ use text::order::Order as _;
 use super::{Objection, PATIENCE, Program, Wait, listed, traffic};
 use crate::report::program::Bug;
 
-/// So many early jobs are no accident of a busy machine, with at most one other among them.
-const ROUNDS: usize = 4;
 /// Kinds of writes that are tried.
 const FAMILIES_MAX: usize = 4;
-/// Nothing can be called early in a quicker rhythm.
-const RHYTHM_MIN: Duration = Duration::from_millis(50);
+
 /// So many writes in their rhythm, each at most this late, show that a clock drives them.
 const STEADY_WRITES: usize = 4;
 const SLACK: Duration = Duration::from_secs(1);
@@ -31,8 +29,6 @@ pub struct Lost {
     family: Key,
     call: Call,
     next: Call,
-    /// How long the client has waited between the two.
-    idle: Duration,
 }
 
 fn put_of<'a>(call: &'a Call, family: &Key) -> Option<&'a KeyUse> {
@@ -44,20 +40,6 @@ fn step(from: &KeyUse, to: &KeyUse) -> Option<u32> {
         (Fingerprint::Number(from), Fingerprint::Number(to)) => Some(to.wrapping_sub(from)),
         _ => None,
     }
-}
-
-/// The time between two calls, without that of the calls about the same keys in between.
-fn idle(calls: &[Call], from: &Call, to: &Call, family: &Key) -> Duration {
-    let between = calls[calls.partition_point(|it| it.seq <= from.seq)..]
-        .iter()
-        .take_while(|it| it.seq < to.seq);
-    let is_about = |it: &&Call| {
-        it.client == from.client
-            && it.watch.is_none()
-            && it.keys.iter().any(|it| it.span.key.family() == *family)
-    };
-    let busy_us: u64 = between.filter(is_about).map(|it| it.took_us).sum();
-    Duration::from_micros(to.began_us().saturating_sub(from.unix_us + busy_us))
 }
 
 /// Whether the writes up to the lost one came by the clock, so that another one was due.
@@ -115,29 +97,39 @@ impl Lost {
         self.repeats_a_job(before) && self.adds(before)
     }
 
-    /// Whether the next write is one more job, and nothing says which. A transaction of several writes
-    /// names its job in one of them.
-    fn is_blind(&self, before: &[Call]) -> bool {
-        // A new key with a new value may be the next job as well, taken up sooner after an error.
-        let is_same = |(one, next): (&KeyUse, &KeyUse)| {
-            one.span == next.span || one.fingerprint == next.fingerprint
+    /// Whether the next write may be the same job again: it has a new key or builds on the lost value,
+    /// and the program has not looked for a record of the lost job.
+    fn is_blind(&self, before: &[Call], since: &[Call]) -> bool {
+        let Some((one, next)) = self.puts().filter(|(one, _)| one.lease.is_none()) else {
+            return false;
         };
-        traffic::writes(&self.next).count() == 1
-            && self.adds(before)
-            && self.puts().is_some_and(is_same)
-    }
-
-    /// Whether such a write came early.
-    fn is_early(&self, before: &[Call]) -> bool {
-        let own = before
-            .iter()
-            .filter(|it| it.client == self.call.client && put_of(it, &self.family).is_some());
-        let own: Vec<&Call> = own.collect();
-        let mut usual: Vec<Duration> =
-            own.windows(2).map(|two| idle(before, two[0], two[1], &self.family)).collect();
-        usual.order();
-        let rhythm = usual.get(usual.len().saturating_sub(1) / 2).copied().unwrap_or_default();
-        rhythm >= RHYTHM_MIN && self.idle < rhythm * 3 / 4 && self.is_blind(before)
+        let later = || {
+            since.iter().filter(|it| {
+                it.seq > self.call.seq && it.client == self.call.client && it.watch.is_none()
+            })
+        };
+        let uses = |call: &Call, action: KeyAction, of: &KeyUse| {
+            call.keys.iter().any(|it| it.action == action && it.span == of.span)
+        };
+        let reads = |call: &Call, of: &KeyUse| {
+            uses(call, KeyAction::Get, of) || uses(call, KeyAction::Compare, of)
+        };
+        let is_record = |write: &KeyUse| {
+            let is_apart = one.span != next.span || write.span != one.span;
+            is_apart
+                && !uses(&self.next, KeyAction::Compare, write)
+                && later().any(|it| reads(it, write))
+        };
+        let adds = match one.span == next.span {
+            true => {
+                let is_modified = uses(&self.next, KeyAction::Compare, one)
+                    || (traffic::writes(&self.next).count() == 1
+                        && later().any(|it| it.seq < self.next.seq && reads(it, one)));
+                is_modified && one.fingerprint != next.fingerprint
+            }
+            false => self.adds(before) && !later().any(|it| uses(it, KeyAction::Put, one)),
+        };
+        adds && !traffic::writes(&self.call).any(is_record)
     }
 }
 
@@ -153,7 +145,7 @@ impl Program {
     }
 
     pub(super) async fn need_writes(&self, limit: Duration) -> Result<String, Objection> {
-        let mut wait = Wait::observing();
+        let (mut wait, usual) = (Wait::observing(), limit.min(self.scaled(PATIENCE / 2)));
         // A slower kind of write shows itself later, and a rhythm needs three.
         let is_known = || {
             let mut counts = BTreeMap::<Key, usize>::new();
@@ -162,44 +154,34 @@ impl Program {
             }
             !self.regular_writes().is_empty() && counts.values().all(|count| *count >= 3)
         };
-        while (!is_known() || self.counted(&wait) < limit / 3)
-            && self.goes_on(&mut wait, limit).await?
+        while (!is_known() || self.counted(&wait) < usual / 3)
+            && self
+                .goes_on(&mut wait, if self.regular_writes().is_empty() { limit } else { usual })
+                .await?
         {}
         match self.regular_writes() {
-            none if none.is_empty() => {
-                Err(Objection::Skip("the program writes nothing regularly".to_owned()))
-            }
+            none if none.is_empty() => Err(self.unseen("no regular writes")),
             writes => Ok(format!("it regularly writes {}", listed(writes.keys()))),
         }
     }
 
-    /// Loses an answer of each kind of write, and further ones while the program looks guilty.
+    /// Loses an answer of each kind of write.
     pub(super) async fn lose_answers(&self) -> Result<String, Objection> {
         let mut writes: Vec<(Key, Duration)> = self.regular_writes().into_iter().collect();
         writes.order_by_key(|(_, rhythm)| *rhythm);
+        if writes.len() > FAMILIES_MAX {
+            let spared = listed(writes.split_off(FAMILIES_MAX).iter().map(|it| &it.0));
+            self.report.lock().remarks.push(format!("No response was lost for {spared}."));
+        }
         let mut count = 0;
-        for (family, rhythm) in writes.into_iter().take(FAMILIES_MAX) {
-            let (mut early, mut others) = (0, 0);
-            while early < ROUNDS && others < 2 {
-                let Some(lost) = self.lose_answer(&family, rhythm).await? else { break };
-                let traffic = self.traffic.lock();
-                let (is_blind, is_early) =
-                    (lost.is_blind(traffic.before()), lost.is_early(traffic.before()));
-                let is_decided = !is_blind || lost.is_copied(traffic.before());
-                drop(traffic);
+        for (family, rhythm) in writes {
+            if let Some(lost) = self.lose_answer(&family, rhythm).await? {
                 self.notes.lock().lost.push(lost);
-                (count, early, others) =
-                    (count + 1, early + usize::from(is_early), others + usize::from(!is_early));
-                if is_decided {
-                    break;
-                }
+                count += 1;
             }
         }
         match count {
-            0 => Err(Objection::Skip(
-                "the program writes too seldom to show what it does after a lost response"
-                    .to_owned(),
-            )),
+            0 => Err(self.unseen("no write after one whose response was lost")),
             count => {
                 Ok(format!("{} applied and reported as a timeout", text::count(count, "write")))
             }
@@ -245,8 +227,7 @@ impl Program {
                 let calls = &self.traffic.lock().calls;
                 if let Some(next) = calls.iter().find(|it| is_later(it) && it.client == lost.client)
                 {
-                    let (idle, next) = (idle(calls, &lost, next, &family), next.clone());
-                    return Ok(Some(Lost { family, call: lost, next, idle }));
+                    return Ok(Some(Lost { family, call: lost, next: next.clone() }));
                 }
             }
             if !self.goes_on(&mut wait, 3 * rhythm + self.scaled(PATIENCE)).await? {
@@ -271,41 +252,29 @@ impl Program {
     pub(super) fn writes_once(&self) -> Result<String, Objection> {
         let lost = self.notes.lock().lost.clone();
         let before = self.traffic.lock().before().to_vec();
-        let early = |it: &Lost| {
-            lost.iter().filter(|other| other.family == it.family && other.is_early(&before)).count()
-        };
-        let Some(guilty) = lost.iter().find(|it| it.is_copied(&before) || early(it) >= ROUNDS)
-        else {
-            let is_counter = |it: &&Lost| {
-                it.is_blind(&before) && it.puts().is_some_and(|(one, next)| one.span == next.span)
-            };
-            if let Some(counter) = lost.iter().find(is_counter) {
-                self.report.lock().remarks.push(format!(
-"The program raised {} again after a timeout, with no record of the job. Its calls cannot show whether that was the same job; a --check can.",
-counter.family
-));
-            }
-            return match lost.is_empty() {
-                true => Err(Objection::Skip("no response was lost".to_owned())),
-                false => Ok("its calls show no job that was done twice".to_owned()),
+        let copied =
+            lost.iter().filter(|it| it.is_copied(&before)).find_map(|it| Some((it, it.puts()?)));
+        let Some((guilty, (one, next))) = copied else {
+            return match lost
+                .iter()
+                .find(|it| it.is_blind(&before, self.traffic.lock().since_first()))
+            {
+                Some(blind) => Err(Objection::Undecided(format!(
+                    "after a timeout the program added to {0}, and its calls cannot show whether that was the same job again: a --check that compares {0} with the jobs that were sent decides it",
+                    blind.family
+                ))),
+                None if lost.is_empty() => Err(Objection::Skip("no response was lost".to_owned())),
+                None => Ok("its calls show no job that was done twice".to_owned()),
             };
         };
-        let what = match guilty.puts() {
-            Some((one, next)) if guilty.is_copied(&before) && one.span == next.span => {
-                format!(
-                    "{} was raised although the response was a timeout, and the program raised it again for the same job",
-                    one.span
-                )
-            }
-            Some((one, next)) if guilty.is_copied(&before) => {
-                format!(
-                    "{} was written although the response was a timeout, and the program put the same value again as {}",
-                    one.span, next.span
-                )
-            }
-            _ => format!(
-                "after {ROUNDS} writes of {} that were applied and timed out, the program added the same again, before its next job was due",
-                guilty.family
+        let what = match one.span == next.span {
+            true => format!(
+                "{} was raised although the response was a timeout, and the program raised it again for the same job",
+                one.span
+            ),
+            false => format!(
+                "{} was written although the response was a timeout, and the program put the same value again as {}",
+                one.span, next.span
             ),
         };
         let (from, to) = (guilty.call.seq, guilty.next.seq);
@@ -322,7 +291,7 @@ mod tests {
 
     fn put(at_ms: u64, key: &str, value: Fingerprint) -> Call {
         let mut call = traffic::tests::put(at_ms, key, None);
-        call.keys[0].fingerprint = Some(value);
+        (call.seq, call.keys[0].fingerprint) = (at_ms, Some(value));
         call
     }
 
@@ -348,27 +317,30 @@ mod tests {
     fn a_retry_is_a_second_job_only_if_it_writes_something_new() {
         use Fingerprint::{Hash, Number};
         let counter: Vec<Call> = (0..4).map(|at| put(at * 500, "/n", Number(at as u32))).collect();
-        let lost = |next: Call| Lost {
-            family: "/n".into(),
-            call: put(2000, "/n", Number(4)),
-            idle: Duration::from_micros(next.unix_us - 2_000_000),
-            next,
+        let read = |key: &str| {
+            let mut call = put(2050, key, Hash(0));
+            call.keys[0].action = KeyAction::Get;
+            [call]
         };
-        assert!(lost(put(2100, "/n", Number(5))).is_early(&counter));
-        assert!(!lost(put(2100, "/n", Number(4))).is_early(&counter), "the same write again");
-        assert!(!lost(put(2500, "/n", Number(5))).is_early(&counter), "the next job, in its time");
+        let lost =
+            |next: Call| Lost { family: "/n".into(), call: put(2000, "/n", Number(4)), next };
+        for at in [2100, 2500, 9000] {
+            let raised = lost(put(at, "/n", Number(5)));
+            assert!(raised.is_blind(&counter, &read("/n")) && !raised.is_copied(&counter));
+            assert!(!raised.is_blind(&counter, &[]), "it does not build on the stored value");
+        }
+        assert!(
+            !lost(put(2100, "/n", Number(4))).is_blind(&counter, &read("/n")),
+            "the same write again"
+        );
 
         let orders: Vec<Call> =
             (0..4).map(|at| put(at * 500, &format!("/o/{at}"), Hash(at as u32))).collect();
-        let lost = |next| Lost {
-            family: "/o/*".into(),
-            call: put(2000, "/o/4", Hash(4)),
-            next,
-            idle: Duration::ZERO,
-        };
+        let lost = |next| Lost { family: "/o/*".into(), call: put(2000, "/o/4", Hash(4)), next };
         assert!(lost(put(3000, "/o/5", Hash(4))).is_copied(&orders));
         assert!(!lost(put(3000, "/o/4", Hash(4))).is_copied(&orders));
         assert!(!lost(put(3000, "/o/5", Hash(5))).is_copied(&orders));
-        assert!(!lost(put(2001, "/o/5", Hash(5))).is_early(&orders), "the next job, sooner");
+        assert!(lost(put(3000, "/o/5", Hash(5))).is_blind(&orders, &[]));
+        assert!(!lost(put(3000, "/o/5", Hash(5))).is_blind(&orders, &read("/o/4")));
     }
 }

@@ -1,18 +1,25 @@
 //! The user's program in a drill: runs it behind the proxies, and judges it by its calls alone.
 //!
-//! [`traffic`] reads the calls and is pure. The other modules each cause one kind of trouble, or
-//! wait for one kind of conduct.
+//! [`traffic`], [`changes`] and [`fixes`] read the calls and are pure. The other modules each cause one
+//! kind of trouble, or wait for one kind of conduct.
 //!
 //! # Invariants
-//! - A drill that has not tested the program never passes: it is skipped, or undecided.
+//! - A PASS has three proofs: the fault has hit ([`reach`]), the program has reacted rightly (the steps
+//!   of the drill), and it has recovered ([`recovery`]).
+//! - A failure that a made-up value can explain is no finding.
 //! - The program's time counts only while the machine runs it and the cluster has a leader.
 
+mod changes;
+mod fixes;
 mod habits;
 mod instances;
 mod leadership;
 mod leases;
 mod lost_answers;
+mod reach;
+mod recovery;
 mod shell;
+mod start;
 mod traffic;
 mod watches;
 
@@ -25,17 +32,19 @@ use parking_lot::Mutex;
 use playground::{Client, PlaygroundError};
 use proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use proto::mvccpb::KeyValue;
+use protocol::ClusterView;
 use protocol::call::{Call, KeySpan};
 use protocol::clients::{ClientAdvice, Mistake};
 use text::order::Order as _;
 
 use crate::applications::run::ClientAction;
-use crate::format::program::{Conduct, Feature, ProgramAction};
+use crate::format::Drill;
+use crate::format::program::{Conduct, ProgramAction};
 use crate::report::program::{Bug, Finding, ProgramReport};
 use crate::workload::Clock;
 use instances::Instances;
 
-pub use shell::Shell;
+pub use shell::{Shell, Template};
 use traffic::Traffic;
 
 /// Interval between two looks at the calls.
@@ -63,14 +72,24 @@ pub struct ProgramOptions {
     pub restart: bool,
     /// It takes the place of [`PATIENCE`], and all other waits for the program change in proportion.
     pub patience: Duration,
+    /// A line of `sh` that exits with 0 once an instance is ready.
+    pub ready: Option<String>,
+    /// A line of `sh` that sends load to an instance.
+    pub load: Option<String>,
+    pub template: Option<Template>,
+    /// The drills that must apply.
+    pub required: Vec<String>,
+    pub has_check: bool,
 }
 
-/// Why a step about the program ends the drill.
+/// Why a step about the program has not passed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Objection {
     /// The drill does not apply to the program.
     Skip(String),
     Fail(Finding),
+    /// The calls allow both verdicts. The drill goes on, and a check decides.
+    Undecided(String),
     /// The program could not be judged.
     Broken(String),
 }
@@ -90,6 +109,8 @@ impl From<Failure> for Objection {
 /// A running program.
 pub struct Program {
     options: ProgramOptions,
+    drill: Drill,
+    began: Instant,
     supervisor: Client,
     clock: Clock,
     instances: Mutex<Instances>,
@@ -98,8 +119,9 @@ pub struct Program {
     traffic: Mutex<Traffic>,
     /// What earlier steps have found out.
     notes: Mutex<Notes>,
-    /// The members that did not serve at the last look.
-    absent: Mutex<Vec<String>>,
+    /// As of the last look.
+    outage: Mutex<reach::Outage>,
+    reach: Mutex<reach::Reach>,
     report: Mutex<ProgramReport>,
 }
 
@@ -107,8 +129,19 @@ pub struct Program {
 struct Notes {
     /// When the first fault began, in microseconds since 1970.
     first_fault_us: Option<u64>,
-    watched: Vec<watches::Watched>,
-    changes: Vec<watches::Change>,
+    start_up: Duration,
+    /// The ranges that it watched then.
+    ranges_before: Vec<changes::Watched>,
+    /// The ranges in which the drill makes changes.
+    watched: Vec<changes::Watched>,
+    changes: Vec<changes::Change>,
+    awaits_restore: bool,
+    /// Set if the program was given a made-up value: which, and how to do without it.
+    invented: Option<String>,
+    /// A habit that has stopped while calls got no response.
+    stalled: Option<habits::Habit>,
+    /// The lease of the rival.
+    rival: Option<i64>,
     lost: Vec<lost_answers::Lost>,
     leader: Option<leadership::Leader>,
 }
@@ -138,12 +171,15 @@ impl Program {
     /// Starts all instances. They end when this is dropped.
     pub async fn start(
         options: ProgramOptions,
+        drill: &Drill,
         shell: Shell,
         clock: Clock,
     ) -> Result<Arc<Self>, Objection> {
         let supervisor = Client::connect(&shell.home, &shell.cluster).await?;
         let fetched = supervisor.calls(None).await?.latest;
         let instances = Instances::start(shell, &options)?;
+        let awaits_restore =
+            drill.steps.iter().any(|it| it.action.conduct() == Some(Conduct::HasListed));
         let program = Arc::new(Self {
             report: Mutex::new(ProgramReport {
                 instances: options.instances,
@@ -152,8 +188,11 @@ impl Program {
             instances: Mutex::new(instances),
             fetched: fetched.into(),
             traffic: Mutex::default(),
-            notes: Mutex::default(),
-            absent: Mutex::default(),
+            notes: Mutex::new(Notes { awaits_restore, ..Notes::default() }),
+            outage: Mutex::default(),
+            reach: Mutex::default(),
+            drill: drill.clone(),
+            began: Instant::now(),
             options,
             supervisor,
             clock,
@@ -170,49 +209,20 @@ impl Program {
         Ok(program)
     }
 
-    /// Waits for its first call, and then until it begins nothing new.
-    pub async fn settle(&self) -> Result<(), Objection> {
-        let (mut wait, limit) = (Wait::new(), self.scaled(3 * PATIENCE));
-        let since = self.traffic.lock().calls.len();
-        while self.traffic.lock().calls.len() == since {
-            if !self.goes_on(&mut wait, limit).await? {
-                return Err(Objection::Broken(format!(
-                    "the program made no call in {} s: give it {{endpoints}}, or let it read \
-                     ETCDCTL_ENDPOINTS",
-                    limit.as_secs()
-                )));
-            }
-        }
-        let (mut quiet, mut kinds) = (Wait::observing(), 0);
-        while self.goes_on(&mut quiet, self.scaled(PATIENCE / 10)).await?
-            && self.counted(&wait) < limit
-        {
-            let now = self.traffic.lock().kinds_since(since);
-            if std::mem::replace(&mut kinds, now) != now {
-                quiet = Wait::observing();
-            }
-        }
-        Ok(())
-    }
-
     /// Whether it has logged in.
     pub fn has_logged_in(&self) -> bool {
         self.traffic.lock().calls.iter().any(|it| it.method == "Authenticate" && it.error.is_none())
     }
 
-    /// Carries out a step. An optional `need` does not wait for a feature that has not appeared.
+    /// Carries out a step.
     pub async fn perform(
         &self,
         action: ProgramAction,
         is_optional: bool,
     ) -> Result<String, Objection> {
-        let limit = if is_optional { Duration::ZERO } else { self.scaled(PATIENCE / 2) };
         match action {
-            ProgramAction::Need(Feature::Leases) => self.need_leases(limit).await,
-            ProgramAction::Need(Feature::Watches) => self.need_watches(limit).await,
-            ProgramAction::Need(Feature::Writes) => self.need_writes(limit).await,
-            ProgramAction::Need(Feature::Login) => self.need_login(limit / 2).await,
-            ProgramAction::Need(Feature::Leadership) => self.need_leadership(limit).await,
+            ProgramAction::Need(feature) => self.need(feature, is_optional).await,
+            ProgramAction::Outlast => self.outlast().await,
             ProgramAction::Touch => self.touch().await,
             ProgramAction::LoseAnswers => self.lose_answers().await,
             ProgramAction::TakeOver => self.take_over().await,
@@ -221,8 +231,11 @@ impl Program {
 
     /// Waits until its calls show the conduct.
     pub async fn expect(&self, conduct: Conduct, within: Duration) -> Result<String, Objection> {
-        let limit = self.scaled(within);
-        self.catch_up().await?;
+        let may_restart =
+            self.options.restart && !matches!(conduct, Conduct::StopsLeading | Conduct::IsCalm);
+        let limit =
+            self.scaled(within) + if may_restart { self.start_up() } else { Duration::ZERO };
+        self.look().await?;
         match conduct {
             Conduct::HasKeys => self.has_keys(limit).await,
             Conduct::HasChanges => self.has_changes(limit).await,
@@ -247,26 +260,30 @@ impl Program {
         self.instances.lock().act(action, &names)
     }
 
-    /// Notes that a fault begins, or that it is in force.
-    pub async fn mark_fault(&self, has_begun: bool) {
-        // The next step about the program meets the same error.
-        let _ = self.catch_up().await;
-        let now_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-        self.notes.lock().first_fault_us.get_or_insert(now_us);
-        self.traffic.lock().mark_fault(has_begun);
-    }
-
-    /// The member that the program depends on most, for its watches or for all calls.
-    pub fn member(&self) -> Option<String> {
-        self.traffic.lock().main_member()
-    }
-
     /// Adds a finding to the report, unless it has this bug already.
     pub fn note(&self, finding: Finding) {
+        let is_its_own = match finding.bug {
+            Bug::StaleLeader | Bug::CheckFails => true,
+            // A program that watches again has got over the value.
+            Bug::RestoreUnnoticed => self.traffic.lock().open_watches().any(|it| it.has_puts()),
+            _ => false,
+        };
+        let invented = self.notes.lock().invented.clone().filter(|_| !is_its_own);
         let mut report = self.report.lock();
-        if !report.findings.iter().any(|it| it.bug == finding.bug) {
-            report.findings.push(finding);
+        match invented {
+            Some(doubt) => report.undecided.push(format!("{}, but {doubt}", finding.what)),
+            None if report.findings.iter().any(|it| it.bug == finding.bug) => {}
+            None => report.findings.push(finding),
         }
+    }
+
+    /// Notes what neither the calls nor a check can decide.
+    pub fn note_undecided(&self, why: String) {
+        self.report.lock().undecided.push(why);
+    }
+
+    pub fn has_check(&self) -> bool {
+        self.options.has_check
     }
 
     /// What holds in every drill: the program runs, and it has caused no storm.
@@ -292,6 +309,7 @@ impl Program {
 
     /// A finding with those calls since the first fault that are about it.
     pub fn finding(&self, bug: Bug, what: String, is_about: impl Fn(&Call) -> bool) -> Finding {
+        let hangs = self.hangs();
         let origin = self.notes.lock().first_fault_us;
         let traffic = self.traffic.lock();
         let origin = origin.or(traffic.calls.first().map(|call| call.unix_us)).unwrap_or_default();
@@ -311,7 +329,12 @@ impl Program {
                 first.map(line).chain([format!("… {between} more")]).chain(last.map(line)).collect()
             }
         };
-        Finding { bug, what, calls, fix: bug.fix().to_owned() }
+        Finding {
+            bug,
+            what,
+            calls,
+            fix: fixes::fix(bug, &all, traffic.since_first(), hangs).to_owned(),
+        }
     }
 
     fn fail(&self, bug: Bug, what: String, is_about: impl Fn(&Call) -> bool) -> Objection {
@@ -339,9 +362,19 @@ impl Program {
             }
             *fetched = page.calls.last().map_or(page.latest, |call| call.seq);
             let instances = self.instances.lock();
-            traffic.calls.extend(page.calls.into_iter().filter(|call| instances.has(&call.client)));
+            page.calls
+                .into_iter()
+                .filter(|call| instances.has(&call.client))
+                .for_each(|call| traffic.push(call));
         }
         Ok(())
+    }
+
+    /// The same, with the state of the cluster.
+    async fn look(&self) -> Result<ClusterView, Objection> {
+        let view = self.supervisor.view().await?;
+        *self.outage.lock() = reach::Outage::of(&view);
+        self.catch_up().await.map(|()| view)
     }
 
     fn runs(&self) -> Result<(), Objection> {
@@ -367,9 +400,7 @@ impl Program {
             return Ok(false);
         }
         tokio::time::sleep(LOOK_EVERY).await;
-        let view = self.supervisor.view().await?;
-        let absent = view.nodes.iter().filter(|node| !node.state.is_live() || node.cut_off);
-        *self.absent.lock() = absent.map(|node| node.name.clone()).collect();
+        let view = self.look().await?;
         let since =
             self.time_since(std::mem::replace(&mut wait.looked, Instant::now()), wait.stretch_max);
         if view.running_leader().is_none() || !view.has_quorum() {
@@ -381,7 +412,6 @@ impl Program {
                 view.reason
             )));
         }
-        self.catch_up().await?;
         self.runs().map(|()| true)
     }
 
@@ -455,4 +485,9 @@ fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
         ..=3 => all.join(", "),
         count => format!("{} and {} more", all[..2].join(", "), count - 2),
     }
+}
+
+/// Microseconds since 1970, as in calls.
+fn now_us() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64
 }

@@ -4,18 +4,57 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use client::FailureKind;
-use protocol::call::{Call, Key, KeyAction, KeyUse, LeaseId, WatchStep};
+use protocol::call::{Call, Key, KeyAction, KeySpan, KeyUse, LeaseId, WatchStep};
 
 /// Calls that are closer together belong to one attempt, such as the start of the program.
 const HABIT_SPAN_MIN_US: u64 = 200_000;
+
+/// A leased key with one of these words in its name is a claim, however it was put.
+const CLAIM_WORDS: [&str; 8] =
+    ["leader", "leadership", "master", "primary", "lock", "locks", "mutex", "election"];
 
 /// All calls in order. The marks count calls.
 #[derive(Debug, Default)]
 pub struct Traffic {
     pub calls: Vec<Call>,
+    /// By number.
+    pub watches: BTreeMap<u64, Watch>,
     first_fault: Option<usize>,
     /// When the last fault began, and when it was in force.
     last_fault: (usize, usize),
+}
+
+/// The life of a watch.
+#[derive(Clone, Debug)]
+pub struct Watch {
+    pub span: KeySpan,
+    pub created: Call,
+    pub last_events: Option<Call>,
+    pub ended: Option<Call>,
+    /// Whether a fault of its stream or connection keeps all events from it.
+    pub is_silenced: bool,
+}
+
+impl Watch {
+    /// The first revision that it reports.
+    pub fn start(&self) -> i64 {
+        let asked = self.created.keys.first().map_or(0, |used| used.revision);
+        if asked == 0 { self.created.revision + 1 } else { asked }
+    }
+
+    pub fn has_puts(&self) -> bool {
+        self.created.watch.is_some_and(|it| !it.without_puts)
+    }
+
+    /// Whether it has been open for longer than etcd needs to cancel one at a compacted revision.
+    pub fn is_established(&self, now_us: u64) -> bool {
+        let until_us = self.ended.as_ref().map_or(now_us, |it| it.unix_us);
+        let is_compacted = self.ended.as_ref().and_then(failure) == Some(FailureKind::Compacted);
+        !is_compacted
+            && (self.start() > self.created.revision
+                || self.last_events.is_some()
+                || until_us > self.created.unix_us + 400_000)
+    }
 }
 
 /// A key that the program has put with a lease.
@@ -27,13 +66,32 @@ pub struct Leased {
     pub ttl: Duration,
     /// Whether the lease was renewed, or the key put again with another one.
     pub is_kept: bool,
-    /// Whether it was put only if it did not exist, as the key of a lock is.
+    /// Whether it looks like the key of a lock: a transaction compares it, or its name says so.
     pub is_claim: bool,
     /// Whether the program has deleted it again.
     pub is_deleted: bool,
+    /// Whether it has done that by revoking the lease.
+    pub is_revoked: bool,
 }
 
 impl Traffic {
+    pub fn push(&mut self, call: Call) {
+        if let Some((note, used)) = call.watch.zip(call.keys.first()) {
+            match (note.step, self.watches.get_mut(&note.number)) {
+                (WatchStep::Created, _) if call.error.is_none() => {
+                    let (span, created) = (used.span.clone(), call.clone());
+                    let watch =
+                        Watch { span, created, last_events: None, ended: None, is_silenced: false };
+                    self.watches.insert(note.number, watch);
+                }
+                (WatchStep::Events { .. }, Some(watch)) => watch.last_events = Some(call.clone()),
+                (WatchStep::Ended, Some(watch)) => watch.ended = Some(call.clone()),
+                _ => {}
+            }
+        }
+        self.calls.push(call);
+    }
+
     pub fn mark_fault(&mut self, has_begun: bool) {
         let now = self.calls.len();
         self.first_fault.get_or_insert(now);
@@ -59,40 +117,24 @@ impl Traffic {
         &self.calls[self.last_fault.1..]
     }
 
-    /// How many different things it has done since this many calls. The last part of a key may be a
-    /// random name, and does not count.
-    pub fn kinds_since(&self, since: usize) -> usize {
-        let requests = self.calls[since..].iter().filter(|call| call.is_request());
+    /// How many different things it has done. The last part of a key may be a random name, and does not
+    /// count.
+    pub fn kinds(&self) -> usize {
+        let requests =
+            self.calls.iter().filter(|call| call.is_request() && call.method != "LeaseKeepAlive");
         let directory = |(method, mut key): (_, Key)| {
             key.0.truncate(key.0.iter().rposition(|byte| *byte == b'/').unwrap_or(0));
             (method, key)
         };
-        requests.map(|call| (&call.client, directory(kind(call)))).collect::<BTreeSet<_>>().len()
+        let is_leased = |call: &Call| call.keys.iter().any(|it| it.lease.is_some());
+        requests
+            .map(|call| (&call.client, directory(kind(call)), is_leased(call)))
+            .collect::<BTreeSet<_>>()
+            .len()
     }
 
-    /// The calls that created the watches that are open.
-    pub fn open_watches(&self) -> Vec<&Call> {
-        let mut open = BTreeMap::new();
-        for call in &self.calls {
-            match call.watch.map(|watch| (watch.number, watch.step)) {
-                Some((number, WatchStep::Created)) if call.error.is_none() => {
-                    _ = open.insert(number, call)
-                }
-                Some((number, WatchStep::Ended)) => _ = open.remove(&number),
-                _ => {}
-            }
-        }
-        open.into_values().collect()
-    }
-
-    /// The member of a watch, rather of one that needs no leader. Or else that of the last renewal, or
-    /// of the last call.
-    pub fn main_member(&self) -> Option<String> {
-        let watches = self.open_watches().into_iter();
-        let watch = watches
-            .min_by_key(|it| (it.require_leader, it.keys.iter().all(|it| it.span.end.is_empty())));
-        let renewal = || self.calls.iter().rfind(|call| call.method == "LeaseKeepAlive");
-        watch.or_else(renewal).or(self.calls.last()).map(|call| call.member.clone())
+    pub fn open_watches(&self) -> impl Iterator<Item = &Watch> {
+        self.watches.values().filter(|it| it.ended.is_none())
     }
 }
 
@@ -117,6 +159,11 @@ pub fn writes(call: &Call) -> impl Iterator<Item = &KeyUse> {
     call.keys.iter().filter(|used| used.is_write() && (call.error.is_none() || call.revision > 0))
 }
 
+fn is_named_as_claim(key: &Key) -> bool {
+    let mut words = key.0.split(|byte| !byte.is_ascii_alphabetic());
+    words.any(|word| CLAIM_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes())))
+}
+
 /// The last leased key of each family and client.
 pub fn leased(calls: &[Call]) -> Vec<Leased> {
     let (mut keys, mut ttls) = (BTreeMap::<(&str, Key), Leased>::new(), BTreeMap::new());
@@ -127,7 +174,13 @@ pub fn leased(calls: &[Call]) -> Vec<Leased> {
             renewed.extend((call.method == "LeaseKeepAlive").then_some(lease));
         }
         for it in keys.values_mut().filter(|_| call.method == "LeaseRevoke") {
-            it.is_deleted |= call.lease == Some(it.lease);
+            it.is_revoked |= call.lease == Some(it.lease);
+            it.is_deleted |= it.is_revoked;
+        }
+        for used in call.keys.iter().filter(|it| it.action == KeyAction::Compare) {
+            if let Some(it) = keys.get_mut(&(call.client.as_str(), used.span.key.family())) {
+                it.is_claim |= it.key == used.span.key;
+            }
         }
         for used in writes(call) {
             let (key, place) = (&used.span.key, (call.client.as_str(), used.span.key.family()));
@@ -139,12 +192,22 @@ pub fn leased(calls: &[Call]) -> Vec<Leased> {
             let is_compared = |it: &KeyUse| it.action == KeyAction::Compare && it.span.key == *key;
             let is_claim = matches!(call.method.as_str(), "Lock" | "Campaign")
                 || call.keys.iter().any(is_compared)
+                || is_named_as_claim(key)
                 || before.is_some_and(|it| it.is_claim);
             let is_kept = before.is_some_and(|it| it.is_kept || it.lease != lease);
             let (client, key, ttl) = (call.client.clone(), key.clone(), Duration::ZERO);
             keys.insert(
                 place,
-                Leased { client, key, lease, ttl, is_kept, is_claim, is_deleted: false },
+                Leased {
+                    client,
+                    key,
+                    lease,
+                    ttl,
+                    is_kept,
+                    is_claim,
+                    is_deleted: false,
+                    is_revoked: false,
+                },
             );
         }
     }
@@ -224,9 +287,19 @@ pub mod tests {
     }
 
     #[test]
+    fn a_plain_put_is_a_claim_by_its_name_or_by_a_later_comparison() {
+        let mut fenced = put(0, "/boss", None);
+        fenced.keys[0].action = KeyAction::Compare;
+        let puts = ["/shop/leader", "/blocks/a", "/boss"].map(|key| put(0, key, Some(1)));
+        let all = leased(&[&puts[..], &[fenced]].concat());
+        let claims = all.iter().filter(|it| it.is_claim).map(|it| it.key.to_string());
+        assert_eq!(claims.collect::<Vec<_>>(), ["/boss", "/shop/leader"]);
+    }
+
+    #[test]
     fn random_names_do_not_keep_a_program_from_settling() {
         let calls = ["/jobs/ab", "/jobs/cd", "/other/ab"].map(|key| put(0, key, None)).into();
-        assert_eq!(Traffic { calls, ..Traffic::default() }.kinds_since(0), 2);
+        assert_eq!(Traffic { calls, ..Traffic::default() }.kinds(), 2);
     }
 
     #[test]

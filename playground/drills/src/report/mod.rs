@@ -75,7 +75,7 @@ pub struct Row {
     pub expected: String,
     pub observed: String,
     pub ok: bool,
-    /// Why the machine was too busy to decide; then `ok` is false.
+    /// Why it could not be decided; then `ok` is false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecided: Option<String>,
     /// The longest outage, if it is about one.

@@ -21,6 +21,8 @@ pub enum Bug {
     WritesTwice,
     StaleLeader,
     RetryStorm,
+    BusyLoop,
+    CallHangs,
     CheckFails,
 }
 
@@ -31,6 +33,19 @@ impl Bug {
             .ok()
             .and_then(|it| it.as_str().map(str::to_owned))
             .unwrap_or_default()
+    }
+
+    /// Whether it is something that the program has not done in its time.
+    pub fn is_omission(self) -> bool {
+        !matches!(
+            self,
+            Self::Ends
+                | Self::WritesTwice
+                | Self::StaleLeader
+                | Self::RetryStorm
+                | Self::CallHangs
+                | Self::CheckFails
+        )
     }
 
     /// How it is usually fixed.
@@ -58,15 +73,17 @@ impl Bug {
                 "Require a leader, so that a member that is cut off cancels the watch: WithRequireLeader in Go, the metadata hasleader: true, or the header Grpc-Metadata-hasleader: true. Then watch on another member."
             }
             Self::RestoreUnnoticed => {
-                "Compare the revision and the cluster id in the responses with the last ones. If the revision has gone back, read the range again and watch from there."
+                "Compare the revision and the cluster id in the responses with the last ones. If the revision has gone back, read the range again and watch from there. If you always restore with --bump-revision and --mark-compacted, a program that passes watch-compacted is safe: add --skip cluster-restored."
             }
             Self::NoFailover => {
-                "Give the client all endpoints, and go to the next one when a call fails."
+                "Give the client all endpoints, and go to the next one when a call fails. If a load balancer does that in production, leave this drill out with --skip."
             }
             Self::NoNewLogin => {
                 "On \"invalid auth token\", log in again and repeat the call. A watch needs a new stream with the new token."
             }
-            Self::GivesUp => "Treat an error of etcd as temporary: wait, and continue.",
+            Self::GivesUp => {
+                "Treat an error of etcd as temporary: wait and retry, without a limit on the attempts."
+            }
             Self::WritesTwice => {
                 "A write that times out may have been applied. Give each job an id before the first attempt, and write it in a transaction that checks that this id is new."
             }
@@ -74,6 +91,12 @@ impl Bug {
                 "Write in a transaction that compares the create revision of the leader's key, and stop leading when the lease is gone."
             }
             Self::RetryStorm => "Wait before each retry, and longer after each failure.",
+            Self::BusyLoop => {
+                "Leave a loop when its stream or channel is closed, and open a new one after a pause."
+            }
+            Self::CallHangs => {
+                "Give each call a deadline, and after a timeout use a new connection, to another member. HTTP/2 keepalive pings do that for all calls. If it has such a timeout, shorten that or raise --patience."
+            }
             Self::CheckFails => "Its output and the program's calls show what differs.",
         }
     }
@@ -97,6 +120,9 @@ pub struct ProgramReport {
     pub calls: usize,
     /// Each fails the drill.
     pub findings: Vec<Finding>,
+    /// Without a finding, each makes the verdict UNKNOWN.
+    #[serde(default)]
+    pub undecided: Vec<String>,
     /// Risks that fail no drill.
     pub remarks: Vec<String>,
     pub advice: Vec<ClientAdvice>,

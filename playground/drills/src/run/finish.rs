@@ -46,46 +46,74 @@ pub async fn report(state: &RunState, machine: &DrillMachine, started: Instant) 
         judge::verdict(&state.drill, machine, &report.table, &report.consistency, application);
     (report.verdict, report.why) = (verdict, why);
     judge_program(&mut report, state, machine);
+    let is_required =
+        state.options.extras.user_program.iter().any(|it| it.required.contains(&report.drill));
+    if is_required && report.verdict == Verdict::Skipped {
+        (report.verdict, report.why) =
+            (Verdict::Unknown, format!("it is required, but did not apply: {}", report.why));
+    }
     report
 }
 
-/// A bug of the user's program fails the drill, and is its reason.
+/// A bug of the user's program fails the drill, and is its reason. What is undecided never passes.
 fn judge_program(report: &mut Report, state: &RunState, machine: &DrillMachine) {
-    let Some(program) = &report.program else { return };
-    match (program.findings.first(), report.verdict) {
-        (_, Verdict::Unsafe) => {}
-        (Some(finding), _) if machine.ended != Ended::Interrupted => {
-            // The waits for the program have allowed for the load already.
-            report.table.iter_mut().for_each(|row| row.undecided = None);
-            (report.verdict, report.why) =
-                (Verdict::Fail, format!("{}: {}", finding.bug.name(), finding.what));
-        }
-        (None, Verdict::Pass) if state.drill.program => {
-            let about_program = |(index, _): &(usize, &StepReport)| {
-                state.drill.steps[*index].action.judges_program()
-            };
-            let steps: Vec<_> = report.steps.iter().enumerate().filter(about_program).collect();
-            let left_out = state.left_out.lock();
-            let judged = steps.iter().filter(|(index, _)| !left_out.contains(index));
-            let mut said: Vec<&str> = Vec::new();
-            for (_, step) in judged {
-                // A condition that is checked twice is named where it was checked last.
-                said.retain(|it| *it != step.said);
-                said.push(&step.said);
-            }
-            match said.join("; ") {
-                _ if steps.is_empty() => {}
-                said if said.is_empty() => {
-                    (report.verdict, report.why) = (
-                        Verdict::Skipped,
-                        "the program has no watch, no leased key and no regular calls".to_owned(),
-                    )
-                }
-                said => report.why = said,
-            }
-        }
-        _ => {}
+    let Some(program) = report
+        .program
+        .as_ref()
+        .filter(|_| !report.interrupted && report.verdict != Verdict::Unsafe)
+    else {
+        return;
+    };
+    if !program.findings.is_empty() {
+        // The waits for the program have allowed for the load already.
+        report.table.iter_mut().for_each(|row| row.undecided = None);
     }
+    for row in report.table.iter_mut().filter(|row| !row.observed.is_empty()) {
+        if let Some(why) = program.undecided.iter().find(|it| it.starts_with(&row.observed)) {
+            (row.ok, row.undecided) = (false, Some(why.clone()));
+        }
+    }
+    let has_failed = report.table.iter().any(Row::failed);
+    (report.verdict, report.why) =
+        match (program.findings.first(), program.undecided.first(), report.verdict) {
+            // A cluster that is not whole explains any failure after the rollback.
+            _ if state.drill.is_of_suite()
+                && !report.rolled_back
+                && machine.ended == Ended::Completed =>
+            {
+                (
+                    Verdict::Aborted,
+                    format!("the cluster could not be restored: {}", report.rollback),
+                )
+            }
+            (Some(finding), ..) => {
+                (Verdict::Fail, format!("{}: {}", finding.bug.name(), finding.what))
+            }
+            (_, Some(why), verdict) if !has_failed && verdict != Verdict::Aborted => {
+                (Verdict::Unknown, why.clone())
+            }
+            (.., Verdict::Pass) if state.drill.program => match state.untested.lock().take() {
+                Some(why) => (Verdict::Skipped, why),
+                None => (Verdict::Pass, proven(report, state).unwrap_or(report.why.clone())),
+            },
+            _ => return,
+        };
+}
+
+/// What the steps have shown of the program, or else what it has regained.
+fn proven(report: &Report, state: &RunState) -> Option<String> {
+    let is_judged = |(index, _): &(usize, &StepReport)| {
+        state.drill.steps[*index].action.conduct().is_some()
+            && !state.left_out.lock().contains(index)
+    };
+    let mut all: Vec<String> =
+        report.steps.iter().enumerate().filter(is_judged).map(|it| it.1.said.clone()).collect();
+    if all.is_empty() {
+        all.clone_from(&state.regained.lock());
+    }
+    // A condition that is checked twice is named where it was checked last.
+    let last = all.iter().enumerate().filter(|(at, it)| !all[at + 1..].contains(it));
+    last.map(|it| it.1.clone()).reduce(|all, next| format!("{all}; {next}"))
 }
 
 /// Deletes the temporary cluster.
@@ -129,7 +157,8 @@ fn head(state: &RunState, machine: &DrillMachine, duration_ms: u64) -> Report {
         seed: options.seed,
         cluster: state.cluster.clone(),
         nodes: drill.cluster.nodes,
-        interrupted: machine.ended == Ended::Interrupted,
+        interrupted: machine.ended == Ended::Interrupted
+            || (matches!(machine.ended, Ended::Broken(_)) && *state.stop.borrow()),
         started_unix: unix.saturating_sub(duration_ms / 1000),
         duration_ms,
         repeat: format!(

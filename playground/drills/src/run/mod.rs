@@ -31,6 +31,7 @@ mod observer;
 mod perform;
 mod program;
 mod progress;
+mod proofs;
 mod reports;
 pub mod rollback;
 pub mod run_lock;
@@ -94,6 +95,11 @@ pub(super) struct RunState {
     pub rows: Mutex<Vec<Row>>,
     /// The optional steps that did not apply.
     pub left_out: Mutex<Vec<usize>>,
+    /// What the program had again after the rollback.
+    pub regained: Mutex<Vec<String>>,
+    /// Set if the program had nothing that the drill could judge.
+    pub untested: Mutex<Option<String>>,
+    pub stop: watch::Receiver<bool>,
     pub members_after: Mutex<Vec<String>>,
     pub mark: Mutex<Option<run_lock::RunLock>>,
 }
@@ -141,6 +147,9 @@ pub async fn run(
         program: Mutex::default(),
         rows: Mutex::default(),
         left_out: Mutex::default(),
+        regained: Mutex::default(),
+        untested: Mutex::default(),
+        stop: stop.clone(),
         members_after: Mutex::default(),
         mark: Mutex::default(),
     });
@@ -209,7 +218,7 @@ fn begin(
     machine: &DrillMachine,
     started: Instant,
 ) -> RunningEffect {
-    let state = state.clone();
+    let (state, completed) = (state.clone(), machine.ended == Ended::Completed);
     match effect {
         DrillEffect::Prepare => Box::pin(async move {
             match prepare(&state, started).await {
@@ -223,19 +232,21 @@ fn begin(
         DrillEffect::Perform(step) => Box::pin(async move {
             let context = state.load.lock().as_ref().map(|load| load.context.clone());
             match (context, state.drill.steps.get(step)) {
-                (Some(context), Some(it)) => match program::step(&context, it).await {
-                    DrillEvent::Answered(StepOutcome { ok: false, said })
-                    | DrillEvent::Concluded(_, Ended::Skipped(said))
-                        if it.optional =>
-                    {
-                        state.left_out.lock().push(step);
-                        DrillEvent::Answered(StepOutcome {
-                            ok: true,
-                            said: format!("left out: {said}"),
-                        })
+                (Some(context), Some(it)) => {
+                    match program::step(&context, &state.drill, it).await {
+                        DrillEvent::Answered(StepOutcome { ok: false, said })
+                        | DrillEvent::Concluded(_, Ended::Skipped(said))
+                            if it.optional =>
+                        {
+                            state.left_out.lock().push(step);
+                            DrillEvent::Answered(StepOutcome {
+                                ok: true,
+                                said: format!("left out: {said}"),
+                            })
+                        }
+                        event => event,
                     }
-                    event => event,
-                },
+                }
                 // The state machine requests only existing steps, after the cluster is ready.
                 _ => DrillEvent::Answered(StepOutcome {
                     ok: false,
@@ -244,20 +255,17 @@ fn begin(
             }
         }),
         DrillEffect::RollBack => {
-            Box::pin(async move { DrillEvent::RolledBack(roll_back(&state).await) })
+            Box::pin(async move { DrillEvent::RolledBack(roll_back(&state, completed).await) })
         }
-        DrillEffect::Settle => {
-            let completed = machine.ended == Ended::Completed;
-            Box::pin(async move {
-                let context = state.load.lock().as_ref().map(|load| load.context.clone());
-                let judged = match context {
-                    Some(context) => program::settle(&state, &context, completed).await,
-                    None => Ok(()),
-                };
-                let settled = judged.and(settle(&state, completed).await);
-                DrillEvent::Settled(settled.and(delete_traces(&state).await))
-            })
-        }
+        DrillEffect::Settle => Box::pin(async move {
+            let context = state.load.lock().as_ref().map(|load| load.context.clone());
+            let judged = match context {
+                Some(context) => proofs::settle(&state, &context, completed).await,
+                None => Ok(()),
+            };
+            let settled = judged.and(settle(&state, completed).await);
+            DrillEvent::Settled(settled.and(delete_traces(&state).await))
+        }),
         // The checks are part of writing the report.
         _ => Box::pin(std::future::ready(DrillEvent::Judged)),
     }
@@ -294,9 +302,13 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
     }
 
     let mut context = Context::new(client.clone(), drill, &view, options.seed);
-    let (own, home, cluster) =
-        (options.program.clone(), options.home.clone(), state.cluster.clone());
-    context.shell = options.remote.is_none().then_some(Shell { own, home, cluster });
+    context.shell = options.remote.is_none().then(|| Shell {
+        own: options.program.clone(),
+        home: options.home.clone(),
+        cluster: state.cluster.clone(),
+        drill: drill.id.clone(),
+        template: options.extras.user_program.as_ref().and_then(|it| it.template.clone()),
+    });
     let context = Arc::new(context);
     program::start(state, &context).await?;
     let targets = targets(&context, options, &view).map_err(CannotRun::Broken)?;
@@ -394,7 +406,7 @@ fn fit(drill: &Drill, view: &ClusterView, temporary: bool) -> Result<(), CannotR
     }
 }
 
-async fn roll_back(state: &RunState) -> Result<String, String> {
+async fn roll_back(state: &RunState, completed: bool) -> Result<String, String> {
     let Some(context) = state.load.lock().as_ref().map(|load| load.context.clone()) else {
         return Ok("nothing was touched".into());
     };
@@ -402,7 +414,7 @@ async fn roll_back(state: &RunState) -> Result<String, String> {
     if state.drill.program
         && state.drill.workload.unjudged.is_some()
         && state.options.cluster.is_none()
-        && state.options.extras.check.is_none()
+        && !completed
     {
         return Ok("not needed".into());
     }

@@ -49,7 +49,9 @@ pub async fn create(
 ) -> Result<(), PlaygroundError> {
     let Extras { user_program, access, flags, users, fill, .. } = options.extras.clone();
     let (mut users, settings) = (users, drill.cluster.settings);
-    let mut words = user_program.iter().flat_map(|it| &it.command).filter_map(|word| word.to_str());
+    let words = user_program.iter().flat_map(|it| &it.command).filter_map(|word| word.to_str());
+    let mut words =
+        words.chain(user_program.iter().flat_map(|it| &it.template).map(|it| &*it.text));
     if users.is_empty() && (drill.cluster.login || words.any(|word| word.contains("{user}"))) {
         let password = format!("{:016x}", rand::random::<u64>());
         users.push(NewUser { name: "app".to_owned(), password, ..NewUser::default() });

@@ -1,0 +1,64 @@
+//! Chooses the fix for a bug. Pure.
+//!
+//! Invariant: it does not advise what the calls show the program to do already.
+
+use protocol::call::{Call, KeyAction};
+
+use crate::report::program::Bug;
+
+/// `about` are the calls that show the bug. `hangs` is whether connections pass nothing.
+pub fn fix(bug: Bug, about: &[&Call], since_fault: &[Call], hangs: bool) -> &'static str {
+    let has_worked =
+        |method: &str| since_fault.iter().any(|it| it.method == method && it.error.is_none());
+    let watches = || about.iter().filter(|it| it.watch.is_some());
+    match bug {
+        Bug::WatchSilent if hangs || watches().next_back().is_some_and(|it| it.require_leader) => {
+            "Only the client can notice a silent connection. Send HTTP/2 keepalive pings (in Go: DialKeepAliveTime and DialKeepAliveTimeout), or request progress and reconnect if none comes. If it has such a timeout, shorten that or raise --patience."
+        }
+        Bug::LeaseNotRenewed if hangs => Bug::CallHangs.fix(),
+        Bug::WatchNotResumed
+            if about.iter().skip(1).any(|it| it.watch.is_some() && it.is_request()) =>
+        {
+            "It does watch again, but not until that works. Retry without a limit, on another member, and with a current revision and token."
+        }
+        Bug::LeaseNotReplaced if has_worked("LeaseGrant") => {
+            "It does grant a new lease. Put each key again with a new lease, since keys are deleted with the old one."
+        }
+        Bug::LeaseNotRenewed if since_fault.iter().all(|it| it.ttl.is_none()) => {
+            "When renewals end for any reason, grant a new lease and put the keys again. Retry that without a limit on the attempts."
+        }
+        Bug::NoNewLogin if has_worked("Authenticate") => {
+            "It does log in again, but a stream keeps the token with which it was opened. Open a new stream after the login (in Go: a new Watcher)."
+        }
+        Bug::StaleLeader
+            if about.iter().flat_map(|it| &it.keys).any(|it| it.action == KeyAction::Compare) =>
+        {
+            "The comparison in its transaction also holds under another leader. Compare the create revision of the leader's key with the one from the election."
+        }
+        bug => bug.fix(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::call::{WatchNote, WatchStep};
+
+    use super::*;
+
+    #[test]
+    fn a_leader_is_advised_only_where_it_is_missing_and_would_help() {
+        for (require_leader, hangs, is_advised) in
+            [(false, false, true), (true, false, false), (false, true, false)]
+        {
+            let watch =
+                Some(WatchNote { number: 1, step: WatchStep::Created, without_puts: false });
+            let fix = fix(
+                Bug::WatchSilent,
+                &[&Call { watch, require_leader, ..Call::default() }],
+                &[],
+                hangs,
+            );
+            assert_eq!(fix.contains("Require a leader"), is_advised);
+        }
+    }
+}

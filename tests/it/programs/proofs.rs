@@ -1,0 +1,68 @@
+//! A verdict about a program needs its proofs: small programs in `sh`, each of which lacks one.
+
+use super::drills::{run, sh};
+use crate::support::machine::Machine;
+
+/// `call PATH JSON` calls the member `$at`, and `watch KEY` prints the messages of a watch. Keys are in
+/// base64: `YQ==` is `a`, and `Yg==` is `b`.
+const FUNCTIONS: &str = r#"
+    all=$(echo "$ETCDCTL_ENDPOINTS" | tr , ' '); at=${all%% *}
+    call() { curl -sfN "$at/v3/$1" -d "$2"; }
+    read_key() { call kv/range "{\"key\":\"$1\"}"; }
+    watch() { call watch "{\"create_request\":{\"key\":\"$1\"}}"; }
+"#;
+
+#[track_caller]
+fn assert_verdict(options: &[&str], script: &str, code: i32, part: &str) {
+    let (actual, said) = run(&Machine::new(), options, &sh(&format!("{FUNCTIONS}{script}")));
+    assert!(actual == code && said.contains(part), "exit code {actual}: {said}");
+}
+
+#[test(Timed)]
+fn reads_do_not_stand_in_for_a_dead_watch() {
+    let script = "watch YQ== & while :; do read_key YQ==; sleep 0.3; done";
+    assert_verdict(&["watch-compacted", "--patience=3s"], script, 1, "no live watch");
+}
+
+#[test(Timed)]
+fn a_busy_loop_after_the_fault_fails() {
+    let script = r#"watch YQ== > events & until grep -q compact_revision events; do sleep 0.1; done
+        watch YQ== & call 'kv/range?[1-999999]' '{"key":"YQ==","serializable":true}' > /dev/null"#;
+    assert_verdict(&["watch-compacted", "--patience=4s"], script, 1, "busy-loop");
+}
+
+#[test(Timed)]
+fn the_member_of_every_watch_is_hit() {
+    let script = r#"(at=${all##* }; watch Yg==) &
+        while :; do for at in ${all% *}; do read_key YQ==; watch YQ==; sleep 0.2; done; done"#;
+    assert_verdict(&["member-dies", "--patience=5s"], script, 1, "its watch of b was closed");
+}
+
+#[test(Timed)]
+fn a_program_that_rejects_foreign_values_is_not_blamed() {
+    let script = r#"while :; do for at in $all; do read_key YQ==; watch YQ==; sleep 0.2; done; done > seen &
+        until grep -q value seen; do sleep 0.1; done"#;
+    assert_verdict(&["member-dies"], script, 0, "its watches work");
+    assert_verdict(&["cluster-restored"], script, 3, "--seed FILE");
+}
+
+#[test(Timed)]
+fn only_a_check_decides_about_a_counter() {
+    let script = r#"for n in $(seq 9999); do
+        read_key YQ==; call kv/put "{\"key\":\"YQ==\",\"value\":\"$(printf "$n" | base64)\"}"; sleep 0.2
+    done"#;
+    assert_verdict(&["answer-lost", "--patience=5s"], script, 3, "a --check that compares a");
+    assert_verdict(&["answer-lost", "--patience=5s", "--check=true"], script, 0, "your check");
+}
+
+#[test(Timed)]
+fn a_lock_that_is_held_for_a_moment_is_tested() {
+    let script = r#"while sleep 0.5; do
+        id=$((${id:-$$000} + 1)); call lease/grant "{\"ID\":$id,\"TTL\":3}"
+        call kv/txn "{\"compare\":[{\"key\":\"YQ==\",\"version\":0}],
+            \"success\":[{\"request_put\":{\"key\":\"YQ==\",\"lease\":$id}}]}" |
+            grep succeeded && call kv/put '{"key":"Yg=="}'
+        call lease/revoke "{\"ID\":$id}"
+    done"#;
+    assert_verdict(&["leader-paused"], script, 1, "stale-leader");
+}
