@@ -141,20 +141,27 @@ fn leader_target(client: &dyn Supervisor, view: &ClusterView) -> Option<Target> 
     client.target(&node.name, &node.client_url).ok()
 }
 
-async fn alarms(client: &dyn Supervisor) -> Result<Vec<String>, String> {
+/// Repeats a request until a leader responds. Nodes that have just come back may cause an election.
+async fn ask_leader<T, E: Into<String>, F: Future<Output = Result<T, E>>>(
+    client: &dyn Supervisor,
+    request: impl Fn(Target) -> F,
+) -> Result<T, String> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let answer = match leader_target(client, &client.view().await?) {
-            Some(target) => member_api::disarm(target.channel).await.map_err(String::from),
+            Some(target) => request(target).await.map_err(Into::into),
             None => Err("there is no leader".into()),
         };
-        match answer {
-            Ok(0) => return Ok(Vec::new()),
-            Ok(count) => return Ok(vec![format!("disarmed {}", counted(count, "alarm"))]),
-            Err(why) if Instant::now() >= deadline => return Err(why),
-            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+        if answer.is_ok() || Instant::now() >= deadline {
+            return answer;
         }
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
+}
+
+async fn alarms(client: &dyn Supervisor) -> Result<Vec<String>, String> {
+    let count = ask_leader(client, |it| member_api::disarm(it.channel)).await?;
+    Ok((count > 0).then(|| format!("disarmed {}", counted(count, "alarm"))).into_iter().collect())
 }
 
 /// Removes members without a node, then adds or removes nodes to reach the former number.
@@ -162,7 +169,7 @@ async fn members(client: &dyn Supervisor, nodes: usize) -> Result<Vec<String>, S
     let mut said = Vec::new();
     let now = client.view().await?;
     if let Some(target) = leader_target(client, &now) {
-        for member in member_api::members(target.channel.clone()).await? {
+        for member in ask_leader(client, |it| member_api::members(it.channel)).await? {
             let url = member.peer_ur_ls.first().cloned().unwrap_or_default();
             // A drill adds no member to a remote cluster, so the rollback removes none there.
             if !now.nodes.iter().any(|node| node.peer_url == url || node.host.is_some()) {
