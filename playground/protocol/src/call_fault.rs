@@ -71,9 +71,7 @@ impl CallFault {
             Self::ExpireLeases => "The leases of the client expire now",
             Self::ExpireTokens => "The tokens of the client's user expire now",
             Self::Disconnect => "The connections of the client are closed now",
-            Self::SilenceConnection => {
-                "The connections that are open now pass nothing, and stay open"
-            }
+            Self::SilenceConnection => "The connections that are open now pass nothing",
             Self::NoLeader => "Calls that require a leader, and renewals of leases, are refused",
             Self::LeaderChanged => "Linearizable reads are refused",
             Self::Timeout => "Writes and linearizable reads time out and are not applied",

@@ -94,7 +94,6 @@ bugs! {
     a_job_done_twice_is_named: "answer-lost", "blind-retry" => "writes-twice";
     a_stale_leader_is_named: "leader-paused", "stale-leader" => "stale-leader";
     a_storm_is_named: "calls-refused", "no-backoff" => "retry-storm";
-    a_registry_that_gives_up_is_named: "calls-refused", "gives-up" => "gives-up";
     retries_that_end_before_the_outage_are_named: "long-outage", "gives-up" => "lease-not-renewed";
     a_watch_on_a_hung_member_is_named: "member-hangs", "no-watch-timeout" => "watch-silent";
     a_watch_on_a_silent_connection_is_named: "connection-silent", "no-watch-timeout" => "watch-silent";

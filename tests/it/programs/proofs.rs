@@ -19,6 +19,15 @@ fn assert_verdict(options: &[&str], script: &str, code: i32, part: &str) {
 }
 
 #[test(Timed)]
+fn a_registry_that_gives_up_fails_although_it_is_calm() {
+    let script = r#"for attempt in 1 2; do
+        call lease/grant '{"ID":1,"TTL":6}' && call kv/put '{"key":"YQ==","lease":1}'
+        while call lease/keepalive '{"ID":1}' | grep TTL; do sleep 0.3; done
+    done; sleep 600"#;
+    assert_verdict(&["calls-refused", "--patience=3s"], script, 1, "gives-up: ");
+}
+
+#[test(Timed)]
 fn reads_do_not_stand_in_for_a_dead_watch() {
     let script = "watch YQ== & while :; do read_key YQ==; sleep 0.3; done";
     assert_verdict(&["watch-compacted", "--patience=3s"], script, 1, "no live watch");
@@ -44,6 +53,11 @@ fn a_program_that_rejects_foreign_values_is_not_blamed() {
         until grep -q value seen; do sleep 0.1; done"#;
     assert_verdict(&["member-dies"], script, 0, "its watches work");
     assert_verdict(&["cluster-restored"], script, 3, "--seed FILE");
+}
+
+#[test(Timed)]
+fn an_exit_at_the_restore_is_not_excused_by_the_made_up_value() {
+    assert_verdict(&["cluster-restored", "--patience=4s"], "watch YQ==", 1, "ends: ");
 }
 
 #[test(Timed)]

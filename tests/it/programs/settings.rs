@@ -65,6 +65,7 @@ fn options_that_cannot_work_are_named() {
         ("--require=long-outage", 2, "not among the drills"),
         ("--template=service.conf", 2, "put {config}"),
         ("--ready=no-such-command", 3, "--ready did not succeed"),
+        ("--load=no-such-command", 3, "--load cannot be run"),
     ] {
         let (code, said) = run(&machine, &["--suite=client", option], &sh(IDLE));
         assert!(code == expected && said.contains(part), "{option}: {said}");

@@ -43,7 +43,7 @@ impl Watched {
                 && used.span.contains(&self.span.key)
                 && lists(&KeyUse { last: None, ..used.clone() }, &self.span.key)
         };
-        call.client == self.client && call.keys.iter().any(is_list)
+        call.client == self.client && call.watch.is_none() && call.keys.iter().any(is_list)
     }
 }
 
@@ -83,8 +83,8 @@ impl Change {
             || (self.is_assumed && traffic.watches.values().any(would_tell))
     }
 
-    /// The bug that has kept it from the program, and what the program did.
-    pub fn cause(&self, calls: &[Call], since_fault: &[Call]) -> (Bug, String) {
+    /// The bug that has kept it from the program, and what the program did. `hangs` is whether connections pass nothing.
+    pub fn cause(&self, calls: &[Call], since_fault: &[Call], hangs: bool) -> (Bug, String) {
         let (span, revision) = (&self.of.span, self.revision);
         let is_compacted = |call: &Call| traffic::failure(call) == Some(FailureKind::Compacted);
         let has_listed = |call: &Call| call.error.is_none() && self.of.is_list(call);
@@ -121,6 +121,12 @@ impl Change {
                 ),
             };
         };
+        self.cause_in(open, was_compacted, hangs)
+    }
+
+    /// The same for a watch that is open.
+    fn cause_in(&self, open: &Call, was_compacted: bool, hangs: bool) -> (Bug, String) {
+        let (span, revision) = (&self.of.span, self.revision);
         let start = open.keys.first().map_or(0, |used| used.revision);
         let skips = if start == 0 { open.revision >= revision } else { start > revision };
         let from = if start == 0 { "now".to_owned() } else { format!("revision {start}") };
@@ -143,7 +149,8 @@ impl Change {
                 )
             }
             (false, _) => {
-                let without = if open.require_leader { "" } else { " without require-leader" };
+                let without =
+                    if open.require_leader || hangs { "" } else { " without require-leader" };
                 (
                     Bug::WatchSilent,
                     format!(
@@ -238,7 +245,7 @@ mod tests {
             (vec![compacted, created(2, 22, 25)], Bug::CompactionIgnored),
         ] {
             let calls = [vec![created(1, 11, 10)], after].concat();
-            assert_eq!(change().cause(&calls, &calls[1..]).0, bug, "{calls:?}");
+            assert_eq!(change().cause(&calls, &calls[1..], false).0, bug, "{calls:?}");
         }
     }
 }

@@ -17,9 +17,12 @@ pub fn fix(bug: Bug, about: &[&Call], since_fault: &[Call], hangs: bool) -> &'st
         }
         Bug::LeaseNotRenewed if hangs => Bug::CallHangs.fix(),
         Bug::WatchNotResumed
-            if about.iter().skip(1).any(|it| it.watch.is_some() && it.is_request()) =>
+            if about
+                .iter()
+                .skip(1)
+                .any(|it| it.is_request() && (it.watch.is_some() || it.error.is_some())) =>
         {
-            "It does watch again, but not until that works. Retry without a limit, on another member, and with a current revision and token."
+            "It does try again, but not until that works. Retry without a limit, on another member, and with a current revision and token."
         }
         Bug::LeaseNotReplaced if has_worked("LeaseGrant") => {
             "It does grant a new lease. Put each key again with a new lease, since keys are deleted with the old one."

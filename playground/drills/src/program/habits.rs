@@ -219,7 +219,14 @@ impl Program {
             self.no_storm().await?;
         }
         if count(has_failed) == 0 {
-            return Err(self.unseen("no call that could be refused"));
+            let seen = "no call that could be refused";
+            return Err(match ttl.is_zero() {
+                true => self.unseen(seen),
+                false => self.skip(
+                    seen,
+                    "It did not try to replace its lease: run lease-lost, or raise --patience",
+                ),
+            });
         }
         let mut wait = Wait::observing();
         // On a busy machine a storm needs longer to show itself.

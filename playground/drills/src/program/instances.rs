@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use super::shell::{Process, Shell, how_it_ended};
+use super::shell::{Process, Shell, cannot_run, how_it_ended};
 use super::{Objection, ProgramOptions};
 use crate::applications::run::ClientAction;
 use crate::workload::Clock;
@@ -102,6 +102,10 @@ impl Instances {
     pub fn tend(&mut self, clock: &Clock) -> Result<(), Objection> {
         let counts = self.counted.is_none_or(|then| then.elapsed() >= COUNT_EVERY);
         for it in &mut self.all {
+            if it.load.as_mut().and_then(|it| it.0.status()).is_some_and(cannot_run) {
+                let output = self.shell.output("load").pop().unwrap_or_default();
+                return Err(Objection::Broken(format!("--load cannot be run: {output}")));
+            }
             if let Some(line) = &self.load
                 && it.load.as_mut().is_none_or(|(load, began)| {
                     load.status().is_some() && began.elapsed() >= LOAD_EVERY
@@ -155,8 +159,7 @@ impl Instances {
         let is_alone = self.all.len() == 1;
         self.all.iter_mut().filter(|it| !it.may_end).find_map(|it| {
             let status = it.process.as_mut()?.status()?;
-            // A command that cannot be run does not become better.
-            if self.restarts && !matches!(status.code(), Some(126 | 127)) {
+            if self.restarts && !cannot_run(status) {
                 return None;
             }
             let who =

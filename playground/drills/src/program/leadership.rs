@@ -185,10 +185,14 @@ impl Program {
     }
 
     fn work_is_unseen(&self, seen: &str) -> Objection {
-        match self.check_decides() {
-true => Objection::Undecided("the leader's work is not in etcd".to_owned()),
-false => self.skip(seen, &format!("To judge work outside etcd, add --require {} and a --check that fails while it acts as the leader", self.drill.id)),
-}
+        if self.check_decides() {
+            return Objection::Undecided("the leader's work is not in etcd".to_owned());
+        }
+        let check = "a --check that fails while it acts as the leader";
+        self.skip(
+            seen,
+            &format!("To judge work outside etcd, add --require {} and {check}", self.drill.id),
+        )
     }
 
     pub(super) async fn leader_name(&self) -> Result<String, Objection> {

@@ -49,12 +49,14 @@ use traffic::Traffic;
 
 /// Interval between two looks at the calls.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// The same while other steps run.
+/// The same while other steps run, and late in a long wait.
 const FOLLOW_EVERY: Duration = Duration::from_millis(250);
 /// Time limit of a request to a member.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// A wait is prolonged by the time without a leader, up to this.
 const LEADERLESS_MAX: Duration = Duration::from_secs(60);
+/// A busy machine prolongs a wait by at most this. Long waits are for timers, which it does not slow.
+const STRETCH_MAX: Duration = Duration::from_secs(30);
 /// More calls are not judged.
 const CALLS_MAX: usize = 500_000;
 /// Calls that a finding shows: the first ones, and the last ones.
@@ -138,6 +140,8 @@ struct Notes {
     awaits_restore: bool,
     /// Set if the program was given a made-up value: which, and how to do without it.
     invented: Option<String>,
+    /// Whether it still ran a while after that value was deleted.
+    has_survived_value: bool,
     /// A habit that has stopped while calls got no response.
     stalled: Option<habits::Habit>,
     /// The lease of the rival.
@@ -264,6 +268,7 @@ impl Program {
     pub fn note(&self, finding: Finding) {
         let is_its_own = match finding.bug {
             Bug::StaleLeader | Bug::CheckFails => true,
+            Bug::Ends => self.notes.lock().has_survived_value,
             // A program that watches again has got over the value.
             Bug::RestoreUnnoticed => self.traffic.lock().open_watches().any(|it| it.has_puts()),
             _ => false,
@@ -391,7 +396,9 @@ impl Program {
     /// which keeps all processors busy gets a verdict too. A standstill never counts.
     fn time_since(&self, since: Instant, stretch_max: u32) -> Duration {
         let still = Duration::from_nanos(self.clock.standstills(since).within(0, u64::MAX));
-        self.clock.elapsed(since).max(since.elapsed().saturating_sub(still) / stretch_max)
+        let passed = since.elapsed().saturating_sub(still);
+        let least = passed.saturating_sub(self.scaled(STRETCH_MAX).max(STRETCH_MAX));
+        self.clock.elapsed(since).max(passed / stretch_max).max(least)
     }
 
     /// Waits for the next look. False when the program has had its time.
@@ -399,7 +406,7 @@ impl Program {
         if self.counted(wait) >= limit {
             return Ok(false);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep((wait.began.elapsed() / 20).clamp(LOOK_EVERY, FOLLOW_EVERY)).await;
         let view = self.look().await?;
         let since =
             self.time_since(std::mem::replace(&mut wait.looked, Instant::now()), wait.stretch_max);

@@ -177,6 +177,11 @@ pub fn how_it_ended(status: ExitStatus) -> String {
     status.code().map_or_else(|| status.to_string(), |code| format!("exit code {code}"))
 }
 
+/// Whether the command was not found or cannot be run, so that another attempt is useless.
+pub fn cannot_run(status: ExitStatus) -> bool {
+    matches!(status.code(), Some(126 | 127))
+}
+
 impl Process {
     /// `None` while it runs.
     pub fn status(&mut self) -> Option<ExitStatus> {

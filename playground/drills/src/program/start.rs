@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use protocol::call::Call;
 
-use super::shell::how_it_ended;
+use super::shell::{cannot_run, how_it_ended};
 use super::{Objection, PATIENCE, Program, Wait, listed, now_us, traffic};
 use crate::format::program::Feature;
 
@@ -51,8 +51,7 @@ impl Program {
                 return Ok(());
             }
             last = how_it_ended(status);
-            // A command that cannot be run does not become better.
-            if matches!(status.code(), Some(126 | 127)) {
+            if cannot_run(status) {
                 break;
             }
             if self.counted(&attempt.1) >= READY_EVERY {

@@ -226,12 +226,22 @@ impl Program {
             }
             deaf.retain(|range| !changes.iter().any(|it| it.of == *range && self.is_told(it)));
             let Some(change) = changes.iter().rfind(|it| deaf.contains(&it.of)) else {
-                return Ok(said);
+                return self.await_survival(may_invent).await.map(|()| said);
             };
             if !self.goes_on(&mut wait, limit).await? {
                 return Err(self.change_is_missed(change));
             }
         }
+    }
+
+    /// Keeps an exit because of a made-up value apart from one because of the next fault.
+    async fn await_survival(&self, may_invent: bool) -> Result<(), Objection> {
+        if may_invent && self.notes.lock().invented.is_some() {
+            let mut wait = Wait::new();
+            while self.goes_on(&mut wait, self.scaled(PATIENCE / 5)).await? {}
+            self.notes.lock().has_survived_value = true;
+        }
+        Ok(())
     }
 
     pub(super) async fn has_listed(&self, limit: Duration) -> Result<String, Objection> {
@@ -262,9 +272,10 @@ impl Program {
     }
 
     fn change_is_missed(&self, change: &Change) -> Objection {
+        let hangs = self.hangs();
         let (bug, what) = {
             let traffic = self.traffic.lock();
-            change.cause(&traffic.calls, traffic.since_first())
+            change.cause(&traffic.calls, traffic.since_first(), hangs)
         };
         let cause = self.common_cause().filter(|_| bug == Bug::WatchNotResumed);
         cause.unwrap_or_else(|| {

@@ -302,13 +302,7 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
     }
 
     let mut context = Context::new(client.clone(), drill, &view, options.seed);
-    context.shell = options.remote.is_none().then(|| Shell {
-        own: options.program.clone(),
-        home: options.home.clone(),
-        cluster: state.cluster.clone(),
-        drill: drill.id.clone(),
-        template: options.extras.user_program.as_ref().and_then(|it| it.template.clone()),
-    });
+    context.shell = options.remote.is_none().then(|| shell(state));
     let context = Arc::new(context);
     program::start(state, &context).await?;
     let targets = targets(&context, options, &view).map_err(CannotRun::Broken)?;
@@ -344,6 +338,16 @@ async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, Cann
         engine: (view.engine.clone(), version_of(&view, &options.version)),
         context,
     })
+}
+
+fn shell(RunState { options, cluster, drill, .. }: &RunState) -> Shell {
+    Shell {
+        own: options.program.clone(),
+        home: options.home.clone(),
+        cluster: cluster.clone(),
+        drill: drill.id.clone(),
+        template: options.extras.user_program.as_ref().and_then(|it| it.template.clone()),
+    }
 }
 
 /// The targets of the load: the nodes, or proxies in front of them.
