@@ -25,6 +25,11 @@ test-drills:
 test-reference *FILTER:
     ETCD_TUI_SUITES=reference cargo test --workspace --locked --test it -- {{FILTER}}
 
+# The verdicts of the client drills on released libraries: all, or `just test-libraries jetcd`.
+test-libraries *NAMES:
+    cargo build --release --locked
+    tests/libraries/run target/release/etcd-tui {{NAMES}}
+
 # Remote control on real systemd, docker, supervisord and a kubelet, as root: all, or `just hosts kubelet`.
 hosts *FILTER:
     .ci/install install_hosts
