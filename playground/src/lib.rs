@@ -40,6 +40,7 @@ pub mod process_tree;
 mod socket;
 pub mod spec;
 pub mod supervisor;
+pub mod tcp_table;
 pub mod user_program;
 pub mod users;
 

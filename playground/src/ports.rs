@@ -12,6 +12,7 @@ use std::{
     net::{Ipv4Addr, TcpListener},
 };
 
+use crate::tcp_table::{self, Socket};
 use crate::{
     PlaygroundError,
     spec::{NODES_MAX, PORTS_PER_NODE, SECOND_PORT},
@@ -163,22 +164,11 @@ fn holder(port: u16) -> Option<(u32, String)> {
 
 /// Maps the port of every listening socket to its inode.
 fn listening_inodes() -> BTreeMap<u16, u64> {
-    let mut inodes = BTreeMap::new();
-    for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
-        let Ok(text) = fs::read_to_string(table) else { continue };
-        inodes.extend(text.lines().skip(1).filter_map(listening_inode));
-    }
-    inodes
-}
-
-fn listening_inode(line: &str) -> Option<(u16, u64)> {
-    const LISTEN: &str = "0A";
-    let fields: Vec<&str> = line.split_whitespace().collect();
-    let (_, port) = fields.get(1)?.rsplit_once(':')?;
-    if *fields.get(3)? != LISTEN {
-        return None;
-    }
-    Some((u16::from_str_radix(port, 16).ok()?, fields.get(9)?.parse().ok()?))
+    tcp_table::all()
+        .into_iter()
+        .filter(Socket::is_listening)
+        .map(|it| (it.port, it.inode))
+        .collect()
 }
 
 #[cfg(test)]

@@ -78,18 +78,8 @@ fn ask_kernel(from: SocketAddr, to: SocketAddr) -> Option<u32> {
 
 /// The same for IPv6, and for kernels without sock_diag.
 fn search_tables(from: u16, to: u16) -> Option<u32> {
-    let (from, to) = (format!(":{from:04X}"), format!(":{to:04X}"));
-    ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().find_map(|table| {
-        fs::read_to_string(table).ok()?.lines().filter(|row| row.contains(&from)).find_map(|row| {
-            let [_, local, remote, _, _, _, _, _, _, inode, ..] =
-                row.split_whitespace().collect::<Vec<_>>()[..]
-            else {
-                return None;
-            };
-            let is_it = local.ends_with(&from) && remote.ends_with(&to) && inode != "0";
-            inode.parse().ok().filter(|_| is_it)
-        })
-    })
+    let mut all = playground::tcp_table::all().into_iter();
+    all.find(|it| (it.port, it.peer_port) == (from, to) && it.inode != 0)?.inode.try_into().ok()
 }
 
 fn owner(socket: &str, likely: &[u32]) -> Option<u32> {
