@@ -40,7 +40,7 @@ pub const PENDING_RESETS_MAX: usize = 10_000;
 /// of a connection in one poll, and keeps every response that the client does not read.
 const STREAMS_MAX: u32 = 30_000;
 /// Timeout for the headers of an HTTP/1.1 request.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+pub const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The protocols of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

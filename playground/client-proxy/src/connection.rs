@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use hyper_util::rt::TokioIo;
 use node::api::authority::AuthorityRepair;
 use node::api::connection_task::ConnectionExecutor;
 use node::api::http_server::{self, ByteStream};
-use node::api::listen::builder;
+use node::api::listen::{HEADER_TIMEOUT, builder};
 use node::config;
 use node::net::cork::cork;
 use node::net::{Connection, Url};
@@ -89,8 +89,8 @@ pub struct Line {
     accepted_us: AtomicU64,
     grpc: Option<Link>,
     common: Option<Arc<Link>>,
-    /// The last connection for HTTP/1.1, which may be busy.
-    pages: Mutex<Option<http1::SendRequest<Body>>>,
+    /// The last connection for HTTP/1.1, which may be busy, and when its last request began.
+    pages: Mutex<Option<(http1::SendRequest<Body>, Instant)>>,
     broken: watch::Sender<bool>,
     stopping: Notify,
 }
@@ -154,24 +154,25 @@ async fn serve_until_broken(door: Door, connection: Connection) -> Option<()> {
     let answered = answer_calls(line.clone(), stream, when_woken(stopping).boxed()).map(Ok);
     let served = futures::future::try_join(when_woken(carried), when_woken(answered));
     let (mut served, mut is_silent) = (std::pin::pin!(served), false);
-    let mut silencing = hub.is_silencing.subscribe();
+    let (mut silencing, mut paused) = (hub.is_silencing.subscribe(), line.door.paused.clone());
     loop {
+        // A frozen connection reads nothing, and so does not even acknowledge a ping.
+        let is_frozen = *paused.borrow_and_update() || is_silent;
         tokio::select! {
             biased;
             silenced = when_woken(line.silenced(&mut faults)) => is_silent = silenced.map(|()| true)?,
             _ = silencing.wait_for(|is_on| !is_on), if is_silent => is_silent = false,
-            ended = &mut served, if !is_silent => return ended.ok().map(drop),
+            changed = when_woken(paused.changed()) => changed.ok()?,
+            ended = &mut served, if !is_frozen => return ended.ok().map(drop),
         }
     }
 }
 
-/// While the member is paused nothing is answered, not even a ping.
 async fn answer_calls(
     line: Arc<Line>,
     stream: Box<dyn ByteStream>,
     stopping: futures::future::BoxFuture<'static, ()>,
 ) {
-    let mut paused = line.door.paused.clone();
     let (stream, cork) = cork(stream);
     let calls = ConnectionExecutor::new(line.door.hub.open_calls.clone());
     let counted = calls.clone();
@@ -182,20 +183,15 @@ async fn answer_calls(
     });
     let stream = Box::new(AuthorityRepair::new(stream));
     let mut settings = builder(&config::Http::UNRESTRICTED, calls.clone());
+    // etcd leaves an idle connection open.
+    settings.http1().header_read_timeout(None);
     settings
         .http2()
         .initial_connection_window_size(WINDOWS.connection)
         .initial_stream_window_size(WINDOWS.stream)
         .max_send_buf_size(UNSENT_MAX);
     let served = http_server::serve(settings, stream, handler, Some(stopping));
-    let mut served = std::pin::pin!(calls.run(cork.around(served)));
-    while paused.wait_for(|is_paused| !is_paused).await.is_ok() {
-        tokio::select! {
-            biased;
-            _ = when_woken(paused.changed()) => {}
-            () = &mut served => return,
-        }
-    }
+    calls.run(cork.around(served)).await;
 }
 
 impl Line {
@@ -265,9 +261,11 @@ impl Line {
                 request.uri().path_and_query().cloned().map(Into::into).unwrap_or_default();
         }
         *request.version_mut() = Version::HTTP_11;
-        let idle = self.pages.lock().take().filter(http1::SendRequest::is_ready);
+        // A builtin node closes an idle connection, after a pause just when it resumes.
+        let (last, began) = (self.pages.lock().take(), Instant::now());
+        let idle = last.filter(|(it, used)| it.is_ready() && used.elapsed() < HEADER_TIMEOUT / 2);
         let mut sender = match idle {
-            Some(sender) => sender,
+            Some((sender, _)) => sender,
             None => {
                 let url = Url::parse(&self.door.url).map_err(|it| ended(&it))?;
                 let opened = self.door.members.pages.clone().open(url, CONNECT).await;
@@ -279,7 +277,7 @@ impl Line {
             }
         };
         let answer = sender.send_request(request).await.map_err(|it| ended(&it));
-        *self.pages.lock() = Some(sender);
+        *self.pages.lock() = Some((sender, began));
         Ok(answer?.map(Source::Http))
     }
 }
