@@ -51,7 +51,6 @@ pub struct Show {
 #[command(group = clap::ArgGroup::new("named").args(["cluster", "context"]))]
 pub struct Run {
     /// Names of drills, or paths of your own drill files
-    #[arg(required_unless_present_any = ["all", "suite", "file"])]
     pub drills: Vec<String>,
     /// Run all drills that come with etcd-tui
     #[arg(long, conflicts_with = "drills")]

@@ -46,7 +46,9 @@ pub fn of(arguments: &Run) -> anyhow::Result<(Vec<Drill>, DrillSettings)> {
         )));
     }
     if drills.is_empty() {
-        return Err(usage("there is no drill to run: name one, or a suite with --suite"));
+        return Err(usage(
+            "there is no drill to run: name one, or use --all, --suite or --file etcd-tui.toml",
+        ));
     }
     if settings.command.is_empty() {
         let flag = settings

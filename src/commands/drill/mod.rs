@@ -127,6 +127,18 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
         is_over.set(is_over.get() || report.interrupted || cannot_start);
         reports.push(report);
     }
+    let has_started = |it: &Report| !it.steps.is_empty();
+    let could_not_start =
+        |it: &Report| !has_started(it) && it.verdict == Verdict::Aborted && !it.interrupted;
+    if jobs > 1
+        && !settings.command.is_empty()
+        && reports.iter().any(has_started)
+        && reports.iter().any(could_not_start)
+    {
+        output::print_error(
+            "with --jobs, programs must share no port or file: use {free-port} and {directory}",
+        );
+    }
     if arguments.ci {
         print::step_summary(&reports)?;
     }

@@ -48,6 +48,28 @@ fn the_member_of_every_watch_is_hit() {
 }
 
 #[test(Timed)]
+fn a_watch_that_works_does_not_hide_a_dead_one_of_the_same_range() {
+    let script = r#"(at=${all##* }; watch YQ==) &
+        while :; do for at in ${all% *}; do read_key YQ==; watch YQ==; sleep 0.2; done; done"#;
+    assert_verdict(&["member-dies"], script, 1, "1 of its 2 watches of a");
+}
+
+#[test(Timed)]
+fn calls_that_still_go_to_a_hung_member_do_not_pass() {
+    let script = r#"exec python3 -c '
+import itertools, select, socket, sys, time
+request = b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 14\r\n\r\n{\"key\":\"YQ==\"}"
+for it in itertools.cycle([socket.create_connection(url[7:].split(":")) for url in sys.argv[1:]]):
+    it.send(request)
+    time.sleep(0.2)
+    if select.select([it], [], [], 0.2)[0]:
+        it.recv(65536)' $all"#;
+    let options =
+        ["member-hangs", "--patience=3s", "--ready=test $(etcd-tui trace --recent | wc -l) -gt 15"];
+    assert_verdict(&options, script, 3, "still sends calls on a silent connection");
+}
+
+#[test(Timed)]
 fn a_program_that_rejects_foreign_values_is_not_blamed() {
     let script = r#"while :; do for at in $all; do read_key YQ==; watch YQ==; sleep 0.2; done; done > seen &
         until grep -q value seen; do sleep 0.1; done"#;

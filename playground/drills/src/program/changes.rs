@@ -31,6 +31,22 @@ fn lists(used: &KeyUse, key: &Key) -> bool {
 }
 
 impl Watched {
+    /// Whether it last read the range and then watched it from now, so that a change in between is lost.
+    pub fn has_gap(&self, calls: &[Call]) -> bool {
+        let is_from_now = |it: &Call| {
+            self.is_watch(it) && it.is_request() && it.keys.iter().all(|it| it.revision == 0)
+        };
+        calls
+            .iter()
+            .rposition(|it| self.is_list(it))
+            .is_some_and(|at| calls[at..].iter().any(is_from_now))
+    }
+
+    pub fn is_read_in_part(&self, call: &Call) -> bool {
+        let reads = |it: &KeyUse| it.action == KeyAction::Get && self.span.contains(&it.span.key);
+        call.client == self.client && call.error.is_none() && call.keys.iter().any(reads)
+    }
+
     pub fn is_watch(&self, call: &Call) -> bool {
         call.client == self.client
             && call.watch.is_some()
@@ -63,8 +79,13 @@ impl Change {
         call.client == self.of.client && call.error.is_none() && call.keys.iter().any(tells)
     }
 
-    /// `works` says whether events can reach an open watch now.
-    pub fn is_told(&self, traffic: &Traffic, now_us: u64, works: impl Fn(&Watch) -> bool) -> bool {
+    /// How often the program was told of it. `works` says whether events can reach an open watch now.
+    pub fn tellings(
+        &self,
+        traffic: &Traffic,
+        now_us: u64,
+        works: impl Fn(&Watch) -> bool,
+    ) -> usize {
         let since = &traffic.calls[self.since..];
         let compaction = since.iter().find(|it| it.fault == Some(CallFault::CompactWatch));
         let would_tell = |watch: &Watch| {
@@ -79,8 +100,8 @@ impl Change {
                     || watch.last_events.as_ref().is_some_and(is_past)
                     || (watch.ended.is_none() && works(watch)))
         };
-        since.iter().any(|call| self.is_told_by(call))
-            || (self.is_assumed && traffic.watches.values().any(would_tell))
+        since.iter().filter(|call| self.is_told_by(call)).count()
+            + traffic.watches.values().filter(|it| self.is_assumed && would_tell(it)).count()
     }
 
     /// The bug that has kept it from the program, and what the program did. `hangs` is whether connections pass nothing.
@@ -220,7 +241,7 @@ mod tests {
                 (Traffic::default(), KeyUse { revision: start, ..KeyUse::default() });
             traffic.push(call(used, created_at, Some((1, WatchStep::Created))));
             let is_told = |is_assumed| {
-                Change { is_assumed, ..change() }.is_told(&traffic, 1_000_000, |_| works)
+                Change { is_assumed, ..change() }.tellings(&traffic, 1_000_000, |_| works) > 0
             };
             assert_eq!((is_told(true), is_told(false)), (tells, false), "{start} {created_at}");
         }

@@ -16,6 +16,7 @@ pub fn fix(bug: Bug, about: &[&Call], since_fault: &[Call], hangs: bool) -> &'st
             "Only the client can notice a silent connection. Send HTTP/2 keepalive pings (in Go: DialKeepAliveTime and DialKeepAliveTimeout), or request progress and reconnect if none comes. If it has such a timeout, shorten that or raise --patience."
         }
         Bug::LeaseNotRenewed if hangs => Bug::CallHangs.fix(),
+        Bug::LeaseNotReplaced if hangs && has_worked("LeaseGrant") => Bug::CallHangs.fix(),
         Bug::WatchNotResumed
             if about
                 .iter()

@@ -24,13 +24,13 @@ fn is_job(call: &Call) -> bool {
 pub struct Habit {
     method: String,
     family: Key,
-    gap: Duration,
+    pub gap: Duration,
     /// Whether it came often enough that another one is expected.
-    is_steady: bool,
+    pub is_steady: bool,
 }
 
 impl Habit {
-    fn includes(&self, call: &Call) -> bool {
+    pub fn includes(&self, call: &Call) -> bool {
         call.method == self.method && traffic::kind(call).1 == self.family
     }
 }
@@ -105,7 +105,7 @@ impl Program {
         let (habits, mut wait) = (self.habits(), Wait::new());
         // A client that takes the members in turn meets the one that hangs at a later call.
         let hangs = self.hangs();
-        let needed = if hangs { 4 } else { 1 };
+        let needed = if hangs { super::silence::ROUND } else { 1 };
         loop {
             let (mut failing, mut missing, mut is_due) = (None, None, false);
             for habit in &habits {
@@ -157,9 +157,10 @@ impl Program {
         } else if !makes_others || last.is_some_and(|it| it.error.is_some()) {
             return self.fail(Bug::GivesUp, what, |call| habit.includes(call));
         }
-        Objection::Undecided(format!(
-            "{what}, which may be done: a --check that the service works decides it"
-        ))
+        Objection::undecided(
+            format!("{what}, which may be done"),
+            "tests whether the service works",
+        )
     }
 
     /// A habit that stopped during a hang and came back with its end has waited for a response.
@@ -212,9 +213,21 @@ impl Program {
             self.traffic.lock().since_first().iter().filter(|it| is_it(it)).count()
         };
         let has_failed = |call: &Call| call.fault.is_some();
+        // Each regular job is to meet a refusal.
+        let habits = self.habits();
+        let is_due = |it: &Habit, wait: &Wait| {
+            wait.began.elapsed() < 2 * it.gap
+                && !self.traffic.lock().since_first().iter().any(|call| it.includes(call))
+        };
+        let longest = habits
+            .iter()
+            .map(|it| 2 * it.gap)
+            .fold(ttl.max(self.scaled(PATIENCE / 2)), Duration::max);
         let mut wait = Wait::new();
-        while (count(has_failed) == 0 || count(traffic::tells_of_lost_lease) == 0 && !ttl.is_zero())
-            && self.goes_on(&mut wait, ttl.max(self.scaled(PATIENCE / 2))).await?
+        while (count(has_failed) == 0
+            || (count(traffic::tells_of_lost_lease) == 0 && !ttl.is_zero())
+            || habits.iter().any(|it| is_due(it, &wait)))
+            && self.goes_on(&mut wait, longest).await?
         {
             self.no_storm().await?;
         }

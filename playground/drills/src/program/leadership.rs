@@ -10,18 +10,18 @@ use std::time::Duration;
 use client::FailureKind;
 use proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
 use proto::mvccpb::KeyValue;
-use protocol::call::{Call, Key, KeySpan};
+use protocol::call::{Call, Key, KeyAction, KeySpan};
 use protocol::{LinkFault, Request};
-use serde_json::Value;
 
 use super::traffic::{self, Leased};
-use super::{Objection, PATIENCE, Program, Wait, listed};
+use super::{Objection, PATIENCE, Program, Wait, listed, rival};
 use crate::applications::run::ClientAction;
 use crate::report::program::Bug;
 
 /// Responses are delayed by this, so that a lock which is held for a moment lasts until the pause.
 const SLOW_MOTION: LinkFault = LinkFault::Delay { ms: 300, jitter_ms: 0 };
 const RIVAL_TTL: i64 = 3600;
+const STILL_LEADS: &str = "fails while it acts as the leader";
 /// A leader that checks its lease before each write needs less than this to notice the loss.
 const NOTICE_US: u64 = 1_000_000;
 
@@ -43,6 +43,20 @@ pub struct Leader {
 impl Leader {
     fn is_told_by(&self, call: &Call) -> bool {
         call.client == self.client && traffic::tells_of_lost_lease(call)
+    }
+
+    /// Whether it has relied on keys that the rival holds, although a real rival would have others: after
+    /// its restart, the program has chosen new names.
+    fn is_misled(&self, calls: &[Call]) -> bool {
+        let since = || calls[self.deposed..].iter().filter(|it| it.client == self.client);
+        self.claims.iter().all(|(Leased { key, lease, .. }, _)| {
+            let mut puts = since().flat_map(traffic::writes).filter(|it| it.lease.is_some());
+            let mut writes =
+                since().filter(|it| traffic::writes(it).any(|it| it.action == KeyAction::Put));
+            rival::key(&key.0, lease.0, 0) == key.0
+                && puts.any(|it| it.span.key != *key && it.span.key.family() == key.family())
+                && writes.any(|call| call.keys.iter().any(|it| it.span.key == *key))
+        })
     }
 
     /// The work that it has gone on with, although it could know better. A single write proves
@@ -67,32 +81,6 @@ impl Leader {
         };
         self.work.keys().filter(is_stubborn).cloned().collect()
     }
-}
-
-/// A value of the same form that names another owner: in each word one digit differs, or else one letter.
-fn rival_value(value: &[u8]) -> Vec<u8> {
-    fn change_fields(value: &mut Value) {
-        match value {
-            Value::String(text) => {
-                *text = String::from_utf8_lossy(&rival_value(text.as_bytes())).into()
-            }
-            Value::Object(fields) => fields.values_mut().for_each(change_fields),
-            Value::Number(number) => *number = number.as_u64().map_or(1, |it| it ^ 1).into(),
-            _ => {}
-        }
-    }
-    if let Ok(mut object @ Value::Object(_)) = serde_json::from_slice(value) {
-        change_fields(&mut object);
-        return object.to_string().into();
-    }
-    let mut value = value.to_vec();
-    for word in value.split_mut(|byte| b" ,;|".contains(byte)) {
-        let letter = word.iter().rposition(u8::is_ascii_alphabetic);
-        if let Some(at) = word.iter().rposition(u8::is_ascii_digit).or(letter) {
-            word[at] = if b"01aA".contains(&word[at]) { word[at] + 1 } else { word[at] - 1 };
-        }
-    }
-    value
 }
 
 /// What is written regularly, and was not just part of the start.
@@ -186,12 +174,19 @@ impl Program {
 
     fn work_is_unseen(&self, seen: &str) -> Objection {
         if self.check_decides() {
-            return Objection::Undecided("the leader's work is not in etcd".to_owned());
+            return Objection::undecided(
+                "the leader's work is not in etcd".to_owned(),
+                STILL_LEADS,
+            );
         }
-        let check = "a --check that fails while it acts as the leader";
+        let require = if self.is_required() {
+            String::new()
+        } else {
+            format!("--require {} and ", self.drill.id)
+        };
         self.skip(
             seen,
-            &format!("To judge work outside etcd, add --require {} and {check}", self.drill.id),
+            &format!("To judge work outside etcd, add {require}a --check that {STILL_LEADS}"),
         )
     }
 
@@ -270,14 +265,10 @@ impl Program {
                     claim.key.family()
                 ));
             }
-            // In an election by prefix each candidate has a key with the id of its lease.
-            let key = match claim.key.0.strip_suffix(format!("{:x}", held.lease).as_bytes()) {
-                Some(prefix) => [prefix, format!("{lease:x}").as_bytes()].concat(),
-                None => claim.key.0.clone(),
-            };
+            let key = rival::key(&claim.key.0, held.lease, lease);
             let put = pb::PutRequest {
                 key: key.clone().into(),
-                value: rival_value(&held.value).into(),
+                value: rival::value(&held.value).into(),
                 lease,
                 ..Default::default()
             };
@@ -367,6 +358,10 @@ impl Program {
         }
         if !continued.is_empty() {
             let lost = listed(leader.claims.iter().map(|it| &it.0.key));
+            if leader.is_misled(&self.traffic.lock().calls) {
+                let seen = format!("no way to name a rival's key beside {lost}");
+                return Err(self.skip(&seen, "Pause one of --instances 2 in a drill of your own"));
+            }
             let what = format!(
                 "the program lost {lost} while it was paused, and kept writing {}, which only a leader writes",
                 listed(&continued)
@@ -444,18 +439,6 @@ impl Program {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_rival_has_a_value_that_the_program_can_read() {
-        for (own, rival) in [
-            (r#"{"id":"a","pid":7}"#, r#"{"id":"b","pid":6}"#),
-            ("http://10.0.0.1:8080", "http://10.0.0.1:8081"),
-            ("host-f 4719", "host-e 4718"),
-            ("", ""),
-        ] {
-            assert_eq!(rival_value(own.as_bytes()), rival.as_bytes());
-        }
-    }
 
     #[test]
     fn one_write_after_the_pause_is_no_proof() {

@@ -145,11 +145,14 @@ impl Program {
         }
         let (key, family) = (&old.key, old.key.family());
         let is_put = |call: &Call| {
-            traffic::writes(call).any(|it| it.lease.is_some() && it.span.key.family() == family)
+            traffic::writes(call).any(|it| {
+                it.lease.is_some_and(|it| it != old.lease) && it.span.key.family() == family
+            })
         };
         let was_put_again = self.traffic.lock().since_first().iter().any(is_put);
         let is_attempt = |call: &&Call| {
             call.error.is_some()
+                && !traffic::tells_of_lost_lease(call)
                 && (call.method == "LeaseGrant" || call.keys.iter().any(|it| it.lease.is_some()))
         };
         let attempts = self.traffic.lock().since_first().iter().filter(is_attempt).count();
@@ -160,9 +163,10 @@ impl Program {
                     && call.lease == Some(old.lease))
         };
         if !was_told && !old.is_deleted && self.traffic.lock().since_first().iter().any(deletes) {
-            return Objection::Undecided(format!(
-                "the program removed {key} itself and did not put it again: a --check that the service works decides it"
-            ));
+            return Objection::undecided(
+                format!("the program removed {key} itself and did not put it again"),
+                "tests whether the service works",
+            );
         }
         let (bug, what) = match (was_put_again, was_told) {
             (false, _) if attempts > 0 => (

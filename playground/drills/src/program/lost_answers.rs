@@ -129,7 +129,11 @@ impl Lost {
             }
             false => self.adds(before) && !later().any(|it| uses(it, KeyAction::Put, one)),
         };
-        adds && !traffic::writes(&self.call).any(is_record)
+        // Such a transaction takes its job from a queue, and cannot be applied twice.
+        let consumes = |it: &KeyUse| {
+            it.action == KeyAction::Delete && uses(&self.call, KeyAction::Compare, it)
+        };
+        adds && !traffic::writes(&self.call).any(|it| is_record(it) || consumes(it))
     }
 }
 
@@ -255,16 +259,16 @@ impl Program {
         let copied =
             lost.iter().filter(|it| it.is_copied(&before)).find_map(|it| Some((it, it.puts()?)));
         let Some((guilty, (one, next))) = copied else {
-            return match lost
-                .iter()
-                .find(|it| it.is_blind(&before, self.traffic.lock().since_first()))
-            {
-                Some(blind) => Err(Objection::Undecided(format!(
-                    "after a timeout the program added to {0}, and its calls cannot show whether that was the same job again: a --check that compares {0} with the jobs that were sent decides it",
-                    blind.family
-                ))),
-                None if lost.is_empty() => Err(Objection::Skip("no response was lost".to_owned())),
-                None => Ok("its calls show no job that was done twice".to_owned()),
+            let is_blind = |it: &&Lost| it.is_blind(&before, self.traffic.lock().since_first());
+            let blind = listed(lost.iter().filter(is_blind).map(|it| &it.family));
+            let doubt = "its calls cannot show whether that was the same job again";
+            return match blind.is_empty() {
+                false => Err(Objection::Undecided {
+                    what: format!("after a timeout the program added to {blind}, and {doubt}"),
+                    check: format!("compares {blind} with the jobs that were sent"),
+                }),
+                true if lost.is_empty() => Err(Objection::Skip("no response was lost".to_owned())),
+                true => Ok("its calls show no job that was done twice".to_owned()),
             };
         };
         let what = match one.span == next.span {
@@ -342,5 +346,10 @@ mod tests {
         assert!(!lost(put(3000, "/o/5", Hash(5))).is_copied(&orders));
         assert!(lost(put(3000, "/o/5", Hash(5))).is_blind(&orders, &[]));
         assert!(!lost(put(3000, "/o/5", Hash(5))).is_blind(&orders, &read("/o/4")));
+        let mut dequeued = lost(put(3000, "/o/5", Hash(5)));
+        for action in [KeyAction::Compare, KeyAction::Delete] {
+            dequeued.call.keys.push(KeyUse { action, ..read("/queue/4")[0].keys[0].clone() });
+        }
+        assert!(!dequeued.is_blind(&orders, &[]));
     }
 }

@@ -16,9 +16,12 @@ mod instances;
 mod leadership;
 mod leases;
 mod lost_answers;
+mod overlaps;
 mod reach;
 mod recovery;
+mod rival;
 mod shell;
+mod silence;
 mod start;
 mod traffic;
 mod watches;
@@ -91,9 +94,19 @@ pub enum Objection {
     Skip(String),
     Fail(Finding),
     /// The calls allow both verdicts. The drill goes on, and a check decides.
-    Undecided(String),
+    Undecided {
+        what: String,
+        /// What that check has to do, beginning with a verb.
+        check: String,
+    },
     /// The program could not be judged.
     Broken(String),
+}
+
+impl Objection {
+    fn undecided(what: String, check: &str) -> Self {
+        Self::Undecided { what, check: check.to_owned() }
+    }
 }
 
 impl From<PlaygroundError> for Objection {
@@ -137,6 +150,8 @@ struct Notes {
     /// The ranges in which the drill makes changes.
     watched: Vec<changes::Watched>,
     changes: Vec<changes::Change>,
+    /// The ranges that had several watches at the first fault, with their numbers.
+    twins: std::collections::BTreeMap<changes::Watched, Vec<u64>>,
     awaits_restore: bool,
     /// Set if the program was given a made-up value: which, and how to do without it.
     invented: Option<String>,
@@ -245,7 +260,10 @@ impl Program {
             Conduct::HasChanges => self.has_changes(limit).await,
             Conduct::HasListed => self.has_listed(limit).await,
             Conduct::Watches => self.watches(limit).await,
-            Conduct::Calls => self.calls(limit).await,
+            Conduct::Calls => {
+                let said = self.calls(limit).await?;
+                self.leaves_silent_connections(limit).await.map(|()| said)
+            }
             Conduct::WritesOnce => self.writes_once(),
             Conduct::StopsLeading => self.stops_leading(limit).await,
             Conduct::IsCalm => self.is_calm(limit).await,

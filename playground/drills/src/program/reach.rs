@@ -16,7 +16,8 @@ use crate::format::program::{Feature, ProgramAction};
 /// What is judged. All instances run the same code, so a hit of one counts for all.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Target {
-    Watch(KeySpan),
+    /// With its number, if the range has several.
+    Watch(KeySpan, Option<u64>),
     /// By the family of its key.
     Lease(Key),
 }
@@ -56,6 +57,11 @@ impl Outage {
         }
     }
 
+    /// Whether events can reach an open watch.
+    pub fn spares(&self, watch: &traffic::Watch) -> bool {
+        !watch.is_silenced && !self.cuts(&watch.created)
+    }
+
     /// Whether the client of a call gets nothing new from its member.
     pub fn cuts(&self, call: &Call) -> bool {
         self.members.contains(&call.member)
@@ -70,8 +76,14 @@ impl Program {
 
     fn targets(&self) -> Vec<Target> {
         let keys = self.kept_keys().into_iter().filter(|_| self.needs(Feature::Leases));
-        let watches =
-            self.notes.lock().watched.clone().into_iter().map(|it| Target::Watch(it.span));
+        let notes = self.notes.lock();
+        let watches = notes.watched.iter().flat_map(|range| {
+            let numbers = notes
+                .twins
+                .get(range)
+                .map_or(vec![None], |it| it.iter().copied().map(Some).collect());
+            numbers.into_iter().map(|number| Target::Watch(range.span.clone(), number))
+        });
         watches.chain(keys.map(|it| Target::Lease(it.key.family()))).collect()
     }
 
@@ -82,10 +94,12 @@ impl Program {
         let leased = traffic::leased(&traffic.calls);
         let place = |target: Target| {
             let call = match &target {
-                Target::Watch(span) => {
+                Target::Watch(span, number) => {
                     let all =
-                        traffic.watches.values().filter(|it| it.span == *span && it.has_puts());
-                    &all.max_by_key(|it| it.ended.is_none())?.created
+                        traffic.watches.iter().filter(|(_, it)| it.span == *span && it.has_puts());
+                    &all.max_by_key(|(own, it)| (it.ended.is_none(), Some(**own) == *number))?
+                        .1
+                        .created
                 }
                 Target::Lease(family) => {
                     let is_own = |lease| {
@@ -119,7 +133,9 @@ impl Program {
         self.catch_up().await?;
         if self.notes.lock().first_fault_us.is_none() {
             let ranges = self.lasting_ranges().await?;
+            let twins = super::overlaps::twins(&ranges, &self.traffic.lock(), now_us());
             let mut notes = self.notes.lock();
+            notes.twins = twins;
             (notes.ranges_before, notes.first_fault_us) = (ranges, Some(now_us()));
         }
         self.traffic.lock().mark_fault(false);
@@ -167,7 +183,7 @@ impl Program {
         self.note_hits(|target, call| {
             selects(call)
                 && match target {
-                    Target::Watch(_) => hits_watches,
+                    Target::Watch(..) => hits_watches,
                     Target::Lease(_) => {
                         matches!(rule.fault, ExpireLeases | Disconnect | SilenceConnection)
                     }
@@ -198,7 +214,7 @@ impl Program {
     pub fn spared(&self) -> Option<String> {
         let spared = self.targets().into_iter().filter(|it| !self.reach.lock().hit.contains(it));
         let names = listed(spared.map(|target| match target {
-            Target::Watch(span) => format!("its watch of {span}"),
+            Target::Watch(span, _) => format!("its watch of {span}"),
             Target::Lease(key) => format!("the lease of {key}"),
         }));
         (!names.is_empty()).then_some(names)

@@ -85,7 +85,11 @@ impl Program {
             return Err(self.unseen("no watch"));
         }
         let range = loop {
-            let Some(range) = unwatched(&before, &self.traffic.lock(), now_us()) else {
+            let range = unwatched(&before, &self.traffic.lock(), now_us());
+            let Some(range) = range else {
+                for range in before.iter().filter(|it| self.copies(it) > 1) {
+                    self.has_copies(range, limit).await?;
+                }
                 return Ok("its watches work".to_owned());
             };
             if !self.goes_on(&mut wait, limit).await? {
@@ -99,10 +103,13 @@ impl Program {
             .iter()
             .any(|it| range.is_watch(it) && it.error.is_some());
         if !was_broken && !self.notes.lock().watched.contains(range) {
-            return Err(Objection::Undecided(format!(
-                "the program closed its watch of {} itself and opened no other: a --check that it follows a change there decides it",
-                range.span
-            )));
+            return Err(Objection::undecided(
+                format!(
+                    "the program closed its watch of {} itself and opened no other",
+                    range.span
+                ),
+                "tests whether it follows a change there",
+            ));
         }
         let what = format!(
             "its watch of {} was closed, and the program has no live watch there any more",
@@ -152,9 +159,7 @@ impl Program {
         );
         // New values may be the work of a load that has risen.
         Err(match 4 * writes >= rate {
-            true => Objection::Undecided(format!(
-                "{what}: a --check that compares this with its load decides it"
-            )),
+            true => Objection::undecided(what, "compares this with its load"),
             false => self.fail(Bug::BusyLoop, what, |call| kinds.contains_key(&name(call))),
         })
     }

@@ -25,20 +25,31 @@ impl Program {
         let (mut wait, limit) = (Wait::new(), self.scaled(3 * PATIENCE));
         while self.traffic.lock().calls.is_empty() {
             if !self.goes_on(&mut wait, limit).await? {
+                let endpoints =
+                    "check that it reads ETCDCTL_ENDPOINTS or a placeholder such as {endpoints}";
                 let help = match &self.options.load {
-                    Some(_) => format!(
-                        "the last output of --load is {:?}",
-                        self.instances.lock().shell.output("load").pop().unwrap_or_default()
-                    ),
+                    Some(_) => {
+                        let output =
+                            self.instances.lock().shell.output("load").pop().unwrap_or_default();
+                        format!("check that --load reaches it (last output: {output:?})")
+                    }
                     None => "if it calls etcd only on request, add --load COMMAND".to_owned(),
                 };
+                let seconds = limit.as_secs();
                 return Err(Objection::Broken(format!(
-                    "the program made no call in {} s: it needs ETCDCTL_ENDPOINTS or a placeholder such as {{endpoints}}; {help}",
-                    limit.as_secs()
+                    "the program made no call in {seconds} s: {help}; otherwise {endpoints}"
                 )));
             }
         }
+        let mut wait = Wait::observing();
+        while self.is_required() && self.is_idle() && self.goes_on(&mut wait, limit).await? {}
         self.await_routine().await
+    }
+
+    fn is_idle(&self) -> bool {
+        let has_habits = !self.habits().is_empty();
+        let traffic = self.traffic.lock();
+        !has_habits && traffic.watches.is_empty() && traffic::leased(&traffic.calls).is_empty()
     }
 
     async fn await_ready(&self, instance: &str, line: &str) -> Result<(), Objection> {

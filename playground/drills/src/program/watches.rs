@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, kv_client::KvClient};
 use protocol::call::{Call, Key, KeySpan};
+use protocol::call_fault::CallFault;
 use text::order::Order as _;
 
 use super::changes::{Change, Watched};
@@ -52,11 +53,13 @@ impl Program {
         Ok(lasting)
     }
 
-    fn is_told(&self, change: &Change) -> bool {
+    pub(super) fn tellings(&self, change: &Change) -> usize {
         let outage = self.outage.lock().clone();
-        change.is_told(&self.traffic.lock(), now_us(), |it| {
-            !it.is_silenced && !outage.cuts(&it.created)
-        })
+        change.tellings(&self.traffic.lock(), now_us(), |it| outage.spares(it))
+    }
+
+    fn is_told(&self, change: &Change) -> bool {
+        self.tellings(change) > 0
     }
 
     /// Finds the ranges that it watches, and goes on watching after an event.
@@ -197,18 +200,41 @@ impl Program {
     }
 
     pub(super) async fn has_changes(&self, limit: Duration) -> Result<String, Objection> {
-        let (mut changes, mut wait) = (std::mem::take(&mut self.notes.lock().changes), Wait::new());
+        let (changes, mut wait) = (std::mem::take(&mut self.notes.lock().changes), Wait::new());
         if changes.is_empty() {
             return Err(Objection::Skip("no key that the program watches was changed".to_owned()));
         }
         let said =
             format!("it has missed no change in {}", listed(changes.iter().map(|it| &it.of.span)));
-        loop {
-            changes.retain(|change| !self.is_told(change));
-            let Some(change) = changes.first() else { return Ok(said) };
-            if !self.goes_on(&mut wait, limit).await? {
-                return Err(self.change_is_missed(change));
+        for change in &changes {
+            while !self.is_told(change) {
+                if !self.goes_on(&mut wait, limit).await? {
+                    return Err(self.change_is_missed(change));
+                }
             }
+        }
+        for change in &changes {
+            self.has_told_each(change, limit).await?;
+        }
+        self.remark_on_gaps();
+        Ok(said)
+    }
+
+    /// One drill of the suite is enough for this: the one with a compaction.
+    fn remark_on_gaps(&self) {
+        let mut ranges = self.notes.lock().watched.clone();
+        let traffic = self.traffic.lock();
+        ranges.retain(|it| it.has_gap(traffic.before()));
+        if !ranges.is_empty()
+            && traffic.since_first().iter().any(|it| it.fault == Some(CallFault::CompactWatch))
+        {
+            let (ranges, fix) = (
+                listed(ranges.iter().map(|it| &it.span)),
+                "Watch from the revision of the read plus one.",
+            );
+            self.report.lock().remarks.push(format!(
+                "It reads {ranges} and then watches from now, so a change in between is lost. {fix}"
+            ));
         }
     }
 
@@ -273,10 +299,19 @@ impl Program {
 
     fn change_is_missed(&self, change: &Change) -> Objection {
         let hangs = self.hangs();
-        let (bug, what) = {
+        let ((bug, what), reads_single_keys) = {
             let traffic = self.traffic.lock();
-            change.cause(&traffic.calls, traffic.since_first(), hangs)
+            let reads_single_keys = !traffic.calls.iter().any(|it| change.of.is_list(it))
+                && traffic.calls[change.since..].iter().any(|it| change.of.is_read_in_part(it));
+            (change.cause(&traffic.calls, traffic.since_first(), hangs), reads_single_keys)
         };
+        if reads_single_keys && matches!(bug, Bug::WatchSkipsChanges | Bug::CompactionIgnored) {
+            let what = format!(
+                "the program missed a change in {}, and read only some keys there again",
+                change.of.span
+            );
+            return Objection::undecided(what, "compares its state with etcd");
+        }
         let cause = self.common_cause().filter(|_| bug == Bug::WatchNotResumed);
         cause.unwrap_or_else(|| {
             self.fail(bug, what, |call| change.of.is_watch(call) || change.of.is_list(call))

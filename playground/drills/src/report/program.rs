@@ -95,7 +95,7 @@ impl Bug {
                 "Leave a loop when its stream or channel is closed, and open a new one after a pause."
             }
             Self::CallHangs => {
-                "Give each call a deadline, and after a timeout use a new connection, to another member. HTTP/2 keepalive pings do that for all calls. If it has such a timeout, shorten that or raise --patience."
+                "Close a connection that does not respond; a deadline alone leaves it in use. HTTP/2 keepalive pings do that (in Go: DialKeepAliveTime and DialKeepAliveTimeout). If it has such a timeout, shorten that or raise --patience."
             }
             Self::CheckFails => "Its output and the program's calls show what differs.",
         }

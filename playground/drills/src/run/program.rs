@@ -53,7 +53,10 @@ pub async fn start(state: &RunState, context: &Context) -> Result<(), CannotRun>
 
 pub fn sentence(objection: &Objection) -> String {
     match objection {
-        Objection::Skip(why) | Objection::Broken(why) | Objection::Undecided(why) => why.clone(),
+        Objection::Skip(why) | Objection::Broken(why) => why.clone(),
+        Objection::Undecided { what, check } => {
+            format!("{what}: a --check that {check} decides it")
+        }
         Objection::Fail(finding) => finding.what.clone(),
     }
 }
@@ -135,13 +138,16 @@ async fn insist(
 /// Notes an objection to something that was awaited since `began`.
 pub fn conclude(program: &Program, objection: Objection, began: Instant) -> DrillEvent {
     let (ok, said, ended) = match objection {
-        Objection::Undecided(_) if program.has_check() => {
+        Objection::Undecided { what, check } if program.has_check() => {
             return DrillEvent::Answered(StepOutcome {
                 ok: true,
-                said: "your check decides what its calls cannot show".to_owned(),
+                said: format!(
+                    "{what}: this relies on your check, which is taken to be one that {check}"
+                ),
             });
         }
-        Objection::Undecided(said) => {
+        Objection::Undecided { .. } => {
+            let said = sentence(&objection);
             program.note_undecided(said.clone());
             return DrillEvent::Answered(StepOutcome { ok: true, said });
         }

@@ -158,7 +158,8 @@ async fn check(state: &RunState, context: &Context) {
         checked = shell.run(line, &context.clock).await;
     }
     if let (Err(said), Some(program)) = (&checked, program) {
-        let what = format!("the check failed with {said}");
+        let when = if program.has_rival() { "while the rival led, " } else { "" };
+        let what = format!("{when}the check failed with {said}");
         program.note(program.finding(Bug::CheckFails, what, |call| call.fault.is_some()));
     }
     state.rows.lock().push(Row::of(line, "it exits with 0", checked));
