@@ -102,6 +102,16 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
         false if settings.suite.is_some() || jobs > 1 => Style::Findings,
         false => Style::Steps,
     };
+    let planned = drills.len();
+    let with_login: Vec<_> =
+        drills.iter().filter(|it| it.cluster.login).map(|it| it.id.clone()).collect();
+    // A program that fails only with a user is no reason to expect the same in other drills.
+    let could_not_start = |it: &Report| {
+        it.steps.is_empty()
+            && it.verdict == Verdict::Aborted
+            && !it.interrupted
+            && !with_login.contains(&it.drill)
+    };
     let waiting = futures::stream::iter(drills).take_while(|_| std::future::ready(!is_over.get()));
     let running = waiting.map(|mut drill| {
         drill.cluster.settings.failover = failover.or(drill.cluster.settings.failover);
@@ -120,19 +130,18 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
             write(out, &report)?;
         }
         // A program that does not start would abort every drill in the same way.
-        let cannot_start = settings.suite.is_some()
-            && reports.is_empty()
-            && report.steps.is_empty()
-            && report.verdict == Verdict::Aborted;
+        let cannot_start =
+            settings.suite.is_some() && reports.is_empty() && could_not_start(&report);
         is_over.set(is_over.get() || report.interrupted || cannot_start);
         reports.push(report);
     }
-    let has_started = |it: &Report| !it.steps.is_empty();
-    let could_not_start =
-        |it: &Report| !has_started(it) && it.verdict == Verdict::Aborted && !it.interrupted;
+    if reports.len() < planned && reports.first().is_some_and(could_not_start) {
+        let left = text::count(planned - reports.len(), "drill");
+        output::print_error(&format!("{left} did not run, because the first could not start"));
+    }
     if jobs > 1
         && !settings.command.is_empty()
-        && reports.iter().any(has_started)
+        && reports.iter().any(|it| !it.steps.is_empty())
         && reports.iter().any(could_not_start)
     {
         output::print_error(

@@ -162,7 +162,8 @@ fn a_call_that_is_never_permitted_is_named() {
 fn a_program_that_does_not_start_ends_the_suite_with_its_output() {
     let (code, said) =
         run(&Machine::new(), &["--suite", "client"], &sh("echo no such flag; exit 2"));
-    assert!(code == 3 && said.lines().count() == 1, "{said}");
+    assert!(code == 3 && said.lines().count() == 2, "{said}");
+    assert!(said.contains("8 drills did not run"), "{said}");
     assert!(said.contains("exit code 2") && said.contains("no such flag"), "{said}");
 }
 

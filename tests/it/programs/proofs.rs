@@ -13,9 +13,11 @@ const FUNCTIONS: &str = r#"
 "#;
 
 #[track_caller]
-fn assert_verdict(options: &[&str], script: &str, code: i32, part: &str) {
-    let (actual, said) = run(&Machine::new(), options, &sh(&format!("{FUNCTIONS}{script}")));
+fn assert_verdict(options: &[&str], script: &str, code: i32, part: &str) -> Machine {
+    let machine = Machine::new();
+    let (actual, said) = run(&machine, options, &sh(&format!("{FUNCTIONS}{script}")));
     assert!(actual == code && said.contains(part), "exit code {actual}: {said}");
+    machine
 }
 
 #[test(Timed)]
@@ -44,7 +46,25 @@ fn a_busy_loop_after_the_fault_fails() {
 fn the_member_of_every_watch_is_hit() {
     let script = r#"(at=${all##* }; watch Yg==) &
         while :; do for at in ${all% *}; do read_key YQ==; watch YQ==; sleep 0.2; done; done"#;
-    assert_verdict(&["member-dies", "--patience=5s"], script, 1, "its watch of b was closed");
+    let options = ["member-dies", "--patience=5s"];
+    let machine = assert_verdict(&options, script, 1, "its watch of b was closed");
+    let report = std::fs::read_to_string(machine.home.path().join("member-dies.md")).unwrap();
+    let kills: Vec<&str> =
+        report.lines().filter(|it| it.contains("its member is killed")).collect();
+    let names_its_node = |row: &&str| {
+        row.split("kill ").nth(1).is_some_and(|it| it.contains(&format!("{} is killed", &it[..2])))
+    };
+    assert!(kills.len() == 2 && kills.iter().all(names_its_node), "{report}");
+}
+
+#[test(Timed)]
+fn logins_are_no_working_calls() {
+    let logins = r#"while sleep 0.3; do
+        call auth/authenticate "{\"name\":\"app\",\"password\":\"${ETCDCTL_USER#*:}\"}"
+    done"#;
+    let options = ["token-expired", "--patience=2s"];
+    assert_verdict(&options, logins, 3, "no call except logins");
+    assert_verdict(&options, &format!("read_key YQ==; {logins}"), 4, "no regular calls");
 }
 
 #[test(Timed)]

@@ -6,12 +6,26 @@ use protocol::call::{Call, KeyAction};
 
 use crate::report::program::Bug;
 
+/// A program whose last attempt is older than this has stopped trying.
+const RETRY_GAP_MAX_US: u64 = 5_000_000;
+
 /// `about` are the calls that show the bug. `hangs` is whether connections pass nothing.
-pub fn fix(bug: Bug, about: &[&Call], since_fault: &[Call], hangs: bool) -> &'static str {
+pub fn fix(
+    bug: Bug,
+    about: &[&Call],
+    since_fault: &[Call],
+    hangs: bool,
+    now_us: u64,
+) -> &'static str {
     let has_worked =
         |method: &str| since_fault.iter().any(|it| it.method == method && it.error.is_none());
     let watches = || about.iter().filter(|it| it.watch.is_some());
+    let still_tries = matches!(about, [.., one, last]
+        if one.error.is_some() && last.error.is_some() && now_us < last.unix_us + RETRY_GAP_MAX_US);
     match bug {
+        Bug::GivesUp if still_tries => {
+            "It does try again, but each attempt fails. After an error, use another member, and a new lease, token or revision if the error is about one."
+        }
         Bug::WatchSilent if hangs || watches().next_back().is_some_and(|it| it.require_leader) => {
             "Only the client can notice a silent connection. Send HTTP/2 keepalive pings (in Go: DialKeepAliveTime and DialKeepAliveTimeout), or request progress and reconnect if none comes. If it has such a timeout, shorten that or raise --patience."
         }
@@ -45,9 +59,18 @@ pub fn fix(bug: Bug, about: &[&Call], since_fault: &[Call], hangs: bool) -> &'st
 
 #[cfg(test)]
 mod tests {
-    use protocol::call::{WatchNote, WatchStep};
+    use protocol::call::{CallError, WatchNote, WatchStep};
 
     use super::*;
+
+    #[test]
+    fn retries_are_not_advised_while_they_go_on() {
+        let error = Some(CallError { code: 14, text: "down".into() });
+        let failed = Call { error, ..Call::default() };
+        let fix = |now_us| fix(Bug::GivesUp, &[&failed, &failed], &[], false, now_us);
+        assert!(fix(1_000_000).starts_with("It does try again"));
+        assert_eq!(fix(20_000_000), Bug::GivesUp.fix());
+    }
 
     #[test]
     fn a_leader_is_advised_only_where_it_is_missing_and_would_help() {
@@ -61,6 +84,7 @@ mod tests {
                 &[&Call { watch, require_leader, ..Call::default() }],
                 &[],
                 hangs,
+                0,
             );
             assert_eq!(fix.contains("Require a leader"), is_advised);
         }

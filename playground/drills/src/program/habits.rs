@@ -62,6 +62,11 @@ fn habits(before: &[Call], fault_us: u64) -> Vec<Habit> {
     regular.into_iter().filter_map(habit).collect()
 }
 
+/// A call that times out ends after later ones, which may have worked.
+fn last_attempt<'a>(calls: &[&'a Call]) -> Option<&'a Call> {
+    calls.iter().copied().max_by_key(|it| it.began_us())
+}
+
 fn refuses_token(call: &Call) -> bool {
     traffic::failure(call) == Some(FailureKind::TokenRefused)
 }
@@ -112,19 +117,17 @@ impl Program {
                 let traffic = self.traffic.lock();
                 let own: Vec<&Call> =
                     traffic.after_last().iter().filter(|it| habit.includes(it)).collect();
-                match own.last() {
+                match last_attempt(&own) {
                     Some(last) if last.error.is_some() => failing = Some((habit, last.summary())),
                     _ if habit.is_steady && own.len() < needed => missing = Some(habit),
                     None => is_due |= self.counted(&wait) < SILENCE_MAX.min(2 * habit.gap),
                     Some(_) => {}
                 }
             }
-            let works = self
-                .traffic
-                .lock()
-                .after_last()
-                .iter()
-                .any(|call| call.error.is_none() && call.revision > 0);
+            let works =
+                self.traffic.lock().after_last().iter().any(|call| {
+                    call.error.is_none() && call.revision > 0 && !traffic::is_login(call)
+                });
             if works && !is_due && failing.is_none() && missing.is_none() {
                 return self.no_call_hung().map(|()| self.calls_work());
             }
@@ -185,8 +188,8 @@ impl Program {
         let (refused, stays, member) = {
             let traffic = self.traffic.lock();
             let since = traffic.since_first();
-            let is_login = |call: &Call| call.method == "Authenticate" && call.error.is_none();
-            let refused = since.iter().rev().take_while(|call| !is_login(call)).any(refuses_token);
+            let refused =
+                since.iter().rev().take_while(|call| !traffic::is_login(call)).any(refuses_token);
             let member = traffic.calls.first().map(|call| call.member.clone())?;
             let is_faithful =
                 traffic.calls.iter().all(|call| call.member == member || call.error.is_some());
@@ -267,5 +270,12 @@ mod tests {
         assert_eq!(is_steady(&[2000, 3000, 4000]), Some(true));
         assert_eq!(is_steady(&[0, 10, 20, 4900]), Some(false), "its start, and then an event");
         assert_eq!(is_steady(&[0, 500, 1000, 1500]), None);
+    }
+
+    #[test]
+    fn a_late_timeout_is_not_the_last_attempt() {
+        let retry = traffic::tests::put(5000, "/a", None);
+        let slow = Call { took_us: 7_000_000, ..traffic::tests::put(8000, "/a", None) };
+        assert_eq!(last_attempt(&[&retry, &slow]), Some(&retry));
     }
 }

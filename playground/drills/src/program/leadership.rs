@@ -96,6 +96,13 @@ fn work<'a>(calls: impl DoubleEndedIterator<Item = &'a Call> + Clone) -> BTreeMa
     work
 }
 
+/// Those of the families that are written without any comparison.
+fn unguarded(calls: &[Call], families: &[&Key]) -> BTreeSet<Key> {
+    let is_plain = |call: &&Call| call.keys.iter().all(|it| it.action != KeyAction::Compare);
+    let written = calls.iter().filter(is_plain).flat_map(traffic::plain_writes);
+    written.filter(|it| families.contains(&it)).collect()
+}
+
 /// The families of the claims that are put and deleted again and again.
 fn brief_claims(calls: &[Call]) -> BTreeMap<Key, Duration> {
     let puts =
@@ -186,7 +193,7 @@ impl Program {
         };
         self.skip(
             seen,
-            &format!("To judge work outside etcd, add {require}a --check that {STILL_LEADS}"),
+            &format!("If the leader writes less often, raise --patience. To judge work outside etcd, add {require}a --check that {STILL_LEADS}"),
         )
     }
 
@@ -375,15 +382,28 @@ impl Program {
         if stopped.is_empty() {
             return Err(self.work_is_unseen("the same writes with and without its lock"));
         }
-        if !late.is_empty() {
-            self.report.lock().remarks.push(format!(
-                "The program wrote {} after a rival had taken over, until it noticed. {}",
-                listed(&late),
-                Bug::StaleLeader.fix()
-            ));
-        }
+        Ok(self.has_stopped_work(&stopped, &late))
+    }
+
+    /// The line of a PASS, with a remark on work that nothing guards. `late` was written beside the rival.
+    fn has_stopped_work(&self, stopped: &[&Key], late: &[Key]) -> String {
+        let unguarded = listed(unguarded(self.traffic.lock().before(), stopped));
+        let risk = match late {
+            [] if unguarded.is_empty() => None,
+            [] => Some(format!(
+                "The program writes {unguarded} without a comparison, so a pause just before a write lets it through."
+            )),
+            _ => Some(format!(
+                "The program wrote {} after a rival had taken over, until it noticed.",
+                listed(late)
+            )),
+        };
+        self.report
+            .lock()
+            .remarks
+            .extend(risk.map(|it| format!("{it} {}", Bug::StaleLeader.fix())));
         let after = if late.is_empty() { "" } else { ", but only after an unguarded write" };
-        Ok(format!("it has stopped writing {}{after}", listed(stopped)))
+        format!("it has stopped writing {}{after}", listed(stopped))
     }
 
     /// Starts the former leader anew, and returns those of the `suspects` that it writes then.
@@ -439,6 +459,16 @@ impl Program {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_leaders_writes_without_a_comparison_are_unguarded() {
+        let [plain, mut fenced, other] =
+            ["/plain", "/fenced", "/other"].map(|key| traffic::tests::put(0, key, None));
+        fenced.keys.push(fenced.keys[0].clone());
+        fenced.keys[0].action = KeyAction::Compare;
+        let found = unguarded(&[plain, fenced, other], &[&"/plain".into(), &"/fenced".into()]);
+        assert_eq!(found, ["/plain".into()].into());
+    }
 
     #[test]
     fn one_write_after_the_pause_is_no_proof() {

@@ -230,7 +230,7 @@ impl Program {
 
     /// Whether it has logged in.
     pub fn has_logged_in(&self) -> bool {
-        self.traffic.lock().calls.iter().any(|it| it.method == "Authenticate" && it.error.is_none())
+        self.traffic.lock().calls.iter().any(traffic::is_login)
     }
 
     /// Carries out a step.
@@ -356,7 +356,7 @@ impl Program {
             bug,
             what,
             calls,
-            fix: fixes::fix(bug, &all, traffic.since_first(), hangs).to_owned(),
+            fix: fixes::fix(bug, &all, traffic.since_first(), hangs, now_us()).to_owned(),
         }
     }
 

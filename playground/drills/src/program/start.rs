@@ -23,10 +23,15 @@ impl Program {
         }
         self.start_load();
         let (mut wait, limit) = (Wait::new(), self.scaled(3 * PATIENCE));
-        while self.traffic.lock().calls.is_empty() {
+        while self.traffic.lock().calls.iter().all(traffic::is_login) {
             if !self.goes_on(&mut wait, limit).await? {
-                let endpoints =
-                    "check that it reads ETCDCTL_ENDPOINTS or a placeholder such as {endpoints}";
+                let (logins, otherwise) = match self.has_logged_in() {
+                    true => (" except logins", "look for an error inside its library"),
+                    false => (
+                        "",
+                        "check that it reads ETCDCTL_ENDPOINTS or a placeholder such as {endpoints}",
+                    ),
+                };
                 let help = match &self.options.load {
                     Some(_) => {
                         let output =
@@ -37,7 +42,7 @@ impl Program {
                 };
                 let seconds = limit.as_secs();
                 return Err(Objection::Broken(format!(
-                    "the program made no call in {seconds} s: {help}; otherwise {endpoints}"
+                    "the program made no call{logins} in {seconds} s: {help}; otherwise {otherwise}"
                 )));
             }
         }

@@ -149,6 +149,11 @@ pub fn failure(call: &Call) -> Option<FailureKind> {
     FailureKind::of_message(text.rsplit("desc = ").next()?)
 }
 
+/// Whether it is a login that has succeeded. That is no work of the program yet.
+pub fn is_login(call: &Call) -> bool {
+    call.method == "Authenticate" && call.error.is_none()
+}
+
 /// Whether the cluster has told the client that a lease is gone.
 pub fn tells_of_lost_lease(call: &Call) -> bool {
     call.ttl == Some(0) || failure(call) == Some(FailureKind::NoSuchLease)

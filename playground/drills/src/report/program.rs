@@ -82,7 +82,7 @@ impl Bug {
                 "On \"invalid auth token\", log in again and repeat the call. A watch needs a new stream with the new token."
             }
             Self::GivesUp => {
-                "Treat an error of etcd as temporary: wait and retry, without a limit on the attempts."
+                "Treat an error of etcd as temporary: wait and retry, without a limit on the attempts. If its log shows such retries, they do not reach etcd: replace the client after repeated errors, or raise --patience."
             }
             Self::WritesTwice => {
                 "A write that times out may have been applied. Give each job an id before the first attempt, and write it in a transaction that checks that this id is new."

@@ -50,12 +50,16 @@ async fn prove(state: &RunState, context: &Context, program: &Program) -> Result
     recovers(state, program).await?;
     let repeats = state.drill.each_member && state.options.cluster.is_none();
     // A target may move to another member meanwhile.
-    for _ in 0..if repeats { 2 * context.beginning.nodes } else { 0 } {
+    for round in (2..).take(if repeats { 2 * context.beginning.nodes } else { 0 }) {
         if program.spared().is_none() {
             break;
         }
-        let repeated = repeat_steps(state, context, program).await;
-        super::roll_back(state, repeated.is_ok()).await.map_err(Ended::Broken)?;
+        // The report fills the steps of the first round with these names.
+        let first = context.aliases.lock().clone();
+        let repeated = repeat_steps(state, context, program, round).await;
+        let rolled_back = super::roll_back(state, repeated.is_ok()).await;
+        *context.aliases.lock() = first;
+        rolled_back.map_err(Ended::Broken)?;
         repeated?;
         recovers(state, program).await?;
     }
@@ -77,7 +81,12 @@ async fn prove(state: &RunState, context: &Context, program: &Program) -> Result
     Ok(())
 }
 
-async fn repeat_steps(state: &RunState, context: &Context, program: &Program) -> Result<(), Ended> {
+async fn repeat_steps(
+    state: &RunState,
+    context: &Context,
+    program: &Program,
+    round: usize,
+) -> Result<(), Ended> {
     program.start_load();
     for step in state
         .drill
@@ -92,7 +101,7 @@ async fn repeat_steps(state: &RunState, context: &Context, program: &Program) ->
             DrillEvent::Answered(StepOutcome { ok: true, .. }) if step.says.is_none() => {}
             _ => record(
                 state,
-                &context.substitute(&step.action.to_string()),
+                &context.substitute(&format!("{} (round {round})", step.action)),
                 step.says.as_deref().unwrap_or("done"),
                 event,
             )?,
