@@ -31,6 +31,10 @@ pub fn fix(
         }
         Bug::LeaseNotRenewed if hangs => Bug::CallHangs.fix(),
         Bug::LeaseNotReplaced if hangs && has_worked("LeaseGrant") => Bug::CallHangs.fix(),
+        // A call on a silent connection never arrives, so the program may well have tried again.
+        Bug::LeaseNotReplaced | Bug::WatchNotResumed if hangs => {
+            "If it passes lease-lost and member-dies, its next attempt waits on the silent connection: close that with HTTP/2 keepalive pings (in Go: DialKeepAliveTime and DialKeepAliveTimeout), and give each call a deadline. Otherwise begin with those drills."
+        }
         Bug::WatchNotResumed
             if about
                 .iter()
@@ -70,6 +74,13 @@ mod tests {
         let fix = |now_us| fix(Bug::GivesUp, &[&failed, &failed], &[], false, now_us);
         assert!(fix(1_000_000).starts_with("It does try again"));
         assert_eq!(fix(20_000_000), Bug::GivesUp.fix());
+    }
+
+    #[test]
+    fn an_attempt_that_cannot_be_seen_is_not_assumed_to_be_missing() {
+        for bug in [Bug::LeaseNotReplaced, Bug::LeaseNotRenewed, Bug::WatchNotResumed] {
+            assert!(fix(bug, &[], &[], true, 0).contains("keepalive pings"), "{bug:?}");
+        }
     }
 
     #[test]
