@@ -4,6 +4,7 @@
 
 use protocol::call::{Call, KeyAction};
 
+use super::traffic::tells_of_lost_lease;
 use crate::report::program::Bug;
 
 /// A program whose last attempt is older than this has stopped trying.
@@ -43,7 +44,11 @@ pub fn fix(
         {
             "It does try again, but not until that works. Retry without a limit, on another member, and with a current revision and token."
         }
-        Bug::LeaseNotReplaced if has_worked("LeaseGrant") => {
+        // While it still renews the lost lease, the new one is for other keys.
+        Bug::LeaseNotReplaced
+            if has_worked("LeaseGrant")
+                && !about.last().is_some_and(|it| tells_of_lost_lease(it)) =>
+        {
             "It does grant a new lease. Put each key again with a new lease, since keys are deleted with the old one."
         }
         Bug::LeaseNotRenewed if since_fault.iter().all(|it| it.ttl.is_none()) => {
@@ -81,6 +86,15 @@ mod tests {
         for bug in [Bug::LeaseNotReplaced, Bug::LeaseNotRenewed, Bug::WatchNotResumed] {
             assert!(fix(bug, &[], &[], true, 0).contains("keepalive pings"), "{bug:?}");
         }
+    }
+
+    #[test]
+    fn a_lease_for_other_keys_does_not_replace_the_lost_one() {
+        let grant = [Call { method: "LeaseGrant".into(), ..Call::default() }];
+        let renewal = Call { ttl: Some(0), ..Call::default() };
+        let fix = |about: &[&Call]| fix(Bug::LeaseNotReplaced, about, &grant, false, 0);
+        assert!(fix(&[&renewal, &grant[0]]).starts_with("It does grant"));
+        assert_eq!(fix(&[&grant[0], &renewal]), Bug::LeaseNotReplaced.fix());
     }
 
     #[test]
