@@ -13,7 +13,7 @@
 //! | 4 | c834a619 | `measurements`, `login`, the reason of the health |
 //! | 5 | 0.2.0 | `newest` in the hello, `version` in a call; an unknown request is refused; `set_program` |
 //! | 6 | 0.2.0 | `clients`, `calls`, `call_fault`; clients as ends of links |
-//! | 7 | 0.3.0 | `host`, `recover`, `autopilot` |
+//! | 7 | 0.3.0 | `host`, `recover`, `autopilot`; the fault `silence-connection` |
 
 use std::{ops::RangeInclusive, path::PathBuf};
 
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     call::CallPage,
-    call_fault::CallRule,
+    call_fault::{CallFault, CallRule},
     clients::ClientsView,
     error::UsageError,
     event::ClusterEvent,
@@ -244,6 +244,7 @@ impl Request {
         match self {
             Self::Measurements | Self::Login { .. } => version >= 4,
             Self::SetProgram { .. } => version >= 5,
+            Self::CallFault(rule) if rule.fault == CallFault::SilenceConnection => version >= 7,
             Self::Clients | Self::Calls { .. } | Self::CallFault(_) => version >= 6,
             Self::Recover | Self::Autopilot(_) | Self::Host { .. } => version >= 7,
             Self::View
@@ -356,6 +357,12 @@ mod tests {
         assert_eq!(negotiate(&(4..=VERSION + 3)), Some(VERSION));
         assert_eq!(negotiate(&(1..=1)), None);
         assert_eq!(negotiate(&(VERSION + 1..=VERSION + 2)), None);
+    }
+
+    #[test]
+    fn a_new_fault_is_not_sent_to_an_older_supervisor() {
+        let exists = |fault| Request::CallFault(CallRule::new(fault)).exists_in(6);
+        assert!(exists(CallFault::Disconnect) && !exists(CallFault::SilenceConnection));
     }
 
     #[test]
