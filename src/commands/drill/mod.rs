@@ -135,19 +135,8 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
         is_over.set(is_over.get() || report.interrupted || cannot_start);
         reports.push(report);
     }
-    if reports.len() < planned && reports.first().is_some_and(could_not_start) {
-        let left = text::count(planned - reports.len(), "drill");
-        output::print_error(&format!("{left} did not run, because the first could not start"));
-    }
-    if jobs > 1
-        && !settings.command.is_empty()
-        && reports.iter().any(|it| !it.steps.is_empty())
-        && reports.iter().any(could_not_start)
-    {
-        output::print_error(
-            "with --jobs, programs must share no port or file: use {free-port} and {directory}",
-        );
-    }
+    let shares_machine = jobs > 1 && !settings.command.is_empty();
+    explain_failed_starts(&reports, planned, shares_machine, could_not_start);
     if arguments.ci {
         print::step_summary(&reports)?;
     }
@@ -157,6 +146,25 @@ async fn run_all(home: &Home, arguments: Run) -> anyhow::Result<ExitCode> {
         output::print(&(print::advice(&reports) + &print::summary(&reports)))?;
     }
     Ok(ExitCode::from(status(&reports)))
+}
+
+/// Counts the drills that were left out, and the likely cause if only some programs could not start.
+fn explain_failed_starts(
+    reports: &[Report],
+    planned: usize,
+    shares_machine: bool,
+    could_not_start: impl Fn(&Report) -> bool,
+) {
+    if reports.len() < planned && reports.first().is_some_and(&could_not_start) {
+        let left = text::count(planned - reports.len(), "drill");
+        output::print_error(&format!("{left} did not run, because the first could not start"));
+    }
+    let has_started = reports.iter().any(|it| !it.steps.is_empty());
+    if shares_machine && has_started && reports.iter().any(could_not_start) {
+        output::print_error(
+            "with --jobs, programs must share no port or file: use {free-port} and {directory}",
+        );
+    }
 }
 
 /// Becomes true at the first Ctrl-C or SIGTERM.
