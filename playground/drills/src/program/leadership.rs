@@ -222,7 +222,7 @@ impl Program {
         let is_caught = |leader: &Leader| {
             let traffic = self.traffic.lock();
             let taken = leader.claims.iter().map(|it| it.1.create_revision).max().unwrap_or(0);
-            // Other threads may write meanwhile, at a rhythm of their own.
+            // Writes that are much more frequent than the lock come from another thread.
             let is_guarded =
                 |family: &Key| leader.work.get(family).is_some_and(|gap| Some(2 * *gap) > rhythm);
             let has_used = |call: &Call| {

@@ -49,7 +49,7 @@ async fn prove(state: &RunState, context: &Context, program: &Program) -> Result
     }
     recovers(state, program).await?;
     let repeats = state.drill.each_member && state.options.cluster.is_none();
-    // A target may move to another member meanwhile.
+    // Twice the members, because a target may move between rounds.
     for round in (2..).take(if repeats { 2 * context.beginning.nodes } else { 0 }) {
         if program.spared().is_none() {
             break;
