@@ -77,7 +77,7 @@ fn no_variable_is_lost() {
     let lines =
         ["\"ETCD_", "var(\"", "var_os(\"", "variable(\"", "set(\""].map(tidy::literals_with);
     // `hosts` reads the variables of other processes.
-    let own = lines.iter().flatten().filter(|line| !line.starts_with("playground/hosts/"));
+    let own = lines.iter().flatten().filter(|line| !line.starts_with("tui/hosts/"));
     let quoted = own.flat_map(|line| line.split('"').skip(1).step_by(2));
     let ours = quoted.filter(is_name).filter(|name| !name.ends_with('_'));
     // Tests and the build read these, and a member ignores the last.

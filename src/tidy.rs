@@ -37,9 +37,9 @@ const SOURCES: &[&str] = &[
     "playground/health/src",
     "playground/history/src",
     "playground/links/src",
-    "playground/hosts/src",
     "playground/protocol/src",
     "tui/src",
+    "tui/hosts/src",
     "tui/operations/src",
     "tests",
 ];
@@ -68,10 +68,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     ("playground/health", &[]),
     ("playground/history", &[]),
-    ("playground/hosts", &["etcd_log", "net", "protocol", "text"]),
     ("playground/links", &["protocol"]),
     ("playground/protocol", &["advice", "health", "text"]),
     ("tui", &["advice", "client", "health", "operations", "proto", "protocol", "text"]),
+    ("tui/hosts", &["etcd_log", "net", "protocol", "text"]),
     (
         "tui/operations",
         &["advice", "bbolt", "client", "etcd_log", "health", "hosts", "proto", "protocol", "text"],
