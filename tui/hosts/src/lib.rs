@@ -29,6 +29,7 @@ mod reach;
 mod shell;
 mod site;
 mod ssh;
+mod stored;
 mod task;
 mod timeout;
 
@@ -45,7 +46,7 @@ pub use owner::Owner;
 pub use perform::{is_done, refusal, run};
 pub use reach::{Reach, Way, own_route};
 pub use site::{ControlKind, ControlSettings, Ids, Member, Process, Runs, Site};
-pub use task::{LogEnd, Need, Outcome, Ran, Task};
+pub use task::{LogEnd, Need, Outcome, Ran, StartKind, Task};
 pub use timeout::{SLOW_AFTER, host_timeout, raise_timeout};
 
 /// Why something could not be done on a host.

@@ -60,6 +60,22 @@ pub enum Need {
     NewCluster {
         snapshot: Option<PathBuf>,
     },
+    /// Its program starts as a later task will start it, with scratch data and private addresses.
+    TrialStart(StartKind),
+    /// The certificates on disk work for new connections between it and the sites with these names.
+    PeerConnections {
+        peers: Vec<String>,
+    },
+}
+
+/// The start that a trial stands for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StartKind {
+    Restart,
+    /// The first start of the member that replaces it, and the usual starts after that.
+    Join,
+    /// A start with this program or image.
+    Upgrade(String),
 }
 
 impl Task {
@@ -115,6 +131,8 @@ pub enum Outcome {
         notes: Vec<String>,
         raises_revision: bool,
     },
+    /// A check or an examination could not be made, for this reason.
+    Untested(String),
     /// The revision of a sound database; 0 if it is not known.
     Sound {
         revision: i64,

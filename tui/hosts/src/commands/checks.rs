@@ -16,6 +16,7 @@ pub fn check(site: &Site, runs: &Runs, need: &Need, snapshot_bytes: u64) -> Vec<
     let mut lines = vec![paths(site)];
     match need {
         Need::Start => return can_start(site, runs),
+        Need::TrialStart(_) | Need::PeerConnections { .. } => return Vec::new(),
         Need::Defragment { bytes } => {
             lines.push(format!(
                 r#"[ ! -w "$data" ] || has_room "$data/member/snap" {}"#,

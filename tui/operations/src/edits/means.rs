@@ -12,7 +12,6 @@ use hosts::{Control, Memory, Outcome, Ran, Task};
 use super::{EditContext, EditOutcome};
 use crate::cluster::Cluster;
 use crate::cluster::remembered::Remembered;
-use crate::cluster::saved_plan::{self, KEPT_FOR_MS, SavedPlan};
 use crate::journal::JournalEntry;
 use crate::maintenance::lock::Lock;
 use crate::time::unix_ms;
@@ -80,7 +79,7 @@ impl EditContext {
     }
 
     /// A local cluster has its own directory, which is deleted with it.
-    fn memory(&self, what: &str) -> Option<Memory> {
+    pub(super) fn memory(&self, what: &str) -> Option<Memory> {
         let own = self.means.control.as_ref().and_then(|control| control.directory());
         Some(Memory::new(
             own.as_ref().or(self.means.state_directory.as_ref())?,
@@ -121,21 +120,5 @@ impl EditContext {
             // Without it, less is known next time. That must not stop a rescue now.
             let _ = memory.save(&after);
         }
-    }
-
-    /// The plans of this cluster that have begun lately, and not ended.
-    pub fn saved_plans(&self) -> Vec<SavedPlan> {
-        let mut plans: Vec<SavedPlan> =
-            self.memory("plans").and_then(|it| it.load().ok()).unwrap_or_default();
-        plans.retain(|plan| unix_ms().saturating_sub(plan.unix_ms) < KEPT_FOR_MS);
-        plans
-    }
-
-    /// Saves a plan's progress. The error says why it could not go on after a crash.
-    pub fn save_plan(&self, plan: SavedPlan) -> Result<(), Failure> {
-        let mut plans = self.saved_plans();
-        saved_plan::keep(&mut plans, plan);
-        let saved = self.memory("plans").map_or(Ok(()), |memory| memory.save(&plans));
-        saved.map_err(|why| Failure::local(format!("the progress of the plan is not saved: {why}")))
     }
 }

@@ -18,6 +18,7 @@ mod put_back;
 mod real_tests;
 mod request;
 mod saved_file;
+mod saved_plans;
 mod transaction;
 mod versions;
 mod write;

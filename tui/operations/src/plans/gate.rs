@@ -186,6 +186,7 @@ impl Gate {
                 !self.checked.contains(&(name.clone(), discriminant(need)))
             };
             self.checking.extend(intent.need(evidence, is_next).filter(is_new));
+            self.checking.extend(intent.trials(evidence).into_iter().filter(is_new));
             intent.project(&mut projected);
         }
         if let Some(check) = self.next_check() {
@@ -256,11 +257,18 @@ impl Gate {
                     Need::Rebuild { .. } => "has the tools and the free space for new data",
                     Need::Upgrade { .. } => "can take the new version",
                     Need::NewCluster { .. } => "has the tools and the free space for a new cluster",
+                    Need::TrialStart(_) => "has passed a trial start",
+                    Need::PeerConnections { .. } => "can open new connections with its peers",
                 };
                 self.report(Rule::Preflight, Status::Passed, format!("{name} {what}"));
                 notes.iter().for_each(|note| {
                     self.report(Rule::Preflight, Status::Warning, format!("{name}: {note}"))
                 });
+                self.checked.push((name, discriminant(&need)));
+                Ok(())
+            }
+            (Ok(Answer::Host(Outcome::Untested(why))), Some((name, need))) => {
+                self.report(Rule::Preflight, Status::Warning, format!("{name} is untested: {why}"));
                 self.checked.push((name, discriminant(&need)));
                 Ok(())
             }

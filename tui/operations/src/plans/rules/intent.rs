@@ -4,7 +4,7 @@
 //! Invariant: the runner sends no disruptive request that no intent of the running step covers.
 
 use client::members::Member;
-use hosts::{Need, Process, Task};
+use hosts::{Need, Process, StartKind, Task};
 use protocol::NodeAction;
 
 use super::versions::Version;
@@ -97,6 +97,27 @@ impl Intent {
                 | Self::Dissolve(_)
                 | Self::Found(_)
         )
+    }
+
+    /// The trials that must show that a working member returns, before this takes it down.
+    pub fn trials(&self, evidence: &Evidence) -> Vec<(String, Need)> {
+        let (name, start) = match self {
+            Self::Act(names, NodeAction::Restart) => (names.first(), StartKind::Restart),
+            Self::Upgrade { name, program, .. } => {
+                (Some(name), StartKind::Upgrade(program.clone()))
+            }
+            Self::MoveAside(it) if !it.has_successor(evidence) => (Some(&it.name), StartKind::Join),
+            _ => return Vec::new(),
+        };
+        let working = || evidence.listed().filter(|it| it.contact >= Contact::Learner);
+        let Some(member) = working().find(|it| Some(&it.name) == name) else { return Vec::new() };
+        let peers = super::names(working().filter(|it| it.name != member.name));
+        let mut needs = vec![Need::TrialStart(start)];
+        let has_tls = |it: &Witness| it.member.peer_urls.iter().any(|url| url.starts_with("https"));
+        if !peers.is_empty() && working().any(has_tls) {
+            needs.push(Need::PeerConnections { peers });
+        }
+        needs.into_iter().map(|need| (member.name.clone(), need)).collect()
     }
 
     /// The member whose host is to be checked, and for what. `is_next` if no other step comes before.
