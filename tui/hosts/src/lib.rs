@@ -41,7 +41,7 @@ pub use inspect::ids_in;
 pub use launch::Launch;
 pub use lock::{LOCK_EXPIRES_AFTER, LOCK_RENEWED_EVERY, Marker};
 pub use logs::Mirror;
-pub use memory::Memory;
+pub use memory::{Memory, MemoryError};
 pub use owner::Owner;
 pub use perform::{is_done, refusal, run};
 pub use reach::{Reach, Way, own_route};

@@ -24,6 +24,17 @@ struct File<T> {
     content: T,
 }
 
+/// Why a file that exists cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum MemoryError {
+    #[error("cannot read {}: {cause}", file.display())]
+    Unreadable { file: PathBuf, cause: io::Error },
+    #[error("{} is damaged: {cause}", file.display())]
+    Damaged { file: PathBuf, cause: serde_json::Error },
+    #[error(transparent)]
+    LaterFormat(#[from] LaterFormat),
+}
+
 #[derive(Clone, Debug)]
 pub struct Memory {
     file: PathBuf,
@@ -39,14 +50,26 @@ impl Memory {
         Self { file: state_directory.join(what).join(format!("{name}-{:08x}.json", hash.sum())) }
     }
 
-    /// The default if there is no file, or a damaged one: all of it can be found again.
-    pub fn load<T: DeserializeOwned + Default>(&self) -> Result<T, LaterFormat> {
-        let bytes = fs::read(&self.file).unwrap_or_default();
-        let Ok(File { format, content }) = serde_json::from_slice(&bytes) else {
-            return Ok(T::default());
+    /// The default only if there is no file. For what cannot be found again, such as a plan's progress.
+    pub fn read<T: DeserializeOwned + Default>(&self) -> Result<T, MemoryError> {
+        let bytes = match fs::read(&self.file) {
+            Ok(bytes) => bytes,
+            Err(cause) if cause.kind() == io::ErrorKind::NotFound => return Ok(T::default()),
+            Err(cause) => return Err(MemoryError::Unreadable { file: self.file.clone(), cause }),
         };
+        let damaged = |cause| MemoryError::Damaged { file: self.file.clone(), cause };
+        let File { format, content } = serde_json::from_slice(&bytes).map_err(damaged)?;
         LaterFormat::check(&self.file, format, FORMAT)?;
-        Ok(serde_json::from_value(content).unwrap_or_default())
+        serde_json::from_value(content).map_err(damaged)
+    }
+
+    /// The default also if the file is unreadable or damaged. For what can be found again.
+    pub fn load<T: DeserializeOwned + Default>(&self) -> Result<T, LaterFormat> {
+        match self.read() {
+            Ok(content) => Ok(content),
+            Err(MemoryError::LaterFormat(later)) => Err(later),
+            Err(MemoryError::Unreadable { .. } | MemoryError::Damaged { .. }) => Ok(T::default()),
+        }
     }
 
     pub fn save<T: Serialize>(&self, content: &T) -> io::Result<()> {
@@ -71,6 +94,20 @@ mod tests {
         let memory = |title| Memory::new(directory.path(), "hosts", title);
         memory("ssh://a.b").save(&1).unwrap();
         assert_eq!((memory("ssh://a.b").load(), memory("ssh://a-b").load()), (Ok(1), Ok(0)));
+    }
+
+    #[test]
+    fn only_a_missing_file_is_read_as_the_default() {
+        let directory = tempfile::tempdir().unwrap();
+        let memory = Memory::new(directory.path(), "plans", "prod");
+        assert_eq!(memory.read::<u32>().unwrap(), 0);
+        memory.save(&"no number").unwrap();
+        assert!(matches!(memory.read::<u32>(), Err(MemoryError::Damaged { .. })));
+        fs::write(&memory.file, "{").unwrap();
+        assert!(matches!(memory.read::<u32>(), Err(MemoryError::Damaged { .. })));
+        fs::remove_file(&memory.file).unwrap();
+        fs::create_dir(&memory.file).unwrap();
+        assert!(matches!(memory.read::<u32>(), Err(MemoryError::Unreadable { .. })));
     }
 
     #[test]
