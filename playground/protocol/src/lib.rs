@@ -6,6 +6,7 @@
 //! - [`node_fault`], [`link`]: injected faults of nodes and of the network between them.
 //! - [`clients`], [`call`], [`call_fault`]: what applications do behind a proxy, and faults of calls.
 //! - [`selector`]: nodes by name or role.
+//! - [`identity`]: whether a record belongs to a cluster.
 //! - [`log_line`]: log lines of nodes.
 //! - [`drill`]: a drill in the catalogue, while it runs, and its result; [`timeline`]: how clients
 //!   were served meanwhile; [`application`]: the application that used the cluster.
@@ -20,6 +21,7 @@ pub mod clients;
 pub mod drill;
 mod error;
 pub mod event;
+pub mod identity;
 pub mod link;
 pub mod log_line;
 pub mod node_fault;
