@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use backup_store::{Error, Event, Options, Recipient, Store, time_text};
+use backup_store::{Error, Event, Options, Origin, Recipient, Store, time_text};
 use clap::Args;
 use operations::checks::{Finding, Verdict};
 use operations::time::unix_ms;
+use protocol::identity::{ClusterIdentity, Reason, Sameness};
 
 use super::interrupt::{Interrupted, stop_signal};
 use super::target::Found;
@@ -37,6 +38,9 @@ pub struct StoreFlags {
     /// Encrypt to this public age key; may be repeated
     #[arg(long, value_name = "RECIPIENT", requires = "to")]
     encrypt_to: Vec<String>,
+    /// Continue the store of another cluster; --keep then prunes that cluster's snapshots too
+    #[arg(long, requires = "to")]
+    force: bool,
 }
 
 fn period(text: &str) -> anyhow::Result<Duration> {
@@ -78,6 +82,8 @@ pub async fn run(
         follow: flags.follow,
         keep: flags.keep,
         snapshot_every: flags.snapshot_every,
+        cluster: found.known_as().identity,
+        force: flags.force,
         endpoints: found.endpoints.clone(),
         credentials: found.credentials.clone(),
         report: Arc::new(move |event| print(&event, as_json)),
@@ -91,7 +97,56 @@ pub async fn run(
     }
 }
 
-pub fn finding(place: &Path, age_max: Option<Duration>, cluster_id: Option<u64>) -> Finding {
+/// What speaks against a store. One of release 0.3.0 with the right id is trusted, as it was then.
+fn objection(origin: &Origin, sameness: Sameness) -> Option<String> {
+    let cluster = &origin.identity;
+    match sameness {
+        Sameness::Same | Sameness::CannotTell(Reason::NotRecorded) => None,
+        Sameness::Other(reason) => {
+            Some(format!("it is a backup of another cluster, {cluster}, because {reason}"))
+        }
+        Sameness::CannotTell(reason) => Some(format!(
+            "it is a backup of {cluster}, which may be another cluster because {reason}"
+        )),
+    }
+}
+
+/// What the user should know before data of a store is put into a cluster.
+pub async fn origin_warning(origin: &Origin, found: &Found) -> Option<String> {
+    let present = found.known_as().identity;
+    objection(origin, origin.compare(&present, &found.endpoints, &found.credentials).await)
+}
+
+async fn origin_finding(
+    origin: &Origin,
+    (found, id): (Found, u64),
+    is_confirmed: bool,
+) -> Option<(Verdict, String)> {
+    let present = ClusterIdentity { id: Some(id), ..found.known_as().identity };
+    let sameness = origin.compare(&present, &found.endpoints, &found.credentials).await;
+    match sameness {
+        Sameness::Same if origin.identity.id != present.id => {
+            let text =
+                "the cluster has got a new id since the last snapshot: check that the backup runs";
+            Some((Verdict::Warning, text.to_owned()))
+        }
+        Sameness::CannotTell(Reason::Address) if is_confirmed => None,
+        Sameness::CannotTell(Reason::Address) => {
+            let text =
+                format!("{}: add --same-cluster if it is this one", objection(origin, sameness)?);
+            Some((Verdict::Unknown, text))
+        }
+        _ => Some((Verdict::Warning, objection(origin, sameness)?)),
+    }
+}
+
+/// `responding` is the cluster with its id. With `is_confirmed`, another address is no doubt.
+pub async fn finding(
+    place: &Path,
+    age_max: Option<Duration>,
+    responding: Option<(Found, u64)>,
+    is_confirmed: bool,
+) -> Finding {
     let (status, text) = match Store::open(place, None).and_then(|it| it.latest()) {
         Err(error @ (Error::Io { .. } | Error::LaterFormat(_))) => {
             (Verdict::Unknown, error.to_string())
@@ -109,19 +164,19 @@ pub fn finding(place: &Path, age_max: Option<Duration>, cluster_id: Option<u64>)
                 latest.revision,
                 text::duration(age.as_secs())
             );
-            match latest.problems.first() {
-                Some(problem) => (
+            if let Some(problem) = latest.problems.first() {
+                (
                     Verdict::Warning,
                     format!("{problem}; `snapshot status` shows what is still covered"),
-                ),
-                None if cluster_id.is_some_and(|it| text::member_id(it) != latest.cluster_id) => (
-                    Verdict::Warning,
-                    format!("it is a backup of another cluster, {}", latest.cluster_id),
-                ),
-                None if age > age_max => {
-                    (Verdict::Warning, format!("{state}: check that the backup runs"))
-                }
-                None => (Verdict::Ok, state),
+                )
+            } else if let Some(cluster) = responding
+                && let Some(finding) = origin_finding(&latest.origin, cluster, is_confirmed).await
+            {
+                finding
+            } else if age > age_max {
+                (Verdict::Warning, format!("{state}: check that the backup runs"))
+            } else {
+                (Verdict::Ok, state)
             }
         }
     };

@@ -68,7 +68,8 @@ impl Scope {
         let observer = found.observer();
         // Only a name stands for one cluster: URLs may be those of a tunnel.
         let is_saved = found.view.is_none() && contexts::is_name(&found.title);
-        let memory = is_saved.then(|| contexts::edit_context(&found.title, observer.pool.clone()));
+        let memory =
+            is_saved.then(|| contexts::edit_context(found.known_as(), observer.pool.clone()));
         let remembered = memory.as_ref().map(|it| it.remembered()).unwrap_or_default();
         let survey = checks::survey(observer, found.view.is_some(), &remembered, wants).await;
         memory.inspect(|it| {
@@ -119,22 +120,25 @@ pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
     meter.print("querying the members …");
     let check = async |(name, found): (String, anyhow::Result<Found>)| match found {
         Ok(found) => {
-            let (checked, survey) = arguments.scope.examine(found).await;
-            (checked, survey.cluster.answers().next().map(|it| it.cluster_id))
+            let (checked, survey) = arguments.scope.examine(found.clone()).await;
+            let id = survey.cluster.answers().next().map(|status| status.cluster_id);
+            (checked, id.map(|id| (found, id)))
         }
         Err(error) => (Checked::unknown(&name, &error), None),
     };
-    let with_backup = |(Checked { cluster, mut findings, .. }, id)| {
-        findings.extend(
-            arguments
-                .backup
-                .as_ref()
-                .map(|it| super::backup_to::finding(it, arguments.backup_age, id)),
-        );
-        Checked::new(cluster, findings)
-    };
-    let mut checked: Vec<_> =
-        join_all(clusters.into_iter().map(check)).await.into_iter().map(with_backup).collect();
+    let mut checked = Vec::new();
+    for (Checked { cluster, mut findings, .. }, responding) in
+        join_all(clusters.into_iter().map(check)).await
+    {
+        if let Some(place) = &arguments.backup {
+            let is_confirmed = arguments.target.route.same_cluster;
+            findings.push(
+                super::backup_to::finding(place, arguments.backup_age, responding, is_confirmed)
+                    .await,
+            );
+        }
+        checked.push(Checked::new(cluster, findings));
+    }
     drop(meter);
     checked.order_by_key(|it| std::cmp::Reverse(it.status));
     let status = checked.first().map_or(Verdict::Unknown, |it| it.status);

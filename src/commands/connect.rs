@@ -8,7 +8,7 @@ use playground::PlaygroundError;
 
 use super::arguments::Frame;
 use super::context::ContextOptions;
-use super::target::{self, Fallback, Found, Named, Target};
+use super::target::{self, Fallback, Named, Target};
 use super::{home, open};
 use crate::client_arguments;
 use crate::contexts::{self, Connection, SavedContext};
@@ -79,18 +79,10 @@ async fn connection(arguments: Connect) -> anyhow::Result<Connection> {
         .into());
     }
     let Named::Endpoints(urls) = named else {
-        let Found { title, endpoints, credentials, connection, .. } = target.open(named).await?;
-        return Ok(match connection {
+        let found = target.open(named).await?;
+        return Ok(match found.connection {
             Some(saved) => Connection { write: saved.write || write, ..saved },
-            None => Connection {
-                title,
-                endpoints,
-                credentials,
-                write,
-                color: options.color,
-                separator: None,
-                fleet: None,
-            },
+            None => Connection { write, color: options.color, ..found.into_connection() },
         });
     };
     let (client, route) = (target.client_for(urls), &target.route);

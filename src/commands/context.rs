@@ -10,7 +10,7 @@ use serde_json::json;
 use tui::ContextColor;
 
 use crate::client_arguments::ClientArguments;
-use crate::contexts::{self, Connection, Contexts, Found, PasswordSource, SavedContext};
+use crate::contexts::{self, Connection, Contexts, Found, Opening, PasswordSource, SavedContext};
 use crate::output;
 
 #[derive(Debug, Args)]
@@ -101,7 +101,7 @@ pub async fn run(arguments: Context) -> anyhow::Result<ExitCode> {
             return imported.map(|()| ExitCode::SUCCESS);
         }
         Command::Remove { context } => {
-            contexts.remove(&context)?;
+            contexts.retire(&context).await?;
             messages.push(format!("removed the context {context}"));
         }
     }
@@ -120,12 +120,22 @@ pub async fn save(
     let contexts = Contexts::open()?;
     let mut context = context.routed_like(route.context(), client.names_members());
     contexts.check_name(name)?;
-    // The name may stand for another cluster from now on.
-    contexts::edit_context(name, std::sync::Arc::new(client::Pool::new(Default::default())))
+    contexts.before_saving(name).await?;
+    let opening = Opening { is_latest: route.same_cluster, ..Opening::new(name, &context) };
+    let (known_as, connection) = if route.is_set() {
+        let connection = Connection::of_opening(opening, client).await?;
+        (connection.known_as.clone(), Some(connection))
+    } else {
+        (opening.open(&mut context.arguments()).await?.known_as, None)
+    };
+    // The user accepts the cluster that responds now.
+    contexts::edit_context(known_as, std::sync::Arc::new(client::Pool::new(Default::default())))
         .forget();
-    if route.is_set() {
-        let remote =
-            Connection::open(Some(name), client, &context).await?.supervise(Duration::from_secs(1));
+    if let Some(connection) = connection {
+        if let Some(place) = &connection.kube_place {
+            context.pin(place);
+        }
+        let remote = connection.supervise(Duration::from_secs(1));
         context.read_key |= contexts::is_allowed(name);
         if let Some(remote) = remote {
             remote.survey().await;
@@ -198,6 +208,7 @@ async fn import(contexts: &Contexts, messages: &mut Vec<String>) -> anyhow::Resu
         if contexts.names()?.contains(&name) && contexts.load(&name)? != context {
             bail!("there is another context {name}: {} removes it", advice::context_remove(&name));
         }
+        contexts.before_saving(&name).await?;
         contexts.save(&name, &context)?;
         let open = advice::connect(&name);
         messages.push(format!("saved {name} from {origin}: {open} opens it"));

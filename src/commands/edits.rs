@@ -13,7 +13,8 @@ use operations::edits::{
 use operations::journal::{Journal, JournalEntry};
 use operations::time;
 use playground::Home;
-use protocol::ClusterView;
+use protocol::identity::Sameness;
+use protocol::{ClusterView, UsageError};
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -88,6 +89,9 @@ pub struct PutBack {
     /// Also delete the keys that were created since
     #[arg(long)]
     pub exact: bool,
+    /// Take them from the backup store of another cluster without a prompt
+    #[arg(long, requires = "snapshot")]
+    pub force: bool,
     #[command(flatten)]
     pub flags: EditFlags,
 }
@@ -112,7 +116,7 @@ pub async fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
         EditRequest { title: format!("export {prefix} to {}", arguments.file.display()), source };
     let export = async |found: Found| {
         let context = found.edits(found.pool().await?)?;
-        carry_out(context, &found.title, request, false, arguments.json).await
+        carry_out(context, &found.title, request, false, arguments.json, false).await
     };
     match &arguments.snapshot {
         Some(file) => open::with_file(arguments.reading.source(file), export).await,
@@ -175,12 +179,69 @@ pub async fn put_back(arguments: &PutBack) -> anyhow::Result<ExitCode> {
         EditSource::PutBack { ranges, revision, into: Some(cluster.title.clone()), extent };
     let request =
         EditRequest { title: format!("put back {prefix} from {}", file.display()), source };
-    open::with_file(arguments.reading.source_for(file, arguments.revision), async |shown| {
+    let source = arguments.reading.source_for(file, arguments.revision);
+    open::with_file_and_origin(source, async |shown, origin| {
+        if let Some(origin) = origin
+            && let Some(warning) = super::backup_to::origin_warning(&origin, &cluster).await
+        {
+            arguments
+                .confirm_store(&format!("{}: {warning}", file.display()), &cluster.title)
+                .await?;
+        }
         let context =
             EditContext { others: Some(cluster.as_other()), ..shown.edits(shown.pool().await?)? };
-        carry_out(context, &cluster.title, request, flags.permission.dry_run, flags.json).await
+        carry_out(context, &cluster.title, request, flags.permission.dry_run, flags.json, false)
+            .await
     })
     .await
+}
+
+impl PutBack {
+    /// A script is only warned: it has named both, and may fill one cluster from the backup of another.
+    async fn confirm_store(&self, warning: &str, cluster: &str) -> anyhow::Result<()> {
+        if self.force || self.flags.permission.dry_run || !output::can_ask() {
+            output::print_error(&format!("warning: {warning}"));
+            return Ok(());
+        }
+        let name = tui::typed_name(cluster);
+        let is_confirmed = tokio::select! {
+            is_confirmed = output::confirms(warning, &name) => is_confirmed,
+            () = stop_signal() => return Err(Interrupted("nothing was changed".to_owned()).into()),
+        };
+        if !is_confirmed {
+            return Err(
+                UsageError(format!("nothing was changed, because {name} was not typed")).into()
+            );
+        }
+        Ok(())
+    }
+}
+
+fn entry_json(entry: &JournalEntry) -> serde_json::Value {
+    let is_same = match entry.sameness {
+        Some(Sameness::Same) => Some(true),
+        Some(Sameness::Other(_)) => Some(false),
+        Some(Sameness::CannotTell(_)) | None => None,
+    };
+    json!({
+        "id": entry.id, "unix_ms": entry.unix_ms, "text": entry.text, "keys": entry.keys,
+        "can_be_undone": entry.undo_refusal().is_none(),
+        "cluster": entry.cluster, "same_cluster": is_same,
+    })
+}
+
+/// Asks before a change is undone that may be one of another cluster.
+async fn confirm_origin(preview: &EditPreview, cluster: &str) -> anyhow::Result<()> {
+    let (Some(undone), Some(doubt)) = (&preview.undoes, preview.doubt()) else { return Ok(()) };
+    let risk = format!("{}: {doubt}", preview.title);
+    if output::confirms(&risk, &tui::typed_name(cluster)).await {
+        return Ok(());
+    }
+    Err(UsageError(format!(
+        "{risk}; nothing was changed: add `{} --same-cluster` if it is this cluster, or choose another entry from --list",
+        undone.id
+    ))
+    .into())
 }
 
 pub async fn undo(Undo { entry, list, flags }: &Undo) -> anyhow::Result<ExitCode> {
@@ -191,19 +252,25 @@ pub async fn undo(Undo { entry, list, flags }: &Undo) -> anyhow::Result<ExitCode
     let entries = found.edits(found.pool().await?)?.entries().await?;
     let offset_s = time::utc_offset_s();
     if flags.json {
-        let entry = |it: &JournalEntry| json!({ "id": it.id, "unix_ms": it.unix_ms, "text": it.text, "keys": it.keys, "can_be_undone": it.undo_refusal().is_none() });
-        output::print_json(&entries.iter().map(entry).collect::<Vec<_>>())?;
+        output::print_json(&entries.iter().map(entry_json).collect::<Vec<_>>())?;
     } else {
         let row = |it: &JournalEntry| {
+            let possible = if it.doubt().is_some() {
+                "asks: it may be of another cluster"
+            } else {
+                "possible"
+            };
             vec![
                 it.id.clone(),
                 time::date_and_minute(it.unix_ms, offset_s),
+                it.origin().to_string(),
                 it.keys.to_string(),
                 it.text.clone(),
-                it.undo_refusal().unwrap_or("possible").to_owned(),
+                it.undo_refusal().unwrap_or(possible).to_owned(),
             ]
         };
-        let heading = ["ID", "TIME", "KEYS", "CHANGE", "UNDO"].map(str::to_owned).to_vec();
+        let heading =
+            ["ID", "TIME", "CLUSTER", "KEYS", "CHANGE", "UNDO"].map(str::to_owned).to_vec();
         output::print(&text::table(&[vec![heading], entries.iter().map(row).collect()].concat()))?;
     }
     Ok(ExitCode::SUCCESS)
@@ -225,6 +292,7 @@ impl EditFlags {
             EditRequest { title, source },
             self.permission.dry_run,
             self.json,
+            self.target.route.same_cluster,
         )
         .await
     }
@@ -306,9 +374,17 @@ async fn carry_out(
     request: EditRequest,
     dry_run: bool,
     as_json: bool,
+    is_same_cluster: bool,
 ) -> anyhow::Result<ExitCode> {
     let (title, is_last_undo) = (request.title.clone(), request.source == EditSource::Undo(None));
-    let executed = execute(context, request, dry_run, async |_| Ok(())).await?;
+    let confirm = async |preview: &EditPreview| {
+        // The flag answers for one entry. Any cluster with this id may have made the last one.
+        if is_same_cluster && !is_last_undo {
+            return Ok(());
+        }
+        confirm_origin(preview, cluster).await
+    };
+    let executed = execute(context, request, dry_run, confirm).await?;
     if let Some(EditUpdate::Exported { keys, partial }) = executed.0 {
         let text =
             format!("done: {title} ({}){}\n", text::keys(keys), if partial { UNREAD } else { "" });
@@ -367,6 +443,14 @@ pub fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String
         "{}: {created} to create, {replaced} to replace, {deleted} to delete, {same} unchanged{unread}",
         preview.title
     )];
+    if let Some(undone) = &preview.undoes {
+        lines.push(
+            undone
+                .doubt
+                .clone()
+                .unwrap_or_else(|| format!("this change was made on {}", undone.cluster)),
+        );
+    }
     if preview.found_none {
         lines.push("there were no such keys: check the prefix".to_owned());
     }

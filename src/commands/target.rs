@@ -7,7 +7,7 @@
 
 use crate::contexts::RouteArguments;
 use crate::output::{self, Meter};
-use operations::edits::{EditContext, ReachOther};
+use operations::edits::{EditContext, KnownAs, OtherCluster, ReachOther};
 use operations::remote::Remote;
 use std::sync::Arc;
 use std::time::Duration;
@@ -293,25 +293,51 @@ impl Found {
         }
     }
 
+    pub fn known_as(&self) -> KnownAs {
+        match (&self.connection, &self.view) {
+            (Some(connection), _) => connection.known_as.clone(),
+            (None, Some(view)) => KnownAs::local(view),
+            (None, None) => KnownAs::title(&self.title),
+        }
+    }
+
+    /// For the terminal UI. The connection to a local cluster is writable.
+    pub fn into_connection(self) -> Connection {
+        let known_as = self.known_as();
+        let Self { title, endpoints, credentials, separator, connection, .. } = self;
+        connection.unwrap_or(Connection {
+            title,
+            known_as,
+            endpoints,
+            credentials,
+            separator,
+            write: true,
+            color: None,
+            fleet: None,
+            kube_place: None,
+            doubt: None,
+        })
+    }
+
     /// Refuses a change of a remote cluster that was not allowed.
     pub fn permits(&self, permission: Permission) -> anyhow::Result<()> {
         if self.view.is_some() || permission.dry_run {
             return Ok(());
         }
         if permission.write {
-            self.announce();
-            return Ok(());
+            return self.announce();
         }
         let title = &self.title;
         Err(usage(format!("this changes {title}: --write allows it, --dry-run shows the plan")))
     }
 
-    /// Names a remote cluster that is about to be changed.
-    pub fn announce(&self) {
+    /// Names a remote cluster that is about to be changed. Asks if its context may mean another one.
+    pub fn announce(&self) -> anyhow::Result<()> {
         let (title, endpoints) = (&self.title, self.endpoints.join(","));
         let at =
             if title.ends_with(&endpoints) { String::new() } else { format!(" ({endpoints})") };
         output::print_error(&format!("cluster: {title}{at}"));
+        self.connection.as_ref().map_or(Ok(()), Connection::confirm_place)
     }
 
     /// Begins to poll the members.
@@ -322,7 +348,7 @@ impl Found {
     /// For changes that are recorded in the journal.
     pub fn edits(&self, pool: Arc<Pool>) -> anyhow::Result<EditContext> {
         state_dir::open()?;
-        Ok(contexts::edit_context(&self.title, pool))
+        Ok(contexts::edit_context(self.known_as(), pool))
     }
 
     /// What controls the members of a remote cluster, once they and their hosts were asked. `None` if
@@ -355,7 +381,11 @@ impl Found {
 
     /// Makes this the other cluster of an edit or a comparison, under any name.
     pub fn as_other(&self) -> ReachOther {
-        let found = (self.endpoints.clone(), self.credentials.clone());
+        let found = OtherCluster {
+            endpoints: self.endpoints.clone(),
+            credentials: self.credentials.clone(),
+            known_as: self.known_as(),
+        };
         Arc::new(move |_, _| Box::pin(std::future::ready(Ok(Some(found.clone())))))
     }
 

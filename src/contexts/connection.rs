@@ -1,8 +1,8 @@
 //! What the terminal UI and the commands need to reach a remote cluster.
 
-use super::route::Opening;
+use super::route::{Opened, Opening};
 use crate::{download, output, state_dir};
-use operations::edits::{EditContext, Means};
+use operations::edits::{EditContext, KnownAs, Means, OtherCluster};
 use operations::journal::Journal;
 use operations::remote::Remote;
 use playground::PlaygroundError;
@@ -39,6 +39,7 @@ const OF_CONTEXTS: [&str; 18] = [
 pub struct Connection {
     /// The name of the context, or the URLs.
     pub title: String,
+    pub known_as: KnownAs,
     pub endpoints: Vec<String>,
     pub credentials: client::Credentials,
     /// Whether the session may change the cluster.
@@ -48,6 +49,16 @@ pub struct Connection {
     pub separator: Option<char>,
     /// The members on their hosts, if those are reached.
     pub fleet: Option<Arc<hosts::Fleet>>,
+    /// Where kubectl has found the pods.
+    pub kube_place: Option<hosts::KubePlace>,
+    /// Why this may not be the cluster that the context was saved for. A change needs a confirmation then.
+    pub doubt: Option<String>,
+}
+
+impl From<Connection> for OtherCluster {
+    fn from(Connection { endpoints, credentials, known_as, .. }: Connection) -> Self {
+        Self { endpoints, credentials, known_as }
+    }
 }
 
 impl Connection {
@@ -77,7 +88,29 @@ impl Connection {
         if given.has_typed("password") {
             client.password.clone_from(&given.password);
         }
-        Self::open(Some(name), client, &context).await
+        let mut connection = Self::open(Some(name), client, &context).await?;
+        if given.has_typed("same_cluster") {
+            connection.doubt = None;
+        }
+        Ok(connection)
+    }
+
+    /// Asks whether a context that is in doubt has led to the right cluster, and pins it if so.
+    pub fn confirm_place(&self) -> anyhow::Result<()> {
+        let (Some(doubt), Some(place)) = (&self.doubt, &self.kube_place) else { return Ok(()) };
+        let question =
+            format!("{}.\nType {place} to save that and continue: ", text::capitalized(doubt));
+        let contexts = Contexts::open()?;
+        if output::ask(&question) != Some(place.to_string()) {
+            return Err(PlaygroundError::Usage(format!(
+                "{doubt}, which may be another cluster: write kube = \"CONTEXT/NAMESPACE\" in {}, or add --same-cluster",
+                contexts.file(&self.title)?.display()
+            ))
+            .into());
+        }
+        let mut context = contexts.load(&self.title)?;
+        context.pin(place);
+        contexts.save(&self.title, &context)
     }
 
     /// To a saved context, without asking the user anything. If the password is not known, the
@@ -85,8 +118,8 @@ impl Connection {
     pub async fn unasked(name: &str) -> anyhow::Result<Self> {
         let context = Contexts::open()?.load(name)?;
         let mut client = context.arguments();
-        let fleet =
-            Opening { title: name, context: &context, may_ask: false }.open(&mut client).await?;
+        let opening = Opening { may_ask: false, may_warn: false, ..Opening::new(name, &context) };
+        let opened = opening.open(&mut client).await?;
         let mut later = None;
         if let Some(user) = client.user_without_password().map(str::to_owned) {
             client.password = match password::known(&user, name) {
@@ -103,21 +136,43 @@ impl Connection {
         let endpoints = client.urls().await?;
         let credentials = client.trust()?;
         let credentials = client::Credentials { user_without_password: later, ..credentials };
-        let SavedContext { write, color, separator, .. } = context;
-        Ok(Self { title: name.to_owned(), endpoints, credentials, write, color, separator, fleet })
+        Ok(Self::new(&context, opened, endpoints, credentials))
+    }
+
+    fn new(
+        context: &SavedContext,
+        opened: Opened,
+        endpoints: Vec<String>,
+        credentials: client::Credentials,
+    ) -> Self {
+        let SavedContext { write, color, separator, .. } = *context;
+        let Opened { known_as, fleet, kube_place, doubt } = opened;
+        let title = known_as.identity.name.clone();
+        Self {
+            title,
+            known_as,
+            endpoints,
+            credentials,
+            write,
+            color,
+            separator,
+            fleet,
+            kube_place,
+            doubt,
+        }
     }
 
     /// Begins to watch the members' hosts, if they are reached. `every` is the time between two polls.
     pub fn supervise(&self, every: Duration) -> Option<Arc<Remote>> {
         let pool = Arc::new(client::Pool::new(self.credentials.clone()));
-        let context = edit_context(&self.title, pool);
+        let context = edit_context(self.known_as.clone(), pool);
         Some(Remote::start(self.fleet.clone()?, self.endpoints.clone(), context, every))
     }
 
     /// With these arguments, and otherwise as the context says.
     pub async fn open(
         name: Option<&str>,
-        mut client: ClientArguments,
+        client: ClientArguments,
         context: &SavedContext,
     ) -> anyhow::Result<Self> {
         let title = match name.map(str::to_owned).or_else(|| context.route_title()) {
@@ -128,28 +183,33 @@ impl Connection {
             Some(title) => title,
             None => client.urls().await?.join(","),
         };
-        let fleet = Opening { title: &title, context, may_ask: output::can_ask() }
-            .open(&mut client)
-            .await?;
+        Self::of_opening(Opening::new(&title, context), client).await
+    }
+
+    pub async fn of_opening(
+        opening: Opening<'_>,
+        mut client: ClientArguments,
+    ) -> anyhow::Result<Self> {
+        let Opening { title, context, .. } = opening;
+        let opened = opening.open(&mut client).await?;
         let endpoints = client.urls().await?;
         if let Some(user) = client.user_without_password().map(str::to_owned)
             && let Some(password) = context.password_from.read_for_session().await?
         {
-            password::remember(&user, &title, &password);
+            password::remember(&user, title, &password);
             client.password = Some(password);
         }
-        password::complete(&mut client, &title, &endpoints).await?;
-        let credentials = client.trust()?;
-        let SavedContext { write, color, separator, .. } = *context;
-        Ok(Self { title, endpoints, credentials, write, color, separator, fleet })
+        password::complete(&mut client, title, &endpoints).await?;
+        Ok(Self::new(context, opened, endpoints, client.trust()?))
     }
 }
 
 /// For changes of a cluster that are recorded in the journal, if there is a state directory.
-pub fn edit_context(title: &str, pool: Arc<client::Pool>) -> EditContext {
+pub fn edit_context(known_as: KnownAs, pool: Arc<client::Pool>) -> EditContext {
     let state_directory = state_dir::open().ok().map(|home| home.path().to_owned());
     let journal = state_directory.as_deref().map(Journal::new);
     let save_snapshot = Some(tui::snapshots_for_plans(download::for_terminal_ui()));
-    let means = Means { save_snapshot, state_directory, ..Means::default() };
-    EditContext { pool, journal, cluster: title.to_owned(), others: None, means }
+    let cluster = known_as.identity.name.clone();
+    let means = Means { known_as, save_snapshot, state_directory, ..Means::default() };
+    EditContext { pool, journal, cluster, others: None, means }
 }

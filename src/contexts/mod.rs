@@ -8,6 +8,7 @@
 
 mod connection;
 mod import;
+mod memory;
 mod password;
 mod route;
 
@@ -27,7 +28,7 @@ use tui::{ContextColor, ContextFields};
 pub use connection::{Connection, edit_context};
 pub use import::{Found, KUBERNETES_DIRECTORY, found};
 pub use password::PasswordSource;
-pub use route::{RouteArguments, is_allowed};
+pub use route::{Opening, RouteArguments, is_allowed};
 
 use crate::client_arguments::{ClientArguments, without_user};
 use crate::{config_dir, settings};
@@ -78,6 +79,8 @@ pub struct SavedContext {
     #[serde(skip_serializing_if = "is_default")]
     pub ssh: Vec<String>,
     pub kube: Option<String>,
+    /// The uid of the namespace `kube-system`, because the name of a context may be used again.
+    pub kube_uid: Option<String>,
     pub pods: Option<String>,
     /// Whether the private key may be read over the route without a question.
     #[serde(skip_serializing_if = "is_default")]
@@ -136,8 +139,8 @@ impl SavedContext {
     pub fn routed_like(self, other: Self, has_endpoints: bool) -> Self {
         let endpoints =
             if has_endpoints || other.way().is_none() { self.endpoints } else { Vec::new() };
-        let Self { ssh, kube, pods, read_key, control, .. } = other;
-        Self { endpoints, ssh, kube, pods, read_key, control, ..self }
+        let Self { ssh, kube, kube_uid, pods, read_key, control, .. } = other;
+        Self { endpoints, ssh, kube, kube_uid, pods, read_key, control, ..self }
     }
 
     /// What was typed into the fields of the terminal UI. `before` is the context that it replaces.
@@ -342,7 +345,7 @@ impl Contexts {
         }
     }
 
-    pub fn remove(&self, name: &str) -> anyhow::Result<()> {
+    fn remove(&self, name: &str) -> anyhow::Result<()> {
         let file = self.file(name)?;
         check_format(&file)?;
         match fs::remove_file(&file) {

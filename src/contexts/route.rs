@@ -8,11 +8,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::bail;
 use clap::Args;
-use hosts::{Access, ControlKind, ControlSettings, Fleet, Memory, Reach, Site, Source, Way};
+use hosts::{
+    Access, ControlKind, ControlSettings, Fleet, KubePlace, Memory, Reach, Runs, Site, Source, Way,
+};
+use operations::edits::KnownAs;
+use protocol::identity::{ClusterIdentity, History, Sameness, compare};
 
-use super::SavedContext;
+use super::memory::Namesakes;
+use super::{SavedContext, is_name};
 use crate::client_arguments::{ClientArguments, is_typed};
-use crate::{output, state_dir};
+use crate::output;
 
 /// The clusters whose key the user has allowed to be read since the program started.
 static ALLOWED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
@@ -45,6 +50,9 @@ pub struct RouteArguments {
     /// Command that prints its log and follows it
     #[arg(long, value_name = "COMMAND")]
     pub logs_command: Option<String>,
+    /// Answer yes where it is unknown whether a context, journal entry or backup is of this cluster
+    #[arg(long)]
+    pub same_cluster: bool,
 }
 
 impl RouteArguments {
@@ -86,6 +94,31 @@ impl SavedContext {
         }
     }
 
+    /// Makes it independent of kubectl's current context and namespace.
+    pub fn pin(&mut self, place: &KubePlace) {
+        self.kube = Some(place.to_string());
+        self.kube_uid.clone_from(&place.uid);
+    }
+
+    /// Which cluster it stands for, with the endpoints of `client`. No member is asked.
+    pub async fn identity(
+        &self,
+        title: &str,
+        client: &ClientArguments,
+    ) -> anyhow::Result<ClusterIdentity> {
+        let mut identity = ClusterIdentity::of_title(title);
+        self.ssh.iter().for_each(|host| identity.add_ssh_host(host));
+        if let Some(place) = &self.kube {
+            let labels = self.pods.as_ref().map(|labels| format!("?{labels}")).unwrap_or_default();
+            identity.routes.insert(format!("kube://{place}{labels}"));
+            identity.kube_uid.clone_from(&self.kube_uid);
+        }
+        if client.names_members() || !self.has_route() {
+            identity.add_endpoints(&client.urls().await?);
+        }
+        Ok(identity)
+    }
+
     /// Its route as one word, which is also the name of a connection that is not saved.
     pub fn route_title(&self) -> Option<String> {
         match self.way()? {
@@ -107,23 +140,146 @@ pub struct Opening<'a> {
     pub context: &'a SavedContext,
     /// Whether the terminal is free for questions.
     pub may_ask: bool,
+    /// Whether warnings can be printed, which the terminal UI does not allow.
+    pub may_warn: bool,
+    /// Whether the user has said that this is the cluster that the title stood for before.
+    pub is_latest: bool,
 }
 
-impl Opening<'_> {
-    /// Gives `client` the route, and the endpoints and certificates that it lacks. Returns what controls
-    /// the members, if anything does.
-    pub async fn open(&self, client: &mut ClientArguments) -> anyhow::Result<Option<Arc<Fleet>>> {
+/// A route that is open. [`super::Connection`] explains the fields.
+pub struct Opened {
+    pub known_as: KnownAs,
+    pub fleet: Option<Arc<Fleet>>,
+    pub kube_place: Option<KubePlace>,
+    pub doubt: Option<String>,
+}
+
+fn down(why: hosts::Error) -> anyhow::Error {
+    match why {
+        hosts::Error::Route(why) => anyhow::anyhow!("the route is down: {why}"),
+        other => other.into(),
+    }
+}
+
+/// Whether the remembered pods are in another namespace.
+fn has_moved(hosts: &Memory, place: &KubePlace) -> bool {
+    let flag = format!("--namespace={}", place.namespace);
+    let sites: Vec<Site> = hosts.load().unwrap_or_default();
+    sites.iter().any(
+        |site| matches!(&site.runs, Some(Runs::Pod { kubectl, .. }) if !kubectl.contains(&flag)),
+    )
+}
+
+impl<'a> Opening<'a> {
+    /// For a command.
+    pub fn new(title: &'a str, context: &'a SavedContext) -> Self {
+        Self { title, context, may_ask: output::can_ask(), may_warn: true, is_latest: false }
+    }
+
+    /// Gives `client` the route, and the endpoints and certificates that it lacks.
+    pub async fn open(&self, client: &mut ClientArguments) -> anyhow::Result<Opened> {
         client.drop_empty();
-        let Some(way) = self.context.way() else { return Ok(None) };
-        hosts::raise_timeout(client.command_timeout()?.unwrap_or_default());
-        let memory =
-            state_dir::open().ok().map(|home| Memory::new(home.path(), "hosts", self.title));
-        let known: Vec<Site> = memory.as_ref().map(Memory::load).transpose()?.unwrap_or_default();
-        let down = |why| match why {
-            hosts::Error::Route(why) => anyhow::anyhow!("the route is down: {why}"),
-            other => other.into(),
+        let way = self.context.way();
+        if way.is_some() {
+            hosts::raise_timeout(client.command_timeout()?.unwrap_or_default());
+        }
+        // kubectl says which cluster this is, whereas ssh needs what is remembered of the cluster.
+        let pods = match &way {
+            Some(way @ Way::Kube(..)) => {
+                Some(Reach::open(way, &[], self.may_ask).await.map_err(down)?)
+            }
+            _ => None,
         };
-        let reach = Reach::open(&way, &known, self.may_ask).await.map_err(down)?;
+        let kube_place = pods.as_ref().and_then(|reach| reach.kube_place());
+        let identity = self.identity(client, kube_place.as_ref()).await?;
+        let mut namesakes =
+            if is_name(self.title) || way.is_some() { Namesakes::open(self.title)? } else { None };
+        let (mut memory_name, mut memory, mut count_before) = (None, None, 0);
+        if let Some(namesakes) = &mut namesakes {
+            if let Some(place) = &kube_place
+                && has_moved(&namesakes.memory("hosts", self.title), place)
+            {
+                namesakes.attribute_unlisted(ClusterIdentity::default());
+            }
+            count_before = namesakes.count();
+            let name = namesakes.select(&identity, self.is_latest);
+            memory = Some(namesakes.memory("hosts", &name));
+            memory_name = Some(name);
+        }
+        let mut fleet = None;
+        if let Some(way) = &way {
+            let known: Vec<Site> =
+                memory.as_ref().map(Memory::load).transpose()?.unwrap_or_default();
+            let reach = match pods {
+                Some(reach) => reach,
+                None => Reach::open(way, &known, self.may_ask).await.map_err(down)?,
+            };
+            fleet = self.find_members(client, reach, memory, known).await?;
+        }
+        // Only now, so that a mistyped host does not count as a cluster.
+        if let Some(namesakes) = &namesakes
+            && self.may_warn
+        {
+            namesakes.save();
+            if namesakes.count() > count_before {
+                self.warn_of_set_aside(namesakes);
+            }
+        }
+        let has_namesakes = namesakes.is_some_and(|namesakes| namesakes.count() > 1);
+        let doubt = kube_place.as_ref().and_then(|place| self.doubt(place, has_namesakes));
+        Ok(Opened { known_as: KnownAs { identity, memory_name }, fleet, kube_place, doubt })
+    }
+
+    /// Refuses another Kubernetes than the pinned one.
+    async fn identity(
+        &self,
+        client: &ClientArguments,
+        place: Option<&KubePlace>,
+    ) -> anyhow::Result<ClusterIdentity> {
+        let saved = self.context.identity(self.title, client).await?;
+        let Some(place) = place else { return Ok(saved) };
+        let mut resolved = self.context.clone();
+        resolved.pin(place);
+        let present = resolved.identity(self.title, client).await?;
+        if let Sameness::Other(_) = compare(&saved, &present, History::Unknown) {
+            bail!(
+                "{place} is in another Kubernetes cluster than when {} was saved: check KUBECONFIG, or save the context again with `context add`",
+                self.title
+            );
+        }
+        Ok(present)
+    }
+
+    /// Why a saved context that is not pinned may have led to another cluster than it was saved for.
+    fn doubt(&self, place: &KubePlace, has_namesakes: bool) -> Option<String> {
+        let is_pinned = self.context.kube == Some(place.to_string());
+        if is_pinned || !is_name(self.title) || !(place.is_one_of_several || has_namesakes) {
+            return None;
+        }
+        Some(format!(
+            "the context {} follows kubectl's current settings, and now leads to {place}",
+            self.title
+        ))
+    }
+
+    fn warn_of_set_aside(&self, namesakes: &Namesakes) {
+        if is_name(self.title)
+            && let Some(earlier) = namesakes.set_aside()
+        {
+            output::print_error(&format!(
+                "warning: the hosts and plans that are remembered under this name are those of {earlier}, and are not used: if this is that cluster, save it with `context add` and --same-cluster"
+            ));
+        }
+    }
+
+    /// Returns what controls the members, if anything does.
+    async fn find_members(
+        &self,
+        client: &mut ClientArguments,
+        reach: Arc<Reach>,
+        memory: Option<Memory>,
+        known: Vec<Site>,
+    ) -> anyhow::Result<Option<Arc<Fleet>>> {
         client.route = reach.route();
         let is_plain = |url: &String| url.starts_with("http://");
         let lacks_files = client.cert.is_none()

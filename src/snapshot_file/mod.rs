@@ -124,6 +124,8 @@ pub struct SnapshotFile {
     is_ours: bool,
     /// The timeline and the time of a state from a backup store.
     pub in_store: Option<(u64, u64)>,
+    /// The cluster of such a state.
+    pub origin: Option<backup_store::Origin>,
     remarks: Vec<String>,
 }
 
@@ -152,6 +154,7 @@ impl SnapshotFile {
             return Ok(Self {
                 revision,
                 in_store,
+                origin: Some(it.origin),
                 log,
                 losses: it.losses,
                 remarks: it.notes,

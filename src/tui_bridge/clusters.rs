@@ -1,6 +1,7 @@
 //! What the terminal UI can learn of other clusters: those of this machine, and the saved contexts.
 
 use client::{Credentials, User};
+use operations::edits::{KnownAs, OtherCluster};
 use playground::{Client, Home, launch};
 use tui::{Answer, ClusterList, ContextFields, ContextSummary, LocalCluster, LocalState};
 
@@ -16,6 +17,13 @@ pub struct KnownClusters {
 /// Runs some work; its error becomes a sentence.
 fn answer<T>(work: impl Future<Output = anyhow::Result<T>> + Send + 'static) -> Answer<T> {
     Box::pin(async move { work.await.map_err(|error| output::sentence(&error)) })
+}
+
+fn as_other(connection: Connection, writes: bool) -> anyhow::Result<OtherCluster> {
+    if writes && let Some(doubt) = &connection.doubt {
+        anyhow::bail!("{doubt}: save it again with `context add` before you change it from here");
+    }
+    Ok(connection.into())
 }
 
 impl tui::Clusters for KnownClusters {
@@ -38,11 +46,11 @@ impl tui::Clusters for KnownClusters {
         })
     }
 
-    fn other(&self, name: String, writes: bool) -> Answer<Option<(Vec<String>, Credentials)>> {
+    fn other(&self, name: String, writes: bool) -> Answer<Option<OtherCluster>> {
         let beside = self.beside.clone().filter(|beside| beside.title == name);
         answer(async move {
-            if let Some(Connection { endpoints, credentials, .. }) = beside {
-                return Ok(Some((endpoints, credentials)));
+            if let Some(connection) = beside {
+                return as_other(connection, writes).map(Some);
             }
             if name.contains("://") {
                 return Ok(None);
@@ -53,19 +61,22 @@ impl tui::Clusters for KnownClusters {
                     anyhow::bail!("there is no cluster {name}; a space in a key is written \\x20");
                 }
                 let view = Client::connect(&home, &name).await?.view().await?;
-                return Ok(Some((view.endpoints(), Credentials::default())));
+                return Ok(Some(OtherCluster {
+                    endpoints: view.endpoints(),
+                    credentials: Credentials::default(),
+                    known_as: KnownAs::local(&view),
+                }));
             }
-            let Connection { endpoints, credentials, write, .. } =
-                Connection::unasked(&name).await?;
-            if writes && !write {
+            let connection = Connection::unasked(&name).await?;
+            if writes && !connection.write {
                 anyhow::bail!(
                     "{name} is saved as read-only: e in the list of clusters changes that"
                 );
             }
-            if let Some(user) = &credentials.user_without_password {
+            if let Some(user) = &connection.credentials.user_without_password {
                 anyhow::bail!("the password of {user} is not known yet: `:ctx {name}` asks for it");
             }
-            Ok(Some((endpoints, credentials)))
+            as_other(connection, writes).map(Some)
         })
     }
 
@@ -93,16 +104,17 @@ impl tui::Clusters for KnownClusters {
                 anyhow::bail!("Name: there is a connection {} already", fields.name);
             }
             let before = replaces.as_ref().and_then(|name| contexts.load(name).ok());
+            contexts.before_saving(&fields.name).await?;
             contexts.save(&fields.name, &SavedContext::of_fields(&fields, before).await?)?;
             match replaces.filter(|_| is_new) {
-                Some(old) => contexts.remove(&old),
+                Some(old) => contexts.retire(&old).await,
                 None => Ok(()),
             }
         })
     }
 
     fn remove(&self, context: String) -> Answer<()> {
-        answer(async move { Contexts::open()?.remove(&context) })
+        answer(async move { Contexts::open()?.retire(&context).await })
     }
 
     fn keep_login(&self, context: String, user: User) -> Answer<()> {

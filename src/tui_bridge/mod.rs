@@ -168,12 +168,26 @@ pub async fn open_remote(
         tokio::spawn(remote::bridge(remote, port));
         supervisor
     });
-    let Connection { title, endpoints, credentials, write, color, separator, fleet } = connection;
+    let Connection {
+        title,
+        endpoints,
+        credentials,
+        write,
+        color,
+        separator,
+        fleet,
+        known_as,
+        doubt,
+        ..
+    } = connection;
+    let write = write && doubt.is_none();
     let session = tui::Session {
         // Only a saved cluster has a name. That it is read-only was a decision.
         guarded: !write && contexts::is_name(&title),
         title,
         endpoints,
+        known_as,
+        notice: doubt.map(|doubt| format!("{doubt}, so it is opened read-only")),
         read_only: !write,
         supervisor,
         control: fleet.map(|fleet| fleet as _),
@@ -248,6 +262,7 @@ async fn local_session(
     let control = local_control::start(home, &view.cluster, Vec::new()).await?;
     let session = tui::Session {
         is_local: true,
+        known_as: operations::edits::KnownAs::local(&view),
         control: Some(control.clone()),
         endpoints: view.endpoints(),
         title: view.cluster.clone(),

@@ -18,6 +18,7 @@ mod engines;
 mod faults;
 mod histories;
 mod hosts;
+mod identity;
 mod links;
 mod members;
 mod node_command;

@@ -97,6 +97,7 @@ pub struct Session {
     pub endpoints: Vec<String>,
     /// The name of the cluster.
     pub title: String,
+    pub known_as: operations::edits::KnownAs,
     /// The colour of the name in the header.
     pub color: Option<ContextColor>,
     /// What runs the members: the supervisor of a local cluster, or what reaches their hosts.
@@ -212,6 +213,7 @@ impl Session {
         }
         let options = ExecutorOptions {
             cluster: model.shared.session.title.clone(),
+            known_as: self.known_as,
             journal: self.state_directory.as_deref().map(Journal::new),
             clusters: self.clusters,
             open_snapshot: self.open_snapshot,

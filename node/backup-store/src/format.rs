@@ -8,6 +8,7 @@ use bytes::Bytes;
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use prost::Message;
 use proto::mvccpb::KeyValue;
+use protocol::identity::ClusterIdentity;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 pub const FORMAT: u64 = 1;
@@ -70,6 +71,37 @@ pub struct Snapshot {
     pub first_changes: u64,
     pub reason: String,
     pub proof: Proof,
+    /// Release 0.3.0 wrote neither this nor `sample`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<ClusterIdentity>,
+    /// It is left out of what commands print.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sample: Option<Sample>,
+}
+
+/// The first keys of a cluster at a revision.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Sample {
+    pub revision: i64,
+    /// The mod revision and the fingerprint of each.
+    pub keys: Vec<(i64, u32)>,
+    pub has_all_keys: bool,
+}
+
+/// Fingerprints are not encrypted, so that of a secret pair has only its numbers and lengths.
+pub fn add_to_fingerprint(crc: &mut flate2::Crc, pair: &KeyValue, is_secret: bool) {
+    let numbers = [
+        pair.create_revision,
+        pair.version,
+        pair.lease,
+        pair.key.len() as i64,
+        pair.value.len() as i64,
+    ];
+    crc.update(numbers.map(i64::to_be_bytes).as_flattened());
+    if !is_secret {
+        crc.update(&pair.key);
+        crc.update(&pair.value);
+    }
 }
 
 impl Snapshot {

@@ -19,6 +19,7 @@ mod follow;
 mod format;
 #[cfg(test)]
 mod fuzz;
+mod origin;
 mod replay;
 mod restore;
 mod status;
@@ -32,6 +33,7 @@ pub use catalog::Store;
 pub use encryption::Recipient;
 pub use follow::{Event, Options, back_up};
 pub use format::Snapshot;
+pub use origin::Origin;
 pub use replay::rewind;
 pub use restore::{Request, Restored};
 pub use status::{Latest, Status};
@@ -52,6 +54,10 @@ pub enum Error {
     LaterFormat(u64),
     #[error("another backup is writing to it: stop that one, or choose another place")]
     Locked,
+    #[error(
+        "it is a backup of {cluster}, which is another cluster because {reason}: choose another place, or add --force to continue this store"
+    )]
+    OtherCluster { cluster: String, reason: protocol::identity::Reason },
     #[error("it has no snapshot: check the path, or wait for the first one")]
     Empty,
     #[error("it is encrypted: name the file with its private key with --identity")]

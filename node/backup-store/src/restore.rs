@@ -25,6 +25,7 @@ pub struct Request<'a> {
 
 pub struct Restored {
     pub file: File,
+    pub origin: crate::Origin,
     pub timeline: u64,
     pub revision: i64,
     pub unix_ms: u64,
@@ -237,6 +238,7 @@ impl Store {
             .collect();
         Ok(Restored {
             file,
+            origin: snapshot.origin(),
             timeline: snapshot.timeline,
             revision,
             unix_ms,

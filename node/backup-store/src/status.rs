@@ -12,7 +12,7 @@ use crate::catalog::{Catalog, Store, noting};
 use crate::coverage::{Span, Stretch, difference};
 use crate::format::{FORMAT, Flaw, Proof, Snapshot};
 use crate::storage::path_of;
-use crate::{Error, Result};
+use crate::{Error, Origin, Result};
 
 /// The document of `snapshot status --json`.
 #[derive(Serialize)]
@@ -26,7 +26,7 @@ pub struct Status {
 
 /// The newest state that can be restored.
 pub struct Latest {
-    pub cluster_id: String,
+    pub origin: Origin,
     pub unix_ms: u64,
     pub revision: i64,
     pub is_continuous: bool,
@@ -93,6 +93,7 @@ impl Store {
                         snapshot.proof == Proof::Different && !coverage.problems.contains(it)
                     }));
                 }
+                snapshots.iter_mut().for_each(|snapshot| snapshot.sample = None);
                 let bytes = catalog.sizes.values().sum();
                 Ok(Status {
                     format: FORMAT,
@@ -147,7 +148,7 @@ impl Store {
         let is_continuous =
             catalog.changes.last().is_some_and(|it| it.timeline >= snapshot.timeline);
         Ok(Latest {
-            cluster_id: snapshot.cluster_id.clone(),
+            origin: snapshot.origin(),
             unix_ms: last.unix_ms,
             revision: last.revision,
             is_continuous,

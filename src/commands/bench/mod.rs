@@ -93,7 +93,7 @@ async fn remote(arguments: &Run, named: Named<'_>) -> anyhow::Result<Target<'sta
         );
         return Err(PlaygroundError::Usage(why).into());
     }
-    found.announce();
+    found.announce()?;
     let client::Credentials { connector, session, .. } = found.credentials;
     let urls = urls.iter().cycle().take(arguments.load.connections as usize);
     let connections = urls.map(|url| {

@@ -65,6 +65,9 @@ pub struct Run {
     /// Allow drills to break the remote cluster
     #[arg(long, requires = "named")]
     pub write: bool,
+    /// Answer yes where it is unknown whether the context still leads to its cluster
+    #[arg(long, requires = "write")]
+    pub same_cluster: bool,
     #[command(flatten)]
     pub engine: EngineArguments,
     /// What builtin nodes do when the leader dies [default: etcd with an application, else fast]

@@ -291,7 +291,7 @@ async fn roll_back(home: &Home, messages: &mut Vec<String>) -> anyhow::Result<()
             }
         } else {
             let client: Arc<dyn Supervisor> = match mark.is_remote {
-                true => staging::open(name, true).await?,
+                true => staging::open(name, true, false).await?,
                 false => Arc::new(match Client::connect(home, name).await {
                     Err(PlaygroundError::NotRunning(_)) => {
                         let request =

@@ -113,7 +113,9 @@ async fn remote(arguments: &Run) -> anyhow::Result<Option<Arc<dyn Supervisor>>> 
         {
             Err(usage("--check and your own program need a local cluster"))
         }
-        Named::Context(name) => staging::open(name, arguments.write).await.map(Some),
+        Named::Context(name) => {
+            staging::open(name, arguments.write, arguments.same_cluster).await.map(Some)
+        }
         Named::Endpoints(_) => Err(usage(crate::help::DRILLS_NEED_A_CONTEXT)),
     }
 }

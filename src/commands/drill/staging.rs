@@ -29,15 +29,23 @@ impl std::fmt::Debug for Staging {
     }
 }
 
-pub async fn open(name: &str, write: bool) -> anyhow::Result<Arc<dyn Supervisor>> {
+pub async fn open(
+    name: &str,
+    write: bool,
+    is_same_cluster: bool,
+) -> anyhow::Result<Arc<dyn Supervisor>> {
     let refusal = match (Contexts::open()?.load(name)?.write, write) {
         (false, _) => format!(
             "{name} is saved as read-only: drills run only on a context that was added with --write"
         ),
         (true, false) => format!("drills kill and replace members of {name}: --write allows it"),
         (true, true) => {
-            let found = Found::from(Connection::of_context(name).await?);
-            found.announce();
+            let mut connection = Connection::of_context(name).await?;
+            if is_same_cluster {
+                connection.doubt = None;
+            }
+            let found = Found::from(connection);
+            found.announce()?;
             let remote = found.controlled(POLL_EVERY).await?;
             remote.mirror_logs();
             return Ok(Arc::new(Staging(remote, Mutex::default())));

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use anyhow::bail;
-use backup_store::At;
+use backup_store::{At, Origin};
 use clap::Args;
 use client::User;
 
@@ -69,18 +69,9 @@ pub async fn run(home: &Home, arguments: Open) -> anyhow::Result<ExitCode> {
     }
     let mut beside = Beside::default();
     if arguments.target.has_name() || arguments.target.client.has_typed("endpoints") {
-        let Found { title, endpoints, credentials, connection, .. } =
-            arguments.target.find(None).await?;
-        beside.takes_keys = arguments.write || connection.is_none();
-        beside.connection = connection.or(Some(Connection {
-            fleet: None,
-            title,
-            endpoints,
-            credentials,
-            write: true,
-            color: None,
-            separator: None,
-        }));
+        let found = arguments.target.find(None).await?;
+        beside.takes_keys = arguments.write || found.connection.is_none();
+        beside.connection = Some(found.into_connection());
     }
     let source = Source { with_history: true, ..arguments.reading.source(&arguments.file) };
     let viewer = open(home, &source).await?;
@@ -97,19 +88,27 @@ pub async fn with_file(
     source: Source,
     work: impl AsyncFnOnce(Found) -> anyhow::Result<ExitCode>,
 ) -> anyhow::Result<ExitCode> {
+    with_file_and_origin(source, async |shown, _| work(shown).await).await
+}
+
+/// The same, and `work` also gets the cluster that a backup store is of.
+pub async fn with_file_and_origin(
+    source: Source,
+    work: impl AsyncFnOnce(Found, Option<Origin>) -> anyhow::Result<ExitCode>,
+) -> anyhow::Result<ExitCode> {
     let viewer = open(&crate::state_dir::open()?, &source).await?;
     let (named, is_incomplete) = (&source.named, source.salvage && viewer.log.has_gap);
     let worked = async {
         let (endpoints, credentials) = (vec![viewer.url()], viewer.credentials()?);
-        work(Found {
+        let shown = Found {
             title: title(named),
             endpoints,
             credentials,
             separator: None,
             view: None,
             connection: None,
-        })
-        .await
+        };
+        work(shown, viewer.origin.clone()).await
     };
     let outcome = worked.await;
     viewer.stop().await;
@@ -226,16 +225,8 @@ pub async fn local_cluster(
     let cluster = client.cluster.clone();
     let credentials =
         client::Credentials { session: client::Session::new(user.clone()), ..Default::default() };
-    let endpoints = client.view().await?.endpoints();
-    let beside = Connection {
-        fleet: None,
-        title: cluster.clone(),
-        endpoints,
-        credentials,
-        write: true,
-        color: None,
-        separator: None,
-    };
+    let beside =
+        Connection { credentials, ..Found::as_owner(home, client.view().await?).into_connection() };
     let mut first = Some(client);
     with_files(home, &cluster, Some(beside), async |open_snapshot| {
         let client = match first.take() {
@@ -268,6 +259,11 @@ async fn show(
         },
         None,
     );
+    if beside.takes_keys
+        && let (Some(origin), Some(cluster)) = (&viewer.origin, &beside.connection)
+    {
+        notice = super::backup_to::origin_warning(origin, &cluster.clone().into()).await;
+    }
     loop {
         let file = tui::SnapshotFile {
             saved_unix_ms: viewer.in_store.map(|((_, unix_ms), _)| unix_ms).or(written),

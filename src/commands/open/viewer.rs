@@ -37,6 +37,7 @@ pub struct Viewer {
     pub notes: Vec<String>,
     /// The timeline, the time and the revision of a state from a backup store.
     pub in_store: Option<((u64, u64), i64)>,
+    pub origin: Option<backup_store::Origin>,
     server: Server,
     directory: Directory,
     socket: PathBuf,
@@ -110,6 +111,7 @@ impl Viewer {
         };
         backup::restore(&options)?;
         let (log, notes) = (snapshot.log, snapshot.notes(source));
+        let origin = snapshot.origin.clone();
         let in_store = snapshot.in_store.zip(snapshot.revision);
         drop(snapshot);
         stages.send_replace(Stage::Loading);
@@ -122,7 +124,7 @@ impl Viewer {
             }
             anyhow::Ok(server)
         })?;
-        Ok(Self { log, notes, in_store, server, directory, socket })
+        Ok(Self { log, notes, in_store, origin, server, directory, socket })
     }
 
     pub fn url(&self) -> String {

@@ -38,6 +38,7 @@ pub use claim::{Claim, Holder};
 pub use commands::commands;
 pub use fleet::{Control, Fleet, assign_sites};
 pub use inspect::ids_in;
+pub use kube::KubePlace;
 pub use launch::Launch;
 pub use lock::{LOCK_EXPIRES_AFTER, LOCK_RENEWED_EVERY, Marker};
 pub use logs::Mirror;

@@ -11,6 +11,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use protocol::LaterFormat;
+use protocol::identity::ClusterIdentity;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +51,10 @@ impl Memory {
         Self { file: state_directory.join(what).join(format!("{name}-{:08x}.json", hash.sum())) }
     }
 
+    pub fn exists(&self) -> bool {
+        self.file.exists()
+    }
+
     /// The default only if there is no file. For what cannot be found again, such as a plan's progress.
     pub fn read<T: DeserializeOwned + Default>(&self) -> Result<T, MemoryError> {
         let bytes = match fs::read(&self.file) {
@@ -81,6 +86,26 @@ impl Memory {
         new.as_file().sync_all()?;
         new.persist(&self.file)?;
         fs::File::open(directory)?.sync_all()
+    }
+}
+
+impl crate::Site {
+    /// Adds the addresses at which this remembered member leads to its cluster.
+    pub fn add_to(&self, identity: &mut ClusterIdentity) {
+        identity.add_advertised(&self.member.client_urls);
+        // An address behind a gateway may mean another machine from here.
+        if let Some(host) = &self.ssh
+            && host.via.is_none()
+        {
+            identity.add_ssh_host(&host.to_string());
+        }
+    }
+}
+
+impl crate::Reach {
+    /// Where its pods were found, which a saved context remembers.
+    pub fn kube_place(&self) -> Option<crate::KubePlace> {
+        self.kube.as_ref().map(|kube| kube.place.clone())
     }
 }
 

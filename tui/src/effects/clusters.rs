@@ -7,6 +7,7 @@ use crate::messages::clusters::{ClusterList, ContextFields, ContextHealth};
 use crate::messages::msg::{Msg, Reply};
 use client::{Credentials, Failure, FailureKind, User};
 use operations::cluster::Cluster;
+use operations::edits::OtherCluster;
 use operations::observer::Observer;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ pub trait Clusters: Send + Sync {
     /// The same for the other side of a comparison or a copy, which may be a local cluster, too. It is
     /// an error if the password is not known, or if it `writes` to a cluster that is saved read-only.
     /// `None` for a URL that it does not know.
-    fn other(&self, name: String, writes: bool) -> Answer<Option<(Vec<String>, Credentials)>>;
+    fn other(&self, name: String, writes: bool) -> Answer<Option<OtherCluster>>;
 
     /// The fields of a saved cluster, or suggestions for a new one.
     fn read(&self, context: Option<String>) -> Answer<ContextFields>;

@@ -28,7 +28,7 @@ use client::{Credentials, Failure, Pool, User, metrics};
 use clusters::{Clusters, reply};
 use futures::TryFutureExt as _;
 use operations::cluster::PollResult;
-use operations::edits::{EditContext, Means, PlannedEdit, ReachOther, ShortEdit};
+use operations::edits::{EditContext, KnownAs, Means, PlannedEdit, ReachOther, ShortEdit};
 use operations::journal::Journal;
 use operations::space::{self, SpaceRequest};
 use operations::{certificates, connection_test, history, maintenance, poll};
@@ -77,6 +77,7 @@ pub struct Executor {
 pub struct ExecutorOptions {
     /// The name of the cluster in the journal.
     pub cluster: String,
+    pub known_as: KnownAs,
     /// Without it no key can be changed.
     pub journal: Option<Journal>,
     pub clusters: Option<Arc<dyn Clusters>>,
@@ -115,6 +116,7 @@ impl Executor {
         });
 
         let means = Means {
+            known_as: options.known_as,
             control: options.control,
             save_snapshot: save_snapshot.clone().map(snapshot::for_plans),
             state_directory: options.state_directory,

@@ -10,6 +10,7 @@ use client::watch::{self, Watch};
 use client::{Failure, FailureKind, Wire};
 use futures::future::join_all;
 use proto::etcdserverpb::ResponseHeader;
+use protocol::identity::{Reason, Sameness};
 use tokio::time::{Instant, MissedTickBehavior, sleep};
 
 use super::cluster::{CONNECT_WITHIN, RESPONSE_WITHIN};
@@ -37,6 +38,8 @@ enum End {
     Watch(#[from] Failure),
     #[error("the store does not keep up, so the watch is closed")]
     Backlog,
+    #[error(transparent)]
+    Refused(#[from] Error),
 }
 
 pub struct Follower<'a> {
@@ -48,6 +51,7 @@ pub struct Follower<'a> {
     url: String,
     warning: String,
     has_watched: bool,
+    has_checked_origin: bool,
 }
 
 impl<'a> Follower<'a> {
@@ -66,6 +70,7 @@ impl<'a> Follower<'a> {
             url: String::new(),
             warning: String::new(),
             has_watched: false,
+            has_checked_origin: false,
         }
     }
 
@@ -98,6 +103,7 @@ impl<'a> Follower<'a> {
                         );
                     }
                 },
+                End::Refused(error) => return error,
                 End::Backlog => self.backup.warn(end.to_string()),
             }
             // A watch that never catches up costs the member more than a failed connection.
@@ -137,8 +143,18 @@ impl<'a> Follower<'a> {
 
     async fn session(&mut self) -> Result<Infallible, End> {
         let cluster = &self.backup.cluster;
-        let (url, wire, header) = cluster.connect(&self.url).await?;
+        let (url, wire, mut header) = cluster.connect(&self.url).await?;
         self.url = url;
+        if !std::mem::replace(&mut self.has_checked_origin, true) {
+            match self.backup.check_origin(&self.url, &header).await? {
+                Sameness::Other(_) => return Err(Break::OtherCluster.into()),
+                Sameness::CannotTell(Reason::History) => return Err(Break::Restored.into()),
+                // The time of a probe is taken when it arrives, and the comparison has taken some.
+                Sameness::Same | Sameness::CannotTell(_) => {
+                    header = cluster.probe(wire.clone(), CONNECT_WITHIN).await?
+                }
+            }
+        }
         match self.ended.take() {
             Some(reason) => self.begin_timeline(&header, reason),
             None => self.recorder.check(&header, self.recorder.position.revision, now_ms())?,

@@ -5,15 +5,13 @@
 use std::time::Duration;
 
 use client::keys::{PROBE_KEY, kv};
-use client::{Failure, FailureKind, Pool, Session, Wire};
+use client::{Credentials, Failure, FailureKind, Pool, Session, Wire};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use proto::etcdserverpb::{
     AuthStatusRequest, LeaseTimeToLiveRequest, RangeRequest, ResponseHeader,
 };
 use proto::etcdserverpb::{StatusRequest, maintenance_client::MaintenanceClient};
 use proto::etcdserverpb::{auth_client::AuthClient, lease_client::LeaseClient};
-
-use super::Options;
 
 pub const RESPONSE_WITHIN: Duration = Duration::from_secs(3);
 /// Includes the route, the handshake and the login.
@@ -25,10 +23,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(options: &Options) -> Self {
-        let pool = Pool::new(options.credentials.clone());
-        pool.set_endpoints(&options.endpoints);
-        Self { pool, given: options.endpoints.clone() }
+    pub fn new(endpoints: &[String], credentials: &Credentials) -> Self {
+        let pool = Pool::new(credentials.clone());
+        pool.set_endpoints(endpoints);
+        Self { pool, given: endpoints.to_vec() }
     }
 
     /// A linearizable read, which a hung or cut-off member fails.

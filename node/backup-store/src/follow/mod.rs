@@ -4,7 +4,7 @@
 //! Invariant: the cluster is only read, and every retry is throttled.
 
 mod changes;
-mod cluster;
+pub mod cluster;
 mod queue;
 pub mod recorder;
 mod snapshots;
@@ -14,13 +14,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
+use proto::etcdserverpb::ResponseHeader;
+use protocol::identity::{ClusterIdentity, Reason, Sameness};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use crate::catalog::Catalog;
 use crate::format::{ChangesName, Position, Snapshot};
 use crate::writer::Writer;
-use crate::{Error, Recipient, Result, at};
+use crate::{Error, Origin, Recipient, Result, at};
 use cluster::Cluster;
 
 /// After a signal: for the last changes to arrive, and for them to be stored.
@@ -35,6 +37,9 @@ pub struct Options {
     pub follow: bool,
     pub keep: Option<Duration>,
     pub snapshot_every: Duration,
+    pub cluster: ClusterIdentity,
+    /// Whether a store of another cluster is continued.
+    pub force: bool,
     pub endpoints: Vec<String>,
     pub credentials: client::Credentials,
     pub report: Arc<dyn Fn(Event) + Send + Sync>,
@@ -45,7 +50,7 @@ pub struct Options {
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum Event {
     Following { endpoint: String, revision: i64 },
-    Snapshot(Snapshot),
+    Snapshot(Box<Snapshot>),
     Gap { after_revision: i64, reason: String },
     Pruned { snapshots: usize },
     Warning { text: String },
@@ -95,6 +100,8 @@ struct Backup {
     options: Options,
     writer: Writer,
     cluster: Cluster,
+    /// Of the last snapshot that the store had at the start.
+    origin: Option<Origin>,
     source: watch::Sender<Option<Source>>,
     /// The time of the last probe whose changes are queued.
     probed_ms: watch::Sender<u64>,
@@ -103,6 +110,25 @@ struct Backup {
 }
 
 impl Backup {
+    /// Refuses the store of another cluster, whose snapshots `--keep` would prune. A doubt is only a
+    /// warning: the backup of a restored cluster must start without its operator.
+    async fn check_origin(&self, url: &str, header: &ResponseHeader) -> Result<Sameness> {
+        let Some(origin) = &self.origin else { return Ok(Sameness::Same) };
+        let sameness =
+            origin.compare_at(&self.options.cluster, &self.cluster.pool, url, header).await;
+        let cluster = origin.identity.to_string();
+        match sameness {
+            Sameness::Other(reason) if !self.options.force => {
+                return Err(Error::OtherCluster { cluster, reason });
+            }
+            Sameness::Same | Sameness::Other(_) | Sameness::CannotTell(Reason::NotRecorded) => {}
+            Sameness::CannotTell(reason) => self.warn(format!(
+                "the earlier snapshots are of {cluster}, which may be another cluster because {reason}: check --to"
+            )),
+        }
+        Ok(sameness)
+    }
+
     fn warn(&self, text: String) {
         (self.options.report)(Event::Warning { text });
     }
@@ -144,7 +170,8 @@ pub fn back_up(
             ..catalog.changes.last().copied().unwrap_or_default()
         };
         let backup = Arc::new(Backup {
-            cluster: Cluster::new(&options),
+            cluster: Cluster::new(&options.endpoints, &options.credentials),
+            origin: catalog.snapshots.last().map(Snapshot::origin),
             options,
             writer,
             source: watch::Sender::default(),

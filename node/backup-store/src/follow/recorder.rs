@@ -9,7 +9,7 @@ use proto::etcdserverpb::ResponseHeader;
 use proto::mvccpb::{Event, KeyValue, event::EventType};
 
 use crate::coverage::PROBES_APART_MAX_MS;
-use crate::format::{Block, Change, Index, Position, Probe};
+use crate::format::{Block, Change, Index, Position, Probe, add_to_fingerprint};
 use crate::writer::Changes;
 
 /// For a watch that is behind, etcd loads all missed revisions into memory, again for each thousand that it sends.
@@ -123,18 +123,7 @@ impl Recorder {
         for pair in
             events.iter().filter(|it| it.r#type() == EventType::Put).filter_map(|it| it.kv.as_ref())
         {
-            let numbers = [
-                pair.create_revision,
-                pair.version,
-                pair.lease,
-                pair.key.len() as i64,
-                pair.value.len() as i64,
-            ];
-            crc.update(numbers.map(i64::to_be_bytes).as_flattened());
-            [&pair.key, &pair.value]
-                .iter()
-                .filter(|_| !self.is_secret)
-                .for_each(|it| crc.update(it));
+            add_to_fingerprint(&mut crc, pair, self.is_secret);
         }
         crc.sum()
     }

@@ -16,7 +16,7 @@ use super::{Backup, Event, NOT_RUNNING, Source, on_thread};
 use crate::at::now_ms;
 use crate::format::{Position, Proof, Snapshot};
 use crate::storage::{self, path_of};
-use crate::{Error, Latest, Result};
+use crate::{Error, Latest, Result, origin};
 
 const TICK: Duration = Duration::from_millis(250);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
@@ -44,6 +44,7 @@ pub async fn take_one(backup: &Arc<Backup>, timeline: u64) -> Result<()> {
             }
             _ => explained(failure.into()),
         })?;
+    backup.check_origin(&url, &header).await?;
     let source = Source {
         url,
         start: Position { timeline, cluster_id: header.cluster_id, ..Position::default() },
@@ -58,6 +59,11 @@ async fn download(backup: &Backup, source: &Source, reason: &str) -> Result<(Sna
     // A connection of its own, so that the watch does not wait behind it.
     let wire = backup.cluster.pool.own_wire(&source.url)?;
     let revision = backup.cluster.probe(wire.clone(), CONNECT_WITHIN).await?.revision;
+    // Without a sample, the cluster is later recognised by its address alone.
+    let sample =
+        origin::sample(&backup.cluster.pool, wire.clone(), 0, writer.store.keys.encrypts())
+            .await
+            .ok();
     let (file, mut unix_ms) = (storage::temporary(&writer.room, 0)?, 0);
     let mut on_part = |_, size: u64| {
         if unix_ms == 0 {
@@ -77,6 +83,8 @@ async fn download(backup: &Backup, source: &Source, reason: &str) -> Result<(Sna
             revision,
             first_changes,
             reason: reason.to_owned(),
+            cluster: Some(backup.options.cluster.clone()),
+            sample,
             ..Snapshot::default()
         },
         file,
@@ -118,7 +126,7 @@ async fn store(backup: &Arc<Backup>, (snapshot, file): (Snapshot, File)) -> Resu
     let backup = backup.clone();
     on_thread(move || {
         let snapshot = backup.writer.add_snapshot(snapshot, file, &|it| backup.warn(format!("cannot compare the snapshot: {it}")))?;
-        (backup.options.report)(Event::Snapshot(snapshot.clone()));
+        (backup.options.report)(Event::Snapshot(Box::new(Snapshot { sample: None, ..snapshot.clone() })));
         if snapshot.proof == Proof::Different {
             backup.warn("the times since the previous snapshot are not reliable; `check` compares the data of the members".to_owned());
         }

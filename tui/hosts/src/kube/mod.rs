@@ -1,7 +1,7 @@
 //! The user's `kubectl`: finds the pods of an etcd, and forwards their ports.
 //!
 //! Invariant: a pod has at most one `port-forward`. One that has ended is started again by the next
-//! connection.
+//! connection. Every call names the context and the namespace that were resolved at the start.
 
 mod pod;
 
@@ -42,8 +42,27 @@ impl Forward {
     }
 }
 
+/// What `CONTEXT[/NAMESPACE]` has resolved to.
+#[derive(Clone, Debug)]
+pub struct KubePlace {
+    /// Empty if kubectl has no current context, as inside a pod.
+    pub context: String,
+    pub namespace: String,
+    /// The uid of the namespace `kube-system`, if the user may read it. Names of contexts repeat.
+    pub uid: Option<String>,
+    /// Whether no context was named, and kubectl has several.
+    pub is_one_of_several: bool,
+}
+
+impl std::fmt::Display for KubePlace {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}/{}", self.context, self.namespace)
+    }
+}
+
 #[derive(Debug)]
 pub struct Kube {
+    pub place: KubePlace,
     /// The flags that name context and namespace.
     pub flags: Vec<String>,
     /// The StatefulSet of the pods.
@@ -83,6 +102,13 @@ async fn list(flags: &[String], selector: Option<&str>) -> Pods {
     Ok(Pod::all_in(&json.map_err(|error| failed(&format!("its list is not JSON: {error}")))?))
 }
 
+async fn system_uid(flags: &[String]) -> Option<String> {
+    let arguments = ["get", "namespace", "kube-system", "--output=json", "--request-timeout=5s"];
+    let namespace: serde_json::Value =
+        serde_json::from_slice(&run(flags, &arguments).await.ok()?).ok()?;
+    namespace["metadata"]["uid"].as_str().map(str::to_owned)
+}
+
 impl Kube {
     /// `place` is `CONTEXT[/NAMESPACE]`. Without a namespace, the context's own is tried before all.
     pub async fn open(place: &str, selector: Option<&str>) -> Result<Self, Error> {
@@ -96,12 +122,23 @@ impl Kube {
                 "kubectl has no context {context}: write --kube CONTEXT/NAMESPACE, or --kube /NAMESPACE for the current one"
             )));
         }
+        let context_count = String::from_utf8_lossy(&contexts).lines().count();
+        let is_one_of_several = context.is_empty() && context_count > 1;
+        let mut context = context.to_owned();
+        // kubectl fails if no context is current.
+        if context.is_empty()
+            && let Ok(current) = run(&[], &["config", "current-context"]).await
+        {
+            context = String::from_utf8_lossy(&current).trim().to_owned();
+        }
         let flag =
             |name: &str, value: &str| (!value.is_empty()).then(|| format!("--{name}={value}"));
         let with = |scope: Option<String>| -> Vec<String> {
-            flag("context", context).into_iter().chain(scope).collect()
+            flag("context", &context).into_iter().chain(scope).collect()
         };
-        let mut pods = list(&with(flag("namespace", namespace)), selector).await?;
+        let named = with(flag("namespace", namespace));
+        let (pods, uid) = tokio::join!(list(&named, selector), system_uid(&named));
+        let mut pods = pods?;
         if pods.is_empty() && namespace.is_empty() {
             pods = list(&with(Some("--all-namespaces".to_owned())), selector).await?;
         }
@@ -118,6 +155,12 @@ impl Kube {
         };
         Ok(Self {
             flags: with(flag("namespace", &first.namespace)),
+            place: KubePlace {
+                context,
+                namespace: first.namespace.clone(),
+                uid,
+                is_one_of_several,
+            },
             group: first.group(),
             selector: selector.map(str::to_owned),
             listed: parking_lot::Mutex::new((Ok(pods), Instant::now())),

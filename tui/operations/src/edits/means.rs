@@ -8,6 +8,8 @@ use std::sync::Arc;
 use client::{Failure, FailureKind, Wire};
 use futures::future::BoxFuture;
 use hosts::{Control, Memory, Outcome, Ran, Task};
+use protocol::ClusterView;
+use protocol::identity::ClusterIdentity;
 
 use super::{EditContext, EditOutcome};
 use crate::cluster::Cluster;
@@ -20,8 +22,32 @@ use crate::time::unix_ms;
 pub type SaveSnapshot =
     Arc<dyn Fn(Wire, PathBuf) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
 
+/// Which cluster a session is about, as far as that is known before a member responds.
+#[derive(Clone, Debug, Default)]
+pub struct KnownAs {
+    pub identity: ClusterIdentity,
+    /// The name of its hosts, identities and plans in the state directory, if that is not its title.
+    /// A title may have stood for other clusters before.
+    pub memory_name: Option<String>,
+}
+
+impl KnownAs {
+    /// URLs, or a file that is shown as a cluster.
+    pub fn title(title: &str) -> Self {
+        Self { identity: ClusterIdentity::of_title(title), memory_name: None }
+    }
+
+    /// A local cluster shares no memory with a context or an earlier cluster of its name.
+    pub fn local(view: &ClusterView) -> Self {
+        let id = view.nodes.iter().find_map(|node| node.cluster_id).unwrap_or(0);
+        let memory_name = Some(format!("local {} {id:x}", view.cluster));
+        Self { identity: ClusterIdentity::local(&view.cluster), memory_name }
+    }
+}
+
 #[derive(Clone, Default)]
 pub struct Means {
+    pub known_as: KnownAs,
     pub control: Option<Arc<dyn Control>>,
     pub save_snapshot: Option<SaveSnapshot>,
     /// Where snapshots and the progress of plans are kept.
@@ -80,12 +106,11 @@ impl EditContext {
 
     /// A local cluster has its own directory, which is deleted with it.
     pub(super) fn memory(&self, what: &str) -> Option<Memory> {
-        let own = self.means.control.as_ref().and_then(|control| control.directory());
-        Some(Memory::new(
-            own.as_ref().or(self.means.state_directory.as_ref())?,
-            what,
-            &self.cluster,
-        ))
+        if let Some(own) = self.means.control.as_ref().and_then(|control| control.directory()) {
+            return Some(Memory::new(&own, what, &self.cluster));
+        }
+        let name = self.means.known_as.memory_name.as_ref().unwrap_or(&self.cluster);
+        Some(Memory::new(self.means.state_directory.as_ref()?, what, name))
     }
 
     /// What earlier sessions have seen of this cluster. Release 0.2.0 remembered only the hosts.

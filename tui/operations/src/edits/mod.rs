@@ -11,7 +11,7 @@ mod etcdctl;
 mod key_change;
 mod maintenance;
 mod means;
-
+mod origin;
 mod plan;
 mod put_back;
 #[cfg(test)]
@@ -29,7 +29,7 @@ use client::pool::OPERATIONS_MOST;
 use client::{Credentials, Failure, Pool, members};
 use futures::future::BoxFuture;
 use key_change::{KeyChange, conflicts};
-pub use means::{Means, SaveSnapshot};
+pub use means::{KnownAs, Means, SaveSnapshot};
 use plan::Planner;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{ResponseHeader, StatusRequest, TxnRequest, TxnResponse};
@@ -62,12 +62,18 @@ pub struct EditContext {
     pub means: Means,
 }
 
+/// The other side of a copy or a comparison.
+#[derive(Clone)]
+pub struct OtherCluster {
+    pub endpoints: Vec<String>,
+    pub credentials: Credentials,
+    pub known_as: KnownAs,
+}
+
 /// Finds the endpoints and the user of another cluster by its name. The second argument says whether
 /// it is to be changed. `None` for a URL that it does not know. The error is a sentence for the user.
 pub type ReachOther = Arc<
-    dyn Fn(String, bool) -> BoxFuture<'static, Result<Option<(Vec<String>, Credentials)>, String>>
-        + Send
-        + Sync,
+    dyn Fn(String, bool) -> BoxFuture<'static, Result<Option<OtherCluster>, String>> + Send + Sync,
 >;
 
 /// An edit that was planned. Its file is removed if it is not made.
@@ -204,10 +210,14 @@ impl EditContext {
             Some(reach) => reach(cluster.to_owned(), writes).await.map_err(Failure::local)?,
             None => None,
         };
-        let (endpoints, credentials) = known.unwrap_or_else(|| {
+        let OtherCluster { endpoints, credentials, known_as } = known.unwrap_or_else(|| {
             let anonymous =
                 Credentials { session: Arc::default(), ..self.pool.credentials().clone() };
-            (vec![cluster.to_owned()], anonymous)
+            OtherCluster {
+                endpoints: vec![cluster.to_owned()],
+                credentials: anonymous,
+                known_as: KnownAs::title(cluster),
+            }
         });
         let pool = Arc::new(Pool::new(credentials));
         // No polling ranks these endpoints, so the first one that answers is used.
@@ -218,7 +228,8 @@ impl EditContext {
             }
         }
         pool.set_readable(client::rights::readable(&pool).await);
-        Ok(Self { pool, cluster: cluster.to_owned(), ..self.clone() })
+        let means = Means { known_as, ..self.means.clone() };
+        Ok(Self { pool, cluster: cluster.to_owned(), means, ..self.clone() })
     }
 
     /// Plans an edit of this cluster. Copied keys come from `source`.
@@ -234,7 +245,7 @@ impl EditContext {
             (EditSource::Undo(id), Some(journal)) => {
                 let entries = journal.entries(header.cluster_id);
                 let entries = entries.map_err(|error| disk_failure("read", &error))?;
-                let undone = find_undone(&entries, &header, id.as_deref())?.clone();
+                let undone = self.entry_to_undo(&entries, &header, id.as_deref()).await?;
                 entry.text = undo_text(&entries, &undone);
                 entry.undoes = Some(undone.id.clone());
                 Some((journal, undone, entries))
@@ -268,6 +279,8 @@ impl EditContext {
             (EditSource::Import(path), _) => planner.import(path, progress).await?,
             (EditSource::Undo(_), Some((journal, undone, entries))) => {
                 planner.undo(journal, (&undone, &entries), progress).await?;
+                let (cluster, doubt) = (undone.origin().to_string(), undone.doubt());
+                planner.preview.undoes = Some(Box::new(Undone { id: undone.id, cluster, doubt }));
             }
             (EditSource::Undo(_) | EditSource::Export(..), _) => return Err(no_directory()),
         }
@@ -337,6 +350,7 @@ impl EditContext {
             id: format!("{unix_ms:013}-{}-{number}", std::process::id()),
             unix_ms,
             cluster: self.cluster.clone(),
+            identity: Some(self.means.known_as.identity.clone()),
             text: text.to_owned(),
             ..JournalEntry::default()
         }
@@ -384,11 +398,14 @@ impl EditContext {
         Ok(Reader::open(&journal.saved_file(entry))?.map(|change| Ok(change?.before)))
     }
 
-    /// The entries of this cluster, oldest first.
+    /// The entries with this cluster's id, oldest first. Each says whether it is of this cluster.
     pub async fn entries(self) -> Result<Vec<JournalEntry>, Failure> {
         let journal = self.journal.as_ref().ok_or_else(no_directory)?;
-        let entries = journal.entries(header(&self.pool).await?.cluster_id);
-        entries.map_err(|error| disk_failure("read", &error))
+        let header = header(&self.pool).await?;
+        let entries = journal.entries(header.cluster_id);
+        let mut entries = entries.map_err(|error| disk_failure("read", &error))?;
+        self.mark_origins(&mut entries, &header).await;
+        Ok(entries)
     }
 }
 
@@ -400,35 +417,6 @@ async fn entry(
     let header = header(&context.pool).await?;
     let entry = JournalEntry { revision: header.revision, ..context.new_entry(title) };
     Ok((header, entry))
-}
-
-/// The entry to undo: the one with this id, or the last that can be undone.
-fn find_undone<'a>(
-    entries: &'a [JournalEntry],
-    header: &ResponseHeader,
-    id: Option<&str>,
-) -> Result<&'a JournalEntry, Failure> {
-    let refuse = |text: String| Failure::local(text);
-    let mut entries = entries.iter().rev();
-    let entry = match id {
-        Some(id) => entries.find(|entry| entry.id == id),
-        None => entries.find(|it| it.undoes.is_none() && it.undo_refusal().is_none()),
-    };
-    let entry = entry.ok_or_else(|| match id {
-        Some(id) => refuse(format!("the journal of this cluster has no entry {id}")),
-        None => refuse("there is no change to undo".to_owned()),
-    })?;
-    if let Some(reason) = entry.undo_refusal() {
-        return Err(refuse(reason.to_owned()));
-    }
-    if entry.revision > header.revision {
-        let text = format!(
-            "{} was at revision {}, and the cluster is at {} now: it was restored or recreated",
-            entry.text, entry.revision, header.revision
-        );
-        return Err(refuse(text));
-    }
-    Ok(entry)
 }
 
 /// What undoing an entry is called: after the change that it all began with.

@@ -161,6 +161,18 @@ pub struct EditPreview {
     pub entry: String,
     /// The first keys that change.
     pub first: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undoes: Option<Box<Undone>>,
+}
+
+/// The entry of the journal that an edit undoes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Undone {
+    pub id: String,
+    /// The cluster on which it was made.
+    pub cluster: String,
+    /// Why that may be another one. The user must then confirm that it is not.
+    pub doubt: Option<String>,
 }
 
 impl EditPreview {
@@ -170,6 +182,11 @@ impl EditPreview {
     /// Whether so many keys lose their values that the user must confirm it by typing a name.
     pub fn is_large(&self) -> bool {
         self.deleted + self.replaced > AT_ONCE_MOST as u64
+    }
+
+    /// Why the change to undo may be one of another cluster.
+    pub fn doubt(&self) -> Option<&str> {
+        self.undoes.as_ref()?.doubt.as_deref()
     }
 
     /// How many keys change.

@@ -1,5 +1,6 @@
 //! An entry of the journal: what was changed from this program, for the user to look up and to undo.
 
+use protocol::identity::{ClusterIdentity, Sameness};
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
 
@@ -13,6 +14,8 @@ pub struct JournalEntry {
     pub unix_ms: u64,
     /// The name of the cluster in the session.
     pub cluster: String,
+    /// Entries of releases up to 0.3.0 have none.
+    pub identity: Option<ClusterIdentity>,
     /// What was done: `delete /app/config`.
     pub text: String,
     /// The command that does the same.
@@ -31,9 +34,26 @@ pub struct JournalEntry {
     /// Whether a later entry has undone it.
     #[serde(skip)]
     pub undone: bool,
+    /// Whether it is of the session's cluster, once they were compared.
+    #[serde(skip)]
+    pub sameness: Option<Sameness>,
 }
 
 impl JournalEntry {
+    /// The cluster that it has changed.
+    pub fn origin(&self) -> ClusterIdentity {
+        self.identity.clone().unwrap_or_else(|| ClusterIdentity::of_title(&self.cluster))
+    }
+
+    /// Why the user must confirm that it is of the session's cluster.
+    pub fn doubt(&self) -> Option<String> {
+        let Some(Sameness::CannotTell(reason)) = self.sameness else { return None };
+        Some(format!(
+            "this change was made on {}, which may be another cluster because {reason}",
+            self.origin()
+        ))
+    }
+
     /// The revisions among which it has written, once it has ended.
     pub fn revisions(&self) -> Option<RangeInclusive<i64>> {
         Some(self.revision.saturating_add(1)..=self.outcome.as_ref()?.revision)
@@ -48,6 +68,9 @@ impl JournalEntry {
             }
             Self { undone: true, .. } => Some("this is undone already"),
             Self { saved: false, .. } => Some("what it replaced is not saved any more"),
+            Self { sameness: Some(Sameness::Other(_)), .. } => {
+                Some("it was made on another cluster")
+            }
             _ => None,
         }
     }

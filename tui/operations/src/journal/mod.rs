@@ -1,8 +1,8 @@
-//! The journal on disk: a file of JSON lines for each cluster, and the saved files of its edits.
+//! The journal on disk: a file of JSON lines for each cluster id, and the saved files of its edits.
 //!
 //! ```text
 //! <state directory>/journal/
-//!   <cluster id>.jsonl         entries; the last line of an id counts
+//!   <cluster id>.jsonl         entries of all clusters with this id; the last line of an entry counts
 //!   <entry id>.saved           what the edit replaced
 //!   lock                       held while a file is written
 //!   format                     the number of the format of all these files; 1 if it is missing

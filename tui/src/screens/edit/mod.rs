@@ -59,13 +59,16 @@ enum Stage {
 
 impl Edit {
     /// What must be typed to confirm it: if it takes away the contents of many keys, changes those of
-    /// Kubernetes, or changes another cluster than the file that is shown.
+    /// Kubernetes, changes another cluster than the file that is shown, or undoes what may be a change
+    /// of another cluster.
     fn word(&self) -> Option<String> {
         let Stage::Planned(preview) = &self.stage else { return None };
         if let EditSource::PutBack { into: Some(cluster), .. } = &self.request.source {
             return (preview.total() > 0).then(|| typed_name(cluster));
         }
-
+        if preview.doubt().is_some() && preview.total() > 0 {
+            return Some(self.cluster.clone());
+        }
         if preview.of_kubernetes == 0
             && (!preview.is_large() || matches!(self.request.source, EditSource::Undo(_)))
         {

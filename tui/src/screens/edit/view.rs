@@ -153,6 +153,11 @@ fn preview_lines(preview: &EditPreview, is_undo: bool) -> Vec<Line> {
             line(Tone::Text, format!("{counts}; {size} in all."));
         }
     }
+    if let Some(doubt) = preview.doubt() {
+        line(Tone::Bad, format!("{}.", text::capitalized(doubt)));
+    } else if let Some(undone) = &preview.undoes {
+        line(Tone::Text, format!("The change was made on {}.", undone.cluster));
+    }
     if preview.leased > 0 {
         line(Tone::Text, format!("With a lease: {}.", text::keys(preview.leased)));
     }

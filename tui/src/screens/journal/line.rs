@@ -5,6 +5,7 @@ use crate::widgets::table::{Column, Row};
 use crate::widgets::theme::Tone;
 use operations::journal::JournalEntry;
 use operations::time;
+use protocol::identity::Sameness;
 
 /// An entry, the newest first.
 #[derive(Debug)]
@@ -49,6 +50,8 @@ fn state(entry: &JournalEntry) -> (Tone, &'static str) {
         _ if entry.keys == 0 => (Tone::Dim, "–"),
         _ if entry.undone => (Tone::Dim, "undone"),
         (Some(outcome), _) if outcome.done + outcome.unknown == 0 => (Tone::Dim, "not done"),
+        _ if matches!(entry.sameness, Some(Sameness::Other(_))) => (Tone::Dim, "other cluster"),
+        (_, None) if entry.doubt().is_some() => (Tone::Warn, "U (cluster unknown)"),
         (None, None) => (Tone::Warn, "U (interrupted)"),
         (Some(outcome), None) if !outcome.is_complete() => (Tone::Warn, "U (partly done)"),
         (_, None) => (Tone::Good, "U"),
