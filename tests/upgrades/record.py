@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Records what a release writes, as fixtures in releases/NAME.
 
-    tests/upgrades/record.py PROGRAM NAME
+    tests/upgrades/record.py PROGRAM NAME OLD_ETCD NEW_ETCD
 
 Each archive has files that PROGRAM wrote. Beside it is what PROGRAM itself reads from them: requests
 with their answers, one on each line. The tests expect the same answers from every later release.
-Needs GNU tar, openssl and tmux.
+Plans are interrupted on a cluster that is upgraded from OLD_ETCD to NEW_ETCD, which has its
+`etcdutl` beside it. Needs GNU tar, openssl and tmux.
 """
 
 import base64
@@ -31,6 +32,10 @@ Json = dict[str, Any]
 ADVERTISED = "http://member.invalid:2379"
 BASE_PORT = 12700
 PASSWORD = "secret"
+
+# An age key for tests: each of its 32 bytes is 0x42.
+AGE_KEY = "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX"
+AGE_RECIPIENT = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73equnujwj"
 
 A_YEAR = 365 * 86400
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -160,7 +165,8 @@ class Recorder:
         self.program = shutil.copy(program, root / "etcd-tui")
         self.root, self.out, self.cleanup = root, out, cleanup
         self.environment = {
-            "PATH": os.environ["PATH"],
+            # The hosts file has the variables of the members.
+            "PATH": "/usr/local/bin:/usr/bin:/bin",
             "LANG": "C.UTF-8",
             "HOME": str(root),
             "XDG_RUNTIME_DIR": str(root),
@@ -343,9 +349,127 @@ class Recorder:
         report = json.loads((self.root / "reports/pause-leader.json").read_text())
         (self.out / "report.json").write_text(json.dumps(report, separators=(",", ":")) + "\n")
 
+    @contextmanager
+    def running(self, *words: str, end: int) -> Iterator[Callable[[str], None]]:
+        """Starts the program. Yields a function that waits for a line with some text."""
+        with subprocess.Popen(
+            [self.program, *words], env=self.environment, cwd=self.root, text=True,
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+        ) as process:  # fmt: skip
+
+            def until(text: str) -> None:
+                for line in process.stdout or []:
+                    print(line, end="")
+                    if text in line:
+                        return
+                sys.exit(f"{words[0]} has ended without {text!r}")
+
+            try:
+                yield until
+            finally:
+                process.send_signal(end)
+                process.wait()
+
+    def store(self, name: str, *flags: str) -> list[int]:
+        """Two timelines, the first with changes. Returns revisions that can be restored."""
+        with self.member(self.root / f"{name}-member", self.url()) as client:
+            fill(client)
+            revisions = [client.put("backup", "in the first snapshot")]
+            backup = ["backup", client.url, f"--to=stores/{name}", *flags]
+            with self.running(*backup, "--follow", end=signal.SIGINT) as until:
+                until("saved and verified")
+                client.call("lease/grant", ID=10, TTL=A_YEAR)
+                revisions.append(client.put(b"\xfflater", bytes(range(256)), lease=10))
+                client.call("kv/deleterange", key=b64("txn/"), range_end=b64("txn0"))
+                revisions.append(client.put("backup", "in the changes"))
+                client.call("auth/role/add", name="takes a snapshot")
+                until("equals the previous one")
+                revisions.append(client.put("backup", "after the second snapshot"))
+            revisions.append(client.put("backup", "in the second timeline"))
+            self.run(self.program, *backup)
+        return revisions
+
+    def stores(self) -> None:
+        """A plain and an encrypted backup store, with commands and what they print."""
+        stores, lines = self.root / "stores", []
+        stores.mkdir()
+        (stores / "key").write_text(AGE_KEY + "\n")
+        for name, writing, reading in (
+            ("plain", [], []),
+            ("encrypted", [f"--encrypt-to={AGE_RECIPIENT}"], ["--identity=key"]),
+        ):
+            get = ["get", "", "--prefix", "--write-out=json", f"--snapshot={name}", *reading]
+            commands = [[*get, f"--at={revision}"] for revision in self.store(name, *writing)]
+            for words in [*commands, ["snapshot", "status", name, "--json", *reading]]:
+                answer = json.loads(self.run("env", "-C", stores, self.program, *words))
+                # It has the ids of the temporary member that shows the store.
+                answer.pop("header", None)
+                lines.append(json.dumps([words, answer]) + "\n")
+        (stores / "answers.jsonl").write_text("".join(lines))
+        self.pack(stores)
+
+    def kill_etcd(self) -> None:
+        """Kills members by their data directory. Those that a plan has started are no children."""
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                if bytes(self.root / "members") in (process / "cmdline").read_bytes():
+                    os.kill(int(process.name), signal.SIGKILL)
+
+    def start_etcd(self, etcd: Path) -> list[Client]:
+        peers = {name: self.url() for name in ("n1", "n2", "n3")}
+        initial = ",".join(f"{name}={peer}" for name, peer in peers.items())
+        clients = []
+        self.cleanup.callback(self.kill_etcd)
+        for name, peer in peers.items():
+            url = self.url()
+            command = [
+                str(etcd), f"--name={name}", f"--data-dir={self.root}/members/{name}",
+                f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
+                f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
+                f"--initial-cluster={initial}",
+            ]  # fmt: skip
+            with (self.root / f"{name}.log").open("w") as log:
+                subprocess.Popen(command, env=self.environment, cwd=self.root, stdout=log, stderr=log)
+            clients.append(Client(url))
+        for client in clients:
+            client.wait_healthy()
+        return clients
+
+    def interrupt(self, after: str, *words: str) -> None:
+        """Kills a plan after a step, keeps its file, and lets the release finish it."""
+        words = (*words, "--context=prod", "--write")
+        plans = self.root / "local/home/plans"
+        with self.running(*words, end=signal.SIGKILL) as until:
+            until(f"✓ {after}")
+        (file,) = plans.glob("prod-*.json")
+        shutil.copyfile(file, self.out / f"plans/{words[0]}.json")
+        if "resuming at step" not in self.run(self.program, *words):
+            sys.exit(f"the release does not resume its own {words[0]}")
+
+    def remote(self, old: Path, new: Path) -> None:
+        """Hosts, identities and interrupted plans of three etcd that run as plain processes."""
+        for directory, program in (("old", old), ("new", new), ("new", new.with_name("etcdutl"))):
+            (self.root / directory).mkdir(exist_ok=True)
+            shutil.copy(program, self.root / directory)
+        clients = self.start_etcd(self.root / "old/etcd")
+        clients[0].put("key", "value")
+        urls = ",".join(client.url for client in clients)
+        self.run(self.program, "context", "add", "prod", urls, "--control=commands")
+        shutil.copy(self.root / ".config/etcd-tui/contexts/prod.toml", self.out / "contexts")
+        for memory in ("hosts", "identities"):
+            shutil.copytree(self.root / "local/home" / memory, self.out / memory)
+        (self.out / "plans").mkdir()
+        self.interrupt("restart n", "rolling-restart")
+        self.interrupt("upgrade n", "upgrade", f"--to={self.root}/new/etcd")
+        self.interrupt("remove n1", "replace", "n1")
+        self.run(self.program, "kill", "n1,n2", "--context=prod", "--write", "--force")
+        for member in ("n1", "n2"):
+            shutil.rmtree(self.root / "members" / member)
+        self.interrupt("copy the data", "recover", "--force")
+
 
 def main() -> None:
-    if len(sys.argv) != 3:
+    if len(sys.argv) != 5:
         sys.exit(__doc__)
     out = Path(__file__).resolve().parent / "releases" / sys.argv[2]
     if out.exists():
@@ -360,6 +484,8 @@ def main() -> None:
         recorder.local()
         recorder.contexts()
         recorder.report()
+        recorder.stores()
+        recorder.remote(Path(sys.argv[3]), Path(sys.argv[4]))
         shutil.copytree(root / "out", out)
 
 

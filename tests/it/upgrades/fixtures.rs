@@ -35,7 +35,7 @@ pub fn read_json(file: &Path) -> Value {
     serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
 }
 
-fn unpack(release: &Path, name: &str) -> tempfile::TempDir {
+pub fn unpack(release: &Path, name: &str) -> tempfile::TempDir {
     let archive = release.join(format!("{name}.tar.gz"));
     // Shown if the test fails.
     println!("opening {}", archive.display());

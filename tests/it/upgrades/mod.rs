@@ -6,6 +6,7 @@
 mod fixtures;
 mod later_formats;
 mod recorded;
+mod remote;
 mod rolling;
 mod scripts;
 mod supervisor;
