@@ -60,7 +60,7 @@ pub struct Fleet {
     looked: Mutex<HashMap<String, Instant>>,
     look_now: watch::Sender<()>,
     /// The owner of each member as the user knows it: the first one found, or the last one reported.
-    pub(crate) owners: Mutex<HashMap<String, String>>,
+    pub(crate) owners: Mutex<HashMap<String, crate::managers::Identity>>,
     /// When a task has last changed each member, and whether it has started it.
     changed: Mutex<HashMap<String, (Instant, bool)>>,
 }
@@ -211,8 +211,9 @@ impl Fleet {
             return found.and(Ok(before.clone()));
         }
         let mut cause = None;
-        if let Ok((_, Candidate { runs, process, .. })) = &found {
-            self.owners.lock().entry(name.to_owned()).or_insert_with(|| runs.to_string());
+        if let Ok((_, Candidate { runs, launch, process, .. })) = &found {
+            let identity = runs.manager(launch).identity();
+            self.owners.lock().entry(name.to_owned()).or_insert(identity);
             if process.is_none() && self.changed.lock().get(name).is_some_and(|it| it.1) {
                 cause = self.cause(&before).await;
             }

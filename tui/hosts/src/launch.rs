@@ -14,6 +14,8 @@ pub const FOUNDING: [&str; 6] = [
     "discovery-token",
     "discovery-endpoints",
 ];
+/// Marks a member that runs only for one step of a plan.
+pub const ONE_OFF: &str = "ONE_OFF_OF_ETCD_TUI";
 const CONFIG_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -167,6 +169,24 @@ impl Launch {
         let urls = self.get(flag).unwrap_or_default();
         let urls = urls.split(',').map(|url| url.trim().trim_end_matches('/').to_owned());
         urls.filter(|url| !url.is_empty()).collect()
+    }
+
+    /// The files that its settings tell it to log to.
+    pub(crate) fn log_files(&self) -> Vec<String> {
+        let mut outputs = self.urls("log-outputs");
+        outputs.retain(|output| {
+            !["default", "stderr", "stdout", "systemd/journal"].contains(&output.as_str())
+        });
+        outputs
+    }
+
+    /// The certificates and keys that it reads at its start.
+    pub(crate) fn tls_files(&self) -> Vec<String> {
+        let names = ["cert-file", "key-file", "trusted-ca-file"].into_iter();
+        names
+            .flat_map(|name| [self.get(name), self.get(&format!("peer-{name}"))])
+            .flatten()
+            .collect()
     }
 
     /// Every setting in force, as a flag.

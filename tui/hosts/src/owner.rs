@@ -1,17 +1,17 @@
-//! What is known of a member's *owner*: the outermost program that starts its process.
+//! What is stored about a member's service manager, the outermost program that starts its process.
 //!
-//! A new member needs the flags of joining for its *first start*. This decides how they reach it. Pure.
+//! A new member needs the flags of joining for its *first start*. These are the ways to pass them. Pure.
 //!
 //! Invariant: a first start is planned only if the definitions show that these flags reach etcd. With
 //! its founding flags, an empty member could found a second cluster.
 
 use serde::{Deserialize, Serialize};
 
+use crate::Launch;
 use crate::inspect::Wanted;
 use crate::launch::{FOUNDING, variable_of};
-use crate::{Runs, Site};
 
-/// What [`Runs`] does not say.
+/// What [`crate::Runs`] does not say.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Owner {
@@ -47,13 +47,13 @@ pub struct Wrapper {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum FirstStart<'a> {
+pub enum FirstStart {
     /// As after `kubeadm join`, the flags stay in the manifest.
-    Manifest(&'a str),
+    Manifest(String),
     /// This configuration file is edited for the start, and then restored.
     ConfigFile(String),
     /// A drop-in adds flags. The variables go to `env_file`, or else to the drop-in too.
-    DropIn { flags: Vec<String>, variables: Vec<String>, env_file: Option<&'a str> },
+    DropIn { flags: Vec<String>, variables: Vec<String>, env_file: Option<String> },
     /// Nothing can change its flags, so a process or container like it runs once.
     OneOff,
 }
@@ -63,38 +63,17 @@ pub fn joining(initial_cluster: &str) -> Vec<(&'static str, String)> {
     vec![("initial-cluster", initial_cluster.into()), ("initial-cluster-state", "existing".into())]
 }
 
-impl Site {
-    /// The systemd unit that owns it.
-    pub(crate) fn unit(&self) -> Option<&str> {
-        match &self.runs {
-            Some(Runs::Systemd { unit }) => Some(unit),
-            _ => self.launch.owner.unit.as_deref(),
-        }
-    }
-
-    /// `None` if the flags of joining cannot be given to it.
-    pub(crate) fn first_start(&self, initial_cluster: &str) -> Option<FirstStart<'_>> {
-        let launch = &self.launch;
-        let config = launch.config_file().map(|path| launch.on_host(&path));
-        let is_plain =
-            self.unit().is_none() && launch.mounts.is_none() && !launch.owner.is_supervisord;
-        match (self.runs.as_ref()?, config) {
-            (Runs::StaticPod { manifest, .. }, _) => Some(FirstStart::Manifest(manifest)),
-            (Runs::Commands { start: None, .. }, _) if is_plain => Some(FirstStart::OneOff),
-            (_, Some(config)) => config.map(FirstStart::ConfigFile),
-            _ if self.unit().is_some() => self.drop_in(initial_cluster),
-            (Runs::Container { network, .. }, _) => {
-                (network == "host").then_some(FirstStart::OneOff)
-            }
-            _ => is_plain.then_some(FirstStart::OneOff),
-        }
+impl FirstStart {
+    /// `None` if the file is only in its container.
+    pub fn in_config_file(launch: &Launch) -> Option<Self> {
+        launch.on_host(&launch.config_file()?).map(Self::ConfigFile)
     }
 
     /// etcd refuses a setting that is both a flag and a variable, so each keeps its form. The last
     /// flag of a name wins, and an empty variable counts as unset.
-    fn drop_in(&self, initial_cluster: &str) -> Option<FirstStart<'_>> {
-        let (launch, wrapper) = (&self.launch, self.launch.owner.wrapper.as_ref());
-        let env_file = wrapper.and_then(|it| it.env_file.as_deref());
+    pub fn drop_in(launch: &Launch, initial_cluster: &str) -> Option<Self> {
+        let wrapper = launch.owner.wrapper.as_ref();
+        let env_file = wrapper.and_then(|wrapper| wrapper.env_file.clone());
         let passes_variables = env_file.is_some() || wrapper.is_none_or(|it| it.passes_variables);
         let discovery = FOUNDING
             .into_iter()

@@ -5,9 +5,10 @@
 use protocol::NodeAction;
 
 use crate::commands::{self, checks, copied_wal, script};
+use crate::managers::ServiceManager;
 use crate::shell::Shell;
 use crate::stored::{examine, examine_ours, read_log, read_our_log, summary};
-use crate::{Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Runs, Site, Task};
+use crate::{Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Site, Task};
 
 /// The flags that a minor version of etcd has removed, for images, which cannot be asked.
 const REMOVED: [((u32, u32), &[&str]); 2] = [
@@ -24,13 +25,7 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
             Some(site) => site,
             None => fleet.look_before_task(name).await?,
         };
-        let owner = site.runs.as_ref().map(Runs::to_string).unwrap_or_default();
-        let known = fleet.owners.lock().insert(name.to_owned(), owner.clone());
-        if let Some(known) = known.filter(|known| *known != owner) {
-            return Err(Error::Refused(format!(
-                "{name} now runs as {owner}, not as {known}: nothing was done; repeat it if that is right"
-            )));
-        }
+        has_same_manager(fleet, &site)?;
         if is_done(&site, task) {
             return Ok(Outcome::Done);
         }
@@ -43,6 +38,18 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
     };
     let outcome = outcome.await;
     Ran { commands, outcome }
+}
+
+/// Fails once if the member's service manager is no longer the one that the user knows.
+fn has_same_manager(fleet: &Fleet, site: &Site) -> Result<(), Error> {
+    let Some(found) = site.manager().map(|manager| manager.identity()) else { return Ok(()) };
+    match fleet.owners.lock().insert(site.name.clone(), found.clone()) {
+        Some(known) if known != found => Err(Error::Refused(format!(
+            "{} now runs as {found}, not as {known}: nothing was done; repeat it if that is right",
+            site.name
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Brings the site up to date, and adds the cause from the member's log to a failed start.
@@ -73,7 +80,7 @@ async fn after_change(
 }
 
 /// Whose process it is, and whose data.
-fn owners(site: &Site) -> impl Iterator<Item = Ids> {
+fn ids_found(site: &Site) -> impl Iterator<Item = Ids> {
     site.process.as_ref().and_then(|process| process.ids).into_iter().chain(site.data)
 }
 
@@ -82,7 +89,7 @@ pub fn is_done(site: &Site, task: &Task) -> bool {
     match task {
         Task::Act(NodeAction::Start) => site.process.is_some(),
         Task::Join { member, .. } => {
-            site.process.is_some() && owners(site).any(|it| it.member == *member)
+            site.process.is_some() && ids_found(site).any(|it| it.member == *member)
         }
         _ => false,
     }
@@ -94,7 +101,7 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
     // All that is in the directory of a local node belongs to it.
     let foreign = |is_own: &dyn Fn(Ids) -> bool| {
         let Ids { member, cluster, .. } =
-            owners(site).find(|ids| !is_own(*ids) && !site.is_local())?;
+            ids_found(site).find(|ids| !is_own(*ids) && !site.is_local())?;
         let (host, directory) = (site.host(), site.launch.data_dir().unwrap_or_default());
         Some(format!(
             "{directory} on {host} belongs to member {member:x} of cluster {cluster:x}, not to {name}: nothing was touched"
@@ -149,8 +156,9 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
 pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outcome, Error> {
     let shell = Shell::at(site.ssh.as_ref())?;
     let is_ours = site.data.is_some_and(|ids| ids.is_ours);
-    let lines = match (task, &site.runs) {
-        (Task::CheckProgram(image), Some(Runs::StaticPod { .. })) => {
+    let manager = site.manager();
+    let lines = match (task, manager.as_deref()) {
+        (Task::CheckProgram(image), Some(manager)) if manager.image().is_some() => {
             return check_image(site, image);
         }
         (Task::CheckProgram(program), _) => return check_program(&shell, site, program).await,
@@ -160,13 +168,15 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
             shell.run_with(claim, &script(site, task).join("\n"), snapshot.as_deref()).await?;
             return Ok(Outcome::Done);
         }
-        (Task::Check(need), Some(runs)) => return check(&shell, site, runs, need).await,
+        (Task::Check(need), Some(manager)) => return check(&shell, site, manager, need).await,
         (Task::Examine, _) if is_ours => return examine_ours(&shell, site).await,
         (Task::Examine, _) => return examine(&shell, site).await,
-        (Task::NewCluster { work, is_from_snapshot: false, cluster }, Some(runs)) if !is_ours => {
+        (Task::NewCluster { work, is_from_snapshot: false, cluster }, Some(manager))
+            if !is_ours =>
+        {
             let (before, wal_dir) = copied_wal(site, work);
             let patch = summary(&shell, &before.join("\n"), wal_dir).await?.commit_record();
-            commands::new_cluster(site, runs, work, false, *cluster, patch.as_ref())
+            commands::new_cluster(site, manager, work, false, *cluster, patch.as_ref())
         }
         _ => script(site, task),
     };
@@ -178,16 +188,21 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
     Ok(Outcome::Done)
 }
 
-async fn check(shell: &Shell, site: &Site, runs: &Runs, need: &Need) -> Result<Outcome, Error> {
+async fn check(
+    shell: &Shell,
+    site: &Site,
+    manager: &dyn ServiceManager,
+    need: &Need,
+) -> Result<Outcome, Error> {
     if matches!(need, Need::TrialStart(_) | Need::PeerConnections { .. }) {
-        return Ok(Outcome::Untested(format!("it runs as {runs}")));
+        return Ok(Outcome::Untested(format!("it runs as {}", manager.identity())));
     }
     let mut bytes = 0;
     if let Need::NewCluster { snapshot: Some(file) } = need {
         let unreadable = |why| Error::Refused(format!("cannot read {}: {why}", file.display()));
         bytes = file.metadata().map_err(unreadable)?.len();
     }
-    let output = shell.run(&checks::check(site, runs, need, bytes).join("\n")).await?;
+    let output = shell.run(&checks::check(site, manager, need, bytes).join("\n")).await?;
     let output = String::from_utf8_lossy(&output);
     let notes = output.lines().filter_map(|it| it.strip_prefix("note ")).map(text::printable);
     Ok(Outcome::Checked { notes: notes.collect(), raises_revision: output.ends_with("raises\n") })

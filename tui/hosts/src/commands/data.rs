@@ -11,58 +11,13 @@
 
 use text::shell::{printf, quote};
 
-use super::{start, words};
-use crate::inspect::ONE_OFF;
-
-use crate::{Runs, Site};
+use crate::Site;
+use crate::launch::ONE_OFF;
+use crate::lines::{enter, once, words};
+use crate::managers::ServiceManager;
 
 /// A margin for the revisions that the old cluster has handed out unseen.
 const BUMP: i64 = 1_000_000_000;
-
-fn data_dir(site: &Site) -> String {
-    site.launch.data_dir().unwrap_or_default()
-}
-
-/// Sets `$data` and `$wal`.
-pub fn paths(site: &Site) -> String {
-    format!(
-        "data={}; wal={}",
-        quote(&data_dir(site)),
-        quote(&site.launch.wal_dir().unwrap_or_default())
-    )
-}
-
-/// Sets `$data`, `$wal` and `$work`.
-pub fn enter(site: &Site, work: &str) -> Vec<String> {
-    vec![
-        format!("{}; work=\"$data\"/{}", paths(site), quote(work)),
-        format!("data_directory \"$data\" {}", quote(&site.launch.user)),
-        "work_in \"$work\"".to_owned(),
-    ]
-}
-
-pub fn move_aside(site: &Site, work: &str) -> Vec<String> {
-    let moves = [r#"move_aside "$data/member" "$work/member""#, r#"move_log_aside "$wal" "$work""#];
-    [enter(site, work), moves.map(str::to_owned).into()].concat()
-}
-
-pub fn block(condition: &str, lines: Vec<String>) -> Vec<String> {
-    let lines = lines.into_iter().map(|line| format!("  {line}"));
-    [format!("if {condition}; then")].into_iter().chain(lines).chain(["fi".to_owned()]).collect()
-}
-
-/// The lines, unless the file `mark` says that they have run.
-pub fn once(mark: &str, mut lines: Vec<String>) -> Vec<String> {
-    lines.push(format!("touch \"$work/{mark}\""));
-    block(&format!("[ ! -e \"$work/{mark}\" ]"), lines)
-}
-
-/// Starts the member, unless an earlier attempt has. A service manager sees to that by itself.
-pub fn start_once(site: &Site, runs: &Runs) -> Vec<String> {
-    let Runs::Commands { .. } = runs else { return start(site, runs) };
-    let lines = start(site, runs).into_iter().chain([r#"await_use "$data/member""#.to_owned()]);
-    block(r#"! is_used "$data/member""#, lines.collect())
-}
 
 pub fn is_ours(site: &Site) -> bool {
     site.launch.is_ours() || site.data.is_some_and(|ids| ids.is_ours)
@@ -156,7 +111,7 @@ fn run_alone(site: &Site) -> String {
 /// `patch` makes etcd apply the end of the log, too.
 pub fn new_cluster(
     site: &Site,
-    runs: &Runs,
+    manager: &dyn ServiceManager,
     work: &str,
     is_from_snapshot: bool,
     cluster: u64,
@@ -190,7 +145,7 @@ pub fn new_cluster(
         Vec::from_iter(guard),
         build,
         swap.map(str::to_owned).into(),
-        start_once(site, runs),
+        manager.start_once(site),
         tidy,
     ]
     .concat()

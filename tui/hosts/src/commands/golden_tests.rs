@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::*;
 use crate::owner::Wrapper;
-use crate::{Ids, Member, Need};
+use crate::{Ids, Member, Need, Runs};
 
 fn sites() -> Vec<(&'static str, Site)> {
     let site = |name, runs, change: &dyn Fn(&mut Launch)| {
@@ -78,7 +78,7 @@ fn sites() -> Vec<(&'static str, Site)> {
 
 /// The scripts of all that is not refused.
 fn scripts(site: &Site) -> Vec<(String, Vec<String>)> {
-    let (runs, work) = (site.runs.as_ref().unwrap(), || "etcd-tui-1".to_owned());
+    let (manager, work) = (site.manager().unwrap(), || "etcd-tui-1".to_owned());
     let actions = NodeAction::ALL.into_iter().filter(|it| site.refusal(*it).is_none());
     let (mut tasks, mut needs): (Vec<_>, _) = (actions.map(Task::Act).collect(), vec![Need::Start]);
     let mut others = Vec::from_iter(log_script(site, None, 1000, true).map(|it| ("logs", it)));
@@ -115,7 +115,7 @@ fn scripts(site: &Site) -> Vec<(String, Vec<String>)> {
     let tasks = tasks.iter().map(|task| (task.title("a"), script(site, task)));
     let needs = needs
         .iter()
-        .map(|need| (format!("preflight: {need:?}"), checks::check(site, runs, need, 0)));
+        .map(|need| (format!("preflight: {need:?}"), checks::check(site, &*manager, need, 0)));
     tasks
         .chain(needs)
         .chain(others.into_iter().map(|(title, it)| (title.into(), vec![it])))

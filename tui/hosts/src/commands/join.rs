@@ -1,38 +1,43 @@
-//! The commands of a new member's first start, in the way that [`crate::owner`] chooses.
+//! The commands of a new member's first start, in the way that its service manager chooses.
 //!
 //! Invariant: until the member has a log, it either has the flags of joining or cannot start.
 
 use text::shell::{printf, quote};
 
-use super::data::{block, enter, once, start_once};
-use super::{command_line, hold, start, words};
-use crate::inspect::ONE_OFF;
+use crate::Site;
+use crate::launch::ONE_OFF;
+use crate::lines::{block, enter, once, words};
+use crate::managers::ServiceManager;
 use crate::owner::{FirstStart, joining};
 use crate::site::parked;
-use crate::{Launch, Runs, Site};
 
 const UNBLOCK: &str = r#"unblock_start "$data""#;
 const GIVE_UP: &str = r#"fail_to_join "$data" "$wal" "$work""#;
 
-pub fn join(site: &Site, runs: &Runs, work: &str, initial_cluster: &str) -> Vec<String> {
+pub fn join(
+    site: &Site,
+    manager: &dyn ServiceManager,
+    work: &str,
+    initial_cluster: &str,
+) -> Vec<String> {
     // The files of variables have no way to write a line break, and URLs can escape it.
     let initial_cluster = &initial_cluster.replace('\n', "%0A").replace('\r', "%0D");
     let settings = joining(initial_cluster);
     let first = match site.first_start(initial_cluster) {
         None => return Vec::new(),
-        Some(FirstStart::Manifest(manifest)) => in_manifest(manifest, &settings),
-        Some(FirstStart::OneOff) => one_off(site, runs, work, settings),
+        Some(FirstStart::Manifest(manifest)) => in_manifest(&manifest, &settings),
+        Some(FirstStart::OneOff) => one_off(site, manager, work, settings),
         Some(FirstStart::ConfigFile(path)) => {
             let config = site.launch.with(&settings).config.unwrap_or_default();
             let edit = format!("{} >\"$edited\"", printf(config.as_bytes()));
-            by_owner(site, runs, Some((&path, edit)), &[], &[])
+            by_manager(site, manager, Some((&path, edit)), &[], &[])
         }
         Some(FirstStart::DropIn { flags, variables, env_file: None }) => {
-            by_owner(site, runs, None, &flags, &variables)
+            by_manager(site, manager, None, &flags, &variables)
         }
         Some(FirstStart::DropIn { flags, variables, env_file: Some(path) }) => {
             let edit = format!("printf '%s\\n' '' {} >>\"$edited\"", words(&variables));
-            by_owner(site, runs, Some((path, edit)), &flags, &[])
+            by_manager(site, manager, Some((&path, edit)), &flags, &[])
         }
     };
     let again = vec![r#"has_log "$wal" || rm -f "$work/joined""#.to_owned()];
@@ -40,8 +45,8 @@ pub fn join(site: &Site, runs: &Runs, work: &str, initial_cluster: &str) -> Vec<
     [
         enter(site, work),
         again,
-        once("joined", [hold(site, runs), first].concat()),
-        start_once(site, runs),
+        once("joined", [manager.hold(site), first].concat()),
+        manager.start_once(site),
     ]
     .concat()
 }
@@ -52,16 +57,16 @@ fn quoted(text: &str) -> String {
 }
 
 /// `edit` is a file, and the command that changes it.
-fn by_owner(
+fn by_manager(
     site: &Site,
-    runs: &Runs,
+    manager: &dyn ServiceManager,
     edit: Option<(&str, String)>,
     flags: &[String],
     variables: &[String],
 ) -> Vec<String> {
     let (unit, edited) = (site.unit().unwrap_or_default(), edit.as_ref().map_or("", |it| it.0));
     let end = r#"end_first_start "$unit" "$edited""#;
-    let mut lines = vec![format!("unit={} edited={}", quote(unit), quote(edited)), end.to_owned()];
+    let mut lines = vec![format!("unit={} edited={}", quote(&unit), quote(edited)), end.to_owned()];
     // If the script fails, the start is blocked again before the founding flags return.
     lines.push(format!("trap '({GIVE_UP}) || {end}' EXIT"));
     lines.extend(
@@ -80,10 +85,10 @@ fn by_owner(
         );
     }
     lines.push(UNBLOCK.to_owned());
-    lines.extend(start(site, runs));
+    lines.extend(manager.start(site));
     lines.extend(block(
         r#"! has_joined "$wal" "$unit""#,
-        [hold(site, runs), vec!["fail it has not joined".to_owned()]].concat(),
+        [manager.hold(site), vec!["fail it has not joined".to_owned()]].concat(),
     ));
     lines.extend(["trap - EXIT".to_owned(), end.to_owned()]);
     lines
@@ -103,7 +108,12 @@ fn in_manifest(manifest: &str, settings: &[(&str, String)]) -> Vec<String> {
     lines
 }
 
-fn one_off(site: &Site, runs: &Runs, work: &str, mut settings: Vec<(&str, String)>) -> Vec<String> {
+fn one_off(
+    site: &Site,
+    manager: &dyn ServiceManager,
+    work: &str,
+    mut settings: Vec<(&str, String)>,
+) -> Vec<String> {
     settings.push(("log-outputs", "stderr".to_owned()));
     settings.extend(site.launch.get("log-level").map(|_| ("log-level", "info".to_owned())));
     let (mut launch, mut lines) = (site.launch.with(&settings), Vec::new());
@@ -114,8 +124,7 @@ fn one_off(site: &Site, runs: &Runs, work: &str, mut settings: Vec<(&str, String
         launch.set_flags(&["config-file"], &[("config-file", copy)]);
         lines.push(r#"own_as "$data" "$work""#.to_owned());
     }
-    let command =
-        sibling(&launch, runs).map_or_else(|| command_line(&launch), |it| format!("0 / {it}"));
+    let command = manager.one_off(&launch);
     lines.extend([
         UNBLOCK.to_owned(),
         format!(r#"(until_ready "$work/join.log" {command}) || {GIVE_UP}"#),
@@ -123,33 +132,9 @@ fn one_off(site: &Site, runs: &Runs, work: &str, mut settings: Vec<(&str, String
     lines
 }
 
-/// The command that runs `launch` in a container like that of the member.
-pub fn sibling(launch: &Launch, runs: &Runs) -> Option<String> {
-    let Runs::Container { engine, name, .. } = runs else { return None };
-    let run = [
-        engine,
-        "run",
-        "--rm",
-        "--network=host",
-        "--volumes-from",
-        name,
-        "--entrypoint",
-        &launch.program,
-    ];
-    let variables: Vec<_> =
-        launch.variables.iter().map(|(name, value)| format!("--env={name}={value}")).collect();
-    Some(words(
-        run.map(str::to_owned)
-            .iter()
-            .chain(&variables)
-            .chain(&launch.owner.run_options)
-            .chain(&launch.arguments),
-    ))
-}
-
 /// What follows the refusal of a replacement. Charts and distributions have procedures of their own.
 pub fn replace_by_hand(site: &Site) -> String {
-    if matches!(site.runs, Some(Runs::Pod { .. } | Runs::K3s | Runs::Rke2)) {
+    if site.manager().is_some_and(|manager| manager.manages_membership()) {
         return String::new();
     }
     let (member, data) = (&site.member, quote(&site.launch.data_dir().unwrap_or("DATA".into())));

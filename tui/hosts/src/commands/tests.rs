@@ -3,7 +3,7 @@
 use super::*;
 use crate::perform::refusal;
 use crate::shell::Shell;
-use crate::{Ids, Member};
+use crate::{Ids, Member, Process, Runs};
 
 const HOSTILE: &str = "a'\"; touch {mark}; $(touch {mark}) `touch {mark}`\n#";
 

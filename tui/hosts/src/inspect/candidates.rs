@@ -77,7 +77,7 @@ fn launch_of(
     let Definition { runs, launch: defined, .. } = definition.clone();
     let is_same = |site: &&Site| {
         site.runs.as_ref() == Some(&runs)
-            || matches!(&runs, Runs::Systemd { unit } if site.unit() == Some(unit))
+            || matches!(&runs, Runs::Systemd { unit } if site.unit().as_ref() == Some(unit))
     };
     let is_embedded = matches!(runs, Runs::K3s | Runs::Rke2);
     Some(match (running.and_then(|it| it.launch.clone()), before.filter(is_same)) {

@@ -7,7 +7,7 @@ use yaml_rust2::Yaml;
 
 use super::report::Report;
 use super::wrappers::{commands, engine_call, starts, wrapper};
-use crate::launch::{expand, is_etcd, yaml};
+use crate::launch::{ONE_OFF, expand, is_etcd, yaml};
 use crate::{Launch, Owner, Runs};
 
 #[derive(Clone, Debug)]
@@ -188,7 +188,7 @@ pub fn container(engine: &str, it: &Value, report: &Report) -> Option<Definition
     };
     let pid = it["State"]["Pid"].as_u64().and_then(|it| it.try_into().ok()).filter(|it| *it > 0);
     let is_paused = it["State"]["Paused"] == true;
-    launch.variable(super::ONE_OFF).is_none().then_some(Definition {
+    launch.variable(ONE_OFF).is_none().then_some(Definition {
         pid,
         is_paused,
         ..Definition::new(runs, launch)

@@ -21,7 +21,7 @@ use crate::shell::Shell;
 use crate::ssh::Destination;
 use crate::{ControlSettings, Error, Ids, Launch, Member, Process, Runs, Site};
 use candidates::read;
-pub use report::{ONE_OFF, Wanted};
+pub use report::Wanted;
 use report::{Report, Running};
 
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
@@ -142,7 +142,7 @@ pub async fn inspect(
     let inspector = INSPECTORS.lock().entry(at.cloned()).or_default().clone();
     let mut inspector = inspector.lock().await;
     if let Some(unit) = before.and_then(Site::unit).filter(|unit| *unit != "etcd.service")
-        && inspector.units.insert(unit.to_owned())
+        && inspector.units.insert(unit)
     {
         inspector.last = None;
     }

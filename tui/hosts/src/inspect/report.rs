@@ -8,11 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::launch::is_member;
+use crate::launch::{ONE_OFF, is_member};
 use crate::{Ids, Launch, Process};
 
-/// Marks a member that runs only for one step of a plan.
-pub const ONE_OFF: &str = "ONE_OFF_OF_ETCD_TUI";
 /// Variables that tie a process to the service manager or to the login that started it.
 const NOT_INHERITED: [&str; 7] = [
     "NOTIFY_SOCKET",

@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::*;
+use crate::launch::ONE_OFF;
 
 fn field(text: &str) -> String {
     format!(":{}", STANDARD.encode(text))
@@ -88,7 +89,7 @@ fn a_unit_owns_the_container_that_its_script_runs() {
     let script = file("/bin/etcd", "#!/bin/sh\ndocker run --rm --env-file /e --name db etcd");
     let backup = unit("etcd-backup.service", "/bin/docker exec db start", "");
     let site = site_of(&[backup, unit("kv.service", "/bin/etcd", ""), script, container("/srv")]);
-    assert_eq!((site.unit(), site.rebuild_refusal()), (Some("kv.service"), None));
+    assert_eq!((site.unit().as_deref(), site.rebuild_refusal()), (Some("kv.service"), None));
     assert_eq!(site.launch.data_dir().unwrap(), "/srv");
     assert!(site.process.is_some() && site.upgrade_refusal().is_some());
 }

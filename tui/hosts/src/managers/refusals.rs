@@ -1,0 +1,81 @@
+//! What cannot be done to a member: the refusals of its service manager, and those that hold for all.
+//!
+//! Invariant: nothing is allowed for a member whose host has not responded.
+
+use protocol::NodeAction::{self, Pause, Restart, Resume, Start, Wipe};
+
+use super::Operation;
+use crate::Site;
+
+impl Site {
+    fn manager_refusal(&self, operation: Operation) -> Option<String> {
+        match self.known() {
+            Ok(runs) => runs.manager(&self.launch).refusal(self, operation).map(str::to_owned),
+            Err(why) => Some(why),
+        }
+    }
+
+    /// Why an action cannot be done to a member that runs like this one.
+    pub fn refusal(&self, action: NodeAction) -> Option<String> {
+        if let Err(why) = self.known() {
+            return Some(why);
+        }
+        if let Some(why) = &self.launch.owner.obstacle
+            && !matches!(action, Pause | Resume)
+        {
+            return Some(format!(
+                "{why}: stop and start it by hand, or name the commands with --stop-command and --start-command"
+            ));
+        }
+        if matches!(action, Start | Restart) && self.launch.is_set("force-new-cluster") {
+            let why =
+                "it has the setting force-new-cluster, so it would leave the others: remove that";
+            return Some(why.to_owned());
+        }
+        match self.manager_refusal(Operation::Act(action)) {
+            None if action == Wipe && self.launch.data_dir().is_none() => {
+                Some("its data is not on a volume".to_owned())
+            }
+            refusal => refusal,
+        }
+    }
+
+    /// Why a start would not bring this member back. Without its data it has forgotten its votes, and may
+    /// found a second cluster.
+    pub fn start_refusal(&self) -> Option<String> {
+        let joins = self.member.is_learner
+            && self.launch.get("initial-cluster-state").is_some_and(|it| it == "existing");
+        (self.has_known_data_dir() && self.data.is_none() && !joins).then(|| {
+            format!(
+                "the data of {} is gone, and a start could bootstrap a second cluster: `replace` it",
+                self.name
+            )
+        })
+    }
+
+    /// Why it cannot be given other data: in a replacement, or in a recovery.
+    pub fn rebuild_refusal(&self) -> Option<String> {
+        if let Some(why) = self.manager_refusal(Operation::Rebuild) {
+            return Some(why);
+        }
+        let why = if self.launch.program.is_empty() {
+            "its flags are not known: they are read while it runs"
+        } else if self.launch.config_file().is_some() && self.launch.config.is_none() {
+            "its configuration file cannot be read"
+        } else if self.launch.owner.obstacle.is_none() && self.first_start("").is_none() {
+            "the flags for joining cannot be passed through its launcher"
+        } else {
+            return self.refusal(Wipe).or(self.refusal(Start));
+        };
+        Some(why.to_owned())
+    }
+
+    /// Why it cannot be given another program.
+    pub fn upgrade_refusal(&self) -> Option<String> {
+        match self.manager_refusal(Operation::Upgrade) {
+            Some(why) => Some(why),
+            None if self.launch.program.is_empty() => Some("its binary is not known".to_owned()),
+            None => self.refusal(Restart),
+        }
+    }
+}
