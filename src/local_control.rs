@@ -54,6 +54,10 @@ fn own_program() -> String {
         .to_owned()
 }
 
+fn working_directory(pid: u32) -> Option<String> {
+    Some(std::fs::read_link(format!("/proc/{pid}/cwd")).ok()?.display().to_string())
+}
+
 impl LocalControl {
     async fn look(&self) -> Result<(), PlaygroundError> {
         let (view, dirs) = (self.client.view().await?, self.home.cluster(&self.client.cluster));
@@ -69,6 +73,11 @@ impl LocalControl {
                 program,
                 arguments,
                 user: nix::unistd::getuid().to_string(),
+                // A flag of the user's may have a relative path.
+                directory: view
+                    .node(&node.name)
+                    .and_then(|shown| working_directory(shown.pid?))
+                    .unwrap_or_default(),
                 ..Launch::default()
             };
             let (shown, data) =

@@ -5,6 +5,7 @@ mod kube;
 mod lab;
 mod real;
 mod ssh;
+mod trial;
 
 use crate::support::staging::column;
 

@@ -29,6 +29,7 @@ impl Matrix {
         let programs = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/tools").join(programs);
         let lab =
             Lab::of(kind, &programs, &["--heartbeat-interval=250", "--election-timeout=2500"]);
+        lab.says(0, "context add prod --ssh cp1 --read-key", "saved prod");
         let (at, program) = (lab.directory.path().display(), Ctl::V35.program().unwrap());
         let etcdctl = format!(
             "{} --cacert {at}/ca.crt --cert {at}/client.crt --key {at}/client.key",
@@ -95,10 +96,38 @@ impl Matrix {
         });
     }
 
+    /// The trials pass on the real machine, and leave nothing there.
+    fn assert_tried(&self, words: &str) {
+        let said = self.lab.says(
+            0,
+            &format!("{words} --context prod --dry-run"),
+            "cp1 has passed a trial start",
+        );
+        assert!(
+            said.contains("cp1 can open new connections") && !said.contains("outside systemd"),
+            "{said}"
+        );
+        let left = "find /var/lib /run -name '*-trial-*' -o -name 'trial-start-*'; pgrep -cx etcd";
+        assert_eq!(self.on_machine(left), "1\n");
+    }
+
+    /// A restart is refused while `file` is edited by the sed script `edit`.
+    fn refuses(self, file: &str, edit: &str, cause: &str) -> Self {
+        let pid = self.on_machine(&format!("cp {file} /root/kept; sed '{edit}' /root/kept >{file}; systemctl daemon-reload; pgrep -x etcd"));
+        self.lab.says(1, "rolling-restart prod --write", cause);
+        assert_eq!(
+            self.on_machine(&format!(
+                "cat /root/kept >{file}; systemctl daemon-reload; pgrep -x etcd"
+            )),
+            pid
+        );
+        self
+    }
+
     /// `upgrade` is the new version, and the result of its plan or the cause of its refusal.
     fn run(mut self, runs_as: &str, upgrade: (&str, Result<&str, &str>)) {
         let (lab, definitions) = (&self.lab, self.definitions());
-        lab.says(0, "context add prod --ssh cp1 --read-key", "saved prod");
+        self.assert_tried("rolling-restart");
         lab.says(0, "ps prod", runs_as);
         lab.says(0, "logs prod cp1", "ready to serve client requests");
         lab.says(0, "kill cp1 --context prod --write", "cp1 is killed");
@@ -112,6 +141,7 @@ impl Matrix {
         let (words, pids) = (format!("upgrade --to {}", upgrade.0), lab.column("pid"));
         match upgrade.1 {
             Ok(version) => {
+                self.assert_tried(&words);
                 self.works(&words, "all members have the same data");
                 assert!(self.etcdctl(1, "endpoint status").contains(version));
             }
@@ -136,35 +166,53 @@ impl Matrix {
 }
 
 const UNIT: &str = "systemd unit etcd.service";
+const FAILED: &str = "a trial start has failed";
 const NEW: &str = "/opt/etcd-3.7.4/etcd";
 
 #[test(Hosts)]
 fn debian() {
     Matrix::start("debian", "machine/root/usr/bin")
+        .refuses("/etc/default/etcd", "$a DAEMON_ARGS=--no-such-flag", "no-such-flag")
+        .refuses("/etc/default/etcd", "$a ETCD_KEY_FILE=/etc/lab/ca.crt", FAILED)
+        .refuses("/lib/systemd/system/etcd.service", "/^User=/a InaccessiblePaths=/etc/lab", FAILED)
         .run(UNIT, ("/opt/etcd-3.5.1/etcd", Ok("3.5.1")));
 }
 
 #[test(Hosts)]
 fn dynamic() {
-    Matrix::start("dynamic", "etcd36").run(UNIT, (NEW, Ok("3.7.4")));
+    Matrix::start("dynamic", "etcd36")
+        .refuses(
+            "/etc/systemd/system/etcd.service",
+            "s,key:/etc/lab/server.key,key:/etc/lab/ca.crt,",
+            FAILED,
+        )
+        .run(UNIT, (NEW, Ok("3.7.4")));
 }
 
 #[test(Hosts)]
 fn docker() {
-    Matrix::start("docker", "etcd36").run("docker container etcd", (NEW, Err("keeps its image")));
+    Matrix::start("docker", "etcd36")
+        .refuses("/etc/lab/ca.crt", "3d", FAILED)
+        .run("docker container etcd", (NEW, Err("keeps its image")));
 }
 
 #[test(Hosts)]
 fn wrapped() {
-    Matrix::start("wrapped", "etcd36").run(UNIT, (NEW, Err("its image is named by")));
+    Matrix::start("wrapped", "etcd36")
+        .refuses("/etc/etcd.env", "$a ETCD_SNAPSHOT_COUNT=many", FAILED)
+        .run(UNIT, (NEW, Err("its image is named by")));
 }
 
 #[test(Hosts)]
 fn supervisord() {
-    Matrix::start("supervisord", "etcd36").run("program of supervisord", (NEW, Ok("3.7.4")));
+    Matrix::start("supervisord", "etcd36")
+        .refuses("/etc/lab.yaml", "$a snapshot-count: many", FAILED)
+        .run("program of supervisord", (NEW, Ok("3.7.4")));
 }
 
 #[test(Hosts)]
 fn kubelet() {
-    Matrix::start("kubelet", "etcd36").run("static pod", ("localhost/etcd:3.7.4-0", Ok("3.7.4")));
+    Matrix::start("kubelet", "etcd36")
+        .refuses("/etc/kubernetes/pki/etcd/peer.key", "2d", FAILED)
+        .run("static pod", ("localhost/etcd:3.7.4-0", Ok("3.7.4")));
 }

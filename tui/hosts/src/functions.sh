@@ -193,18 +193,24 @@ place_log() {
     rm -r "$1"
 }
 
-# Starts a command in a session of its own: with the log $1, as the user $2, in the directory $3.
+# Replaces this shell by a command in a session of its own: as the user $1, in the directory $2.
+become() {
+    user=$1
+    cd "$2" 2>/dev/null || cd /
+    shift 2
+    if [ "$(id -u)" != 0 ] || [ "$user" = 0 ] || [ "$user" = root ]; then
+        exec setsid "$@"
+    elif group=$(id -g "$user" 2>/dev/null); then
+        exec setsid setpriv --reuid="$user" --regid="$group" --init-groups "$@"
+    fi
+    exec setsid setpriv --reuid="$user" --regid="$user" --clear-groups "$@"
+}
+
+# Starts a command in the background with the log $1. The other arguments are those of `become`.
 detach() {
     (
-        user=$2
-        cd "$3" 2>/dev/null || cd /
-        shift 3
-        if [ "$(id -u)" != 0 ] || [ "$user" = 0 ] || [ "$user" = root ]; then
-            exec setsid "$@"
-        elif group=$(id -g "$user" 2>/dev/null); then
-            exec setsid setpriv --reuid="$user" --regid="$group" --init-groups "$@"
-        fi
-        exec setsid setpriv --reuid="$user" --regid="$user" --clear-groups "$@"
+        shift
+        become "$@"
     ) >>"$1" 2>&1 </dev/null 9>&- &
 }
 

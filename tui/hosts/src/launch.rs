@@ -57,6 +57,14 @@ fn scalar(value: &Yaml) -> Option<String> {
     }
 }
 
+/// A value as a flag has it, with commas between the items of a list.
+fn flag_value(value: &Yaml) -> Option<String> {
+    match value {
+        Yaml::Array(items) => Some(items.iter().filter_map(scalar).collect::<Vec<_>>().join(",")),
+        _ => scalar(value),
+    }
+}
+
 pub fn variable_of(flag: &str) -> String {
     format!("ETCD_{}", flag.to_uppercase().replace('-', "_"))
 }
@@ -131,6 +139,11 @@ impl Launch {
         self.variables.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
+    pub(crate) fn set_variable(&mut self, name: &str, value: &str) {
+        self.variables.retain(|(known, _)| known != name);
+        self.variables.push((name.to_owned(), value.to_owned()));
+    }
+
     pub(crate) fn has_flag(&self, flag: &str) -> bool {
         self.flags().iter().any(|(name, ..)| *name == flag)
     }
@@ -155,7 +168,7 @@ impl Launch {
                     Some(key) => &config["peer-transport-security"][key],
                     None => &config["client-transport-security"][flag],
                 };
-                scalar(&config[flag]).or_else(|| scalar(nested))
+                flag_value(&config[flag]).or_else(|| flag_value(nested))
             }
         };
         value.filter(|value| !value.is_empty())
@@ -206,10 +219,20 @@ impl Launch {
         self.get("name").unwrap_or_else(|| "default".to_owned())
     }
 
+    /// A path of the member from its own root.
+    pub(crate) fn absolute(&self, path: &str) -> String {
+        let path = std::path::Path::new("/").join(&self.directory).join(path);
+        path.components().collect::<std::path::PathBuf>().display().to_string()
+    }
+
+    /// Its data directory as it names it.
+    pub(crate) fn own_data_dir(&self) -> String {
+        self.get("data-dir").unwrap_or_else(|| format!("{}.etcd", self.name()))
+    }
+
     /// Where a path of the member is on its host; `None` if it is only in its container.
     pub fn on_host(&self, path: &str) -> Option<String> {
-        let path = std::path::Path::new("/").join(&self.directory).join(path);
-        let path: std::path::PathBuf = path.components().collect();
+        let path = std::path::PathBuf::from(self.absolute(path));
         let Some(mounts) = &self.mounts else { return Some(path.to_str()?.to_owned()) };
         let inside = mounts.iter().filter(|(inner, _)| path.starts_with(inner));
         let (inner, outer) = inside.max_by_key(|(inner, _)| inner.len())?;
@@ -219,7 +242,7 @@ impl Launch {
 
     /// Its data directory on the host.
     pub fn data_dir(&self) -> Option<String> {
-        self.on_host(&self.get("data-dir").unwrap_or_else(|| format!("{}.etcd", self.name())))
+        self.on_host(&self.own_data_dir())
     }
 
     /// The directory of its log on the host.
@@ -232,8 +255,32 @@ impl Launch {
 
     /// The same launch with other values for some settings, and without those that found a cluster.
     pub fn with(&self, settings: &[(&str, String)]) -> Self {
+        self.changed(&[], settings)
+    }
+
+    /// The same launch with a log on standard error that shows when it is ready.
+    pub(crate) fn logging_to_stderr(&self) -> Self {
+        let mut settings = vec![("log-outputs", "stderr".to_owned())];
+        let level = self.get("log-level").unwrap_or_default().to_lowercase();
+        if ["debug", "warn", "warning", "error", "dpanic", "panic", "fatal"]
+            .contains(&level.as_str())
+        {
+            settings.push(("log-level", "info".to_owned()));
+        }
+        let mut removed = vec!["log-output", "log-package-levels"];
+        // etcd refuses to rotate standard error. A launch that already asks for that keeps its fault.
+        if !["default", "stderr", "stdout"]
+            .contains(&self.get("log-outputs").as_deref().unwrap_or("default"))
+        {
+            removed.push("enable-log-rotation");
+        }
+        self.changed(&removed, &settings)
+    }
+
+    /// As [`Self::with`], and without the settings `removed`.
+    pub(crate) fn changed(&self, removed: &[&str], settings: &[(&str, String)]) -> Self {
         let mut names: Vec<&str> = settings.iter().map(|(name, _)| *name).collect();
-        names.extend(FOUNDING);
+        names.extend(FOUNDING.iter().chain(removed));
         let mut changed = self.clone();
         match &self.config {
             Some(text) => changed.config = Some(config_with(text, &names, settings)),
@@ -257,6 +304,7 @@ impl Launch {
 fn config_with(text: &str, names: &[&str], settings: &[(&str, String)]) -> String {
     let value = |name: &str, value: &String| match name {
         "log-outputs" => serde_json::json!([value]),
+        "heartbeat-interval" | "election-timeout" => serde_json::json!(value.parse::<u32>().ok()),
         _ => serde_json::json!(value),
     };
     if let Ok(serde_json::Value::Object(mut keys)) = serde_json::from_str(text) {

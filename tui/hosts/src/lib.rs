@@ -34,6 +34,7 @@ mod ssh;
 mod stored;
 mod task;
 mod timeout;
+mod trial;
 
 pub use access::{Access, Source};
 pub use claim::{Claim, Holder};

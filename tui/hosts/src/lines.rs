@@ -55,3 +55,8 @@ pub fn once(mark: &str, mut lines: Vec<String>) -> Vec<String> {
     lines.push(format!("touch \"$work/{mark}\""));
     block(&format!("[ ! -e \"$work/{mark}\" ]"), lines)
 }
+
+/// A text between double quotes, for systemd.
+pub fn systemd_quoted(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+}

@@ -8,7 +8,7 @@ use crate::commands::{self, checks, copied_wal, script};
 use crate::managers::ServiceManager;
 use crate::shell::Shell;
 use crate::stored::{examine, examine_ours, read_log, read_our_log, summary};
-use crate::{Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Site, Task};
+use crate::{Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Site, Task, trial};
 
 /// The flags that a minor version of etcd has removed, for images, which cannot be asked.
 const REMOVED: [((u32, u32), &[&str]); 2] = [
@@ -32,6 +32,9 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
         let listed: Vec<u64> =
             fleet.sites().iter().filter(|it| it.is_listed).map(|it| it.member.id).collect();
         refusal(&site, task, &listed).map_or(Ok(()), |why| Err(Error::Refused(why)))?;
+        if let Task::Check(Need::PeerConnections { peers }) = task {
+            return trial::try_peers(&site, peers, &fleet.sites()).await;
+        }
         commands = commands::commands(&site, task);
         let outcome = run(&site, task, claim).await;
         if task.writes() { after_change(fleet, name, task, outcome).await } else { outcome }
@@ -168,6 +171,10 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
             shell.run_with(claim, &script(site, task).join("\n"), snapshot.as_deref()).await?;
             return Ok(Outcome::Done);
         }
+        (Task::Check(Need::TrialStart(kind)), _) => return trial::try_start(site, kind).await,
+        (Task::Check(Need::PeerConnections { peers }), _) => {
+            return trial::try_peers(site, peers, &[]).await;
+        }
         (Task::Check(need), Some(manager)) => return check(&shell, site, manager, need).await,
         (Task::Examine, _) if is_ours => return examine_ours(&shell, site).await,
         (Task::Examine, _) => return examine(&shell, site).await,
@@ -194,9 +201,6 @@ async fn check(
     manager: &dyn ServiceManager,
     need: &Need,
 ) -> Result<Outcome, Error> {
-    if matches!(need, Need::TrialStart(_) | Need::PeerConnections { .. }) {
-        return Ok(Outcome::Untested(format!("it runs as {}", manager.identity())));
-    }
     let mut bytes = 0;
     if let Need::NewCluster { snapshot: Some(file) } = need {
         let unreadable = |why| Error::Refused(format!("cannot read {}: {why}", file.display()));

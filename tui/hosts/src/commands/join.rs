@@ -6,7 +6,7 @@ use text::shell::{printf, quote};
 
 use crate::Site;
 use crate::launch::ONE_OFF;
-use crate::lines::{block, enter, once, words};
+use crate::lines::{block, enter, once, systemd_quoted, words};
 use crate::managers::ServiceManager;
 use crate::owner::{FirstStart, joining};
 use crate::site::parked;
@@ -51,11 +51,6 @@ pub fn join(
     .concat()
 }
 
-/// A text between double quotes, for systemd.
-fn quoted(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
-}
-
 /// `edit` is a file, and the command that changes it.
 fn by_manager(
     site: &Site,
@@ -73,11 +68,13 @@ fn by_manager(
         edit.into_iter().flat_map(|(_, edit)| [r#"keep_original "$edited""#.to_owned(), edit]),
     );
     if !unit.is_empty() {
-        let flags: Vec<_> =
-            flags.iter().map(|it| quoted(it).replace('%', "%%").replace('$', "$$")).collect();
+        let flags: Vec<_> = flags
+            .iter()
+            .map(|it| systemd_quoted(it).replace('%', "%%").replace('$', "$$"))
+            .collect();
         let variables = variables.iter().filter_map(|it| it.split_once('='));
         let variables: Vec<_> =
-            variables.map(|(name, value)| format!("{name}={}", quoted(value))).collect();
+            variables.map(|(name, value)| format!("{name}={}", systemd_quoted(value))).collect();
         lines.push(
             format!("add_drop_in \"$unit\" {} {}", quote(&flags.join(" ")), words(&variables))
                 .trim_end()
@@ -112,11 +109,9 @@ fn one_off(
     site: &Site,
     manager: &dyn ServiceManager,
     work: &str,
-    mut settings: Vec<(&str, String)>,
+    settings: Vec<(&str, String)>,
 ) -> Vec<String> {
-    settings.push(("log-outputs", "stderr".to_owned()));
-    settings.extend(site.launch.get("log-level").map(|_| ("log-level", "info".to_owned())));
-    let (mut launch, mut lines) = (site.launch.with(&settings), Vec::new());
+    let (mut launch, mut lines) = (site.launch.with(&settings).logging_to_stderr(), Vec::new());
     launch.variables.push((ONE_OFF.to_owned(), "1".to_owned()));
     if let Some(config) = launch.config.clone() {
         lines.push(format!("{} >\"$work/config\"", printf(config.as_bytes())));

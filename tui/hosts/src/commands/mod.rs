@@ -18,7 +18,7 @@ use text::shell::quote;
 use crate::lines::{move_aside, words};
 use crate::managers::{Tail, user_command};
 use crate::{Launch, Site, Task};
-pub use data::{copied_wal, new_cluster};
+pub use data::{copied_wal, is_ours, new_cluster};
 pub use join::replace_by_hand;
 
 const MASK: &str = "(hidden)";

@@ -68,7 +68,8 @@ pub fn unit(shown: &str, report: &Report) -> Option<Definition> {
     let one = |key: &'static str| all(key).next().filter(|value| !value.is_empty());
     let pid = one("MainPID=").and_then(|it| it.parse().ok()).filter(|pid| *pid > 0);
     let (id, is_loaded) = (one("Id=")?, one("LoadState=") == Some("loaded"));
-    if !is_loaded && pid.is_none() {
+    let is_trial = all("Environment=").any(|variables| variables.contains(ONE_OFF));
+    if is_trial || !is_loaded && pid.is_none() {
         return None;
     }
     let own = all("Environment=").flat_map(quoted_words);

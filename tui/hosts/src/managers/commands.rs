@@ -6,10 +6,12 @@
 use protocol::NodeAction;
 use text::shell::quote;
 
-use super::{Identity, Operation, Preflight, ServiceManager, Tail, process};
+use super::{
+    Definition, Identity, Launcher, Operation, Preflight, ServiceManager, Tail, TrialPlan, process,
+};
 use crate::lines::{block, command_line};
 use crate::owner::FirstStart;
-use crate::{Launch, Site};
+use crate::{Launch, Site, StartKind};
 
 pub struct Commands<'a> {
     pub start: Option<&'a str>,
@@ -63,6 +65,24 @@ impl ServiceManager for Commands<'_> {
             (Preflight::Upgrade(program), Some(_)) => process::can_install(site, program),
             (Preflight::Upgrade(_), None) => Vec::new(),
         }
+    }
+
+    fn trial(&self, site: &Site, kind: &StartKind) -> TrialPlan {
+        let Some(start) = self.start else {
+            return TrialPlan::Run(Definition::Process, Launcher::Detached);
+        };
+        if let Some(unit) = &site.launch.owner.unit {
+            return super::systemd::trial(unit, site);
+        }
+        let launcher = if site.launch.mounts.is_some() {
+            Launcher::SameContainer
+        } else if *kind == StartKind::Join && self.first_start(site, "") == Some(FirstStart::OneOff)
+        {
+            Launcher::Detached
+        } else {
+            Launcher::SameUser
+        };
+        TrialPlan::Run(Definition::Command(start.to_owned()), launcher)
     }
 
     fn act(&self, site: &Site, action: NodeAction) -> Vec<String> {

@@ -5,11 +5,13 @@
 use protocol::NodeAction;
 use text::shell::quote;
 
-use super::{Identity, Operation, Preflight, ServiceManager, Tail, process};
+use super::{
+    Definition, Identity, Launcher, Operation, Preflight, ServiceManager, Tail, TrialPlan, process,
+};
 use crate::launch::ONE_OFF;
 use crate::lines::words;
 use crate::owner::FirstStart;
-use crate::{Launch, Site};
+use crate::{Launch, Site, StartKind};
 
 pub struct Container<'a> {
     pub engine: &'a str,
@@ -83,6 +85,10 @@ impl ServiceManager for Container<'_> {
             }
             Preflight::Control | Preflight::FirstStart | Preflight::Upgrade(_) => Vec::new(),
         }
+    }
+
+    fn trial(&self, _site: &Site, _kind: &StartKind) -> TrialPlan {
+        TrialPlan::Run(Definition::Process, Launcher::SameContainer)
     }
 
     fn act(&self, site: &Site, action: NodeAction) -> Vec<String> {

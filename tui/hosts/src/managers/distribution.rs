@@ -4,9 +4,9 @@
 
 use protocol::NodeAction;
 
-use super::{Identity, Operation, Preflight, ServiceManager, Tail, process};
-use crate::Site;
+use super::{Identity, Operation, Preflight, ServiceManager, Tail, TrialPlan, process};
 use crate::owner::FirstStart;
+use crate::{Site, StartKind};
 
 pub enum Distribution {
     K3s,
@@ -43,6 +43,10 @@ impl ServiceManager for Distribution {
 
     fn preflight(&self, _site: &Site, _preflight: Preflight) -> Vec<String> {
         Vec::new()
+    }
+
+    fn trial(&self, _site: &Site, _kind: &StartKind) -> TrialPlan {
+        TrialPlan::Impossible("k3s and RKE2 write the configuration of their etcd themselves")
     }
 
     fn act(&self, site: &Site, action: NodeAction) -> Vec<String> {

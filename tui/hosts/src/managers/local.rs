@@ -5,9 +5,11 @@
 use protocol::NodeAction;
 use text::shell::quote;
 
-use super::{Identity, Operation, Preflight, ServiceManager, Tail, process};
-use crate::Site;
+use super::{
+    Definition, Identity, Launcher, Operation, Preflight, ServiceManager, Tail, TrialPlan, process,
+};
 use crate::owner::FirstStart;
+use crate::{Site, StartKind};
 
 pub struct Local<'a> {
     pub cluster: &'a str,
@@ -24,6 +26,10 @@ impl ServiceManager for Local<'_> {
 
     fn preflight(&self, _site: &Site, _preflight: Preflight) -> Vec<String> {
         Vec::new()
+    }
+
+    fn trial(&self, _site: &Site, _kind: &StartKind) -> TrialPlan {
+        TrialPlan::Run(Definition::Process, Launcher::Detached)
     }
 
     fn act(&self, site: &Site, action: NodeAction) -> Vec<String> {

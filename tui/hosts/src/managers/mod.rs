@@ -18,7 +18,7 @@ use std::fmt;
 use protocol::NodeAction;
 
 use crate::owner::FirstStart;
-use crate::{ControlKind, Launch, Runs, Site};
+use crate::{ControlKind, Launch, Runs, Site, StartKind};
 pub use commands::user_command;
 
 /// What a service manager may refuse.
@@ -39,6 +39,36 @@ pub enum Preflight<'a> {
     Upgrade(&'a str),
 }
 
+/// How a start is tried while the member still runs.
+pub enum TrialPlan {
+    Run(Definition, Launcher),
+    Impossible(&'static str),
+}
+
+/// Where the next start takes its program, flags and variables from.
+pub enum Definition {
+    /// They are those of the running process.
+    Process,
+    /// This command decides, and it cannot be run for a trial.
+    Command(String),
+    Unit(String),
+    Manifest(String),
+}
+
+/// What runs the program of a trial.
+#[derive(PartialEq, Eq)]
+pub enum Launcher {
+    /// The functions that also make the real start.
+    Detached,
+    /// A process with the user and the groups of the running one.
+    SameUser,
+    /// A process inside the running container.
+    SameContainer,
+    TransientUnit,
+    /// A new container of this image.
+    Image(String),
+}
+
 /// Commands are lines of shell. Those of a refused operation are never run.
 pub trait ServiceManager: Send + Sync {
     fn identity(&self) -> Identity;
@@ -46,6 +76,8 @@ pub trait ServiceManager: Send + Sync {
     fn refusal(&self, site: &Site, operation: Operation) -> Option<&str>;
 
     fn preflight(&self, site: &Site, preflight: Preflight) -> Vec<String>;
+
+    fn trial(&self, site: &Site, kind: &StartKind) -> TrialPlan;
 
     fn act(&self, site: &Site, action: NodeAction) -> Vec<String>;
 

@@ -5,10 +5,10 @@
 use protocol::NodeAction;
 use text::shell::quote;
 
-use super::{Identity, Operation, Preflight, ServiceManager, Tail};
-use crate::Site;
+use super::{Identity, Operation, Preflight, ServiceManager, Tail, TrialPlan};
 use crate::lines::words;
 use crate::owner::FirstStart;
+use crate::{Site, StartKind};
 
 const KEPT_RUNNING: &str =
     "Kubernetes keeps a pod running: it can be killed or restarted, and comes back by itself";
@@ -47,6 +47,10 @@ impl ServiceManager for Pod<'_> {
 
     fn preflight(&self, _site: &Site, _preflight: Preflight) -> Vec<String> {
         Vec::new()
+    }
+
+    fn trial(&self, _site: &Site, _kind: &StartKind) -> TrialPlan {
+        TrialPlan::Impossible("it runs in a pod, on whose host no script can run")
     }
 
     fn act(&self, _site: &Site, action: NodeAction) -> Vec<String> {

@@ -5,11 +5,13 @@
 use protocol::NodeAction;
 use text::shell::quote;
 
-use super::{Identity, Operation, Preflight, ServiceManager, Tail, process};
-use crate::Site;
+use super::{
+    Definition, Identity, Launcher, Operation, Preflight, ServiceManager, Tail, TrialPlan, process,
+};
 use crate::lines::{block, words};
 use crate::owner::FirstStart;
 use crate::site::parked;
+use crate::{Site, StartKind};
 
 pub struct StaticPod<'a> {
     pub manifest: &'a str,
@@ -47,6 +49,14 @@ impl ServiceManager for StaticPod<'_> {
             Preflight::FirstStart => format!("has_room {} 1024", quote(self.manifest)),
             Preflight::Upgrade(image) => format!("has_image {}", quote(image)),
         }]
+    }
+
+    fn trial(&self, _site: &Site, kind: &StartKind) -> TrialPlan {
+        let launcher = match kind {
+            StartKind::Upgrade(image) => Launcher::Image(image.clone()),
+            StartKind::Restart | StartKind::Join => Launcher::SameContainer,
+        };
+        TrialPlan::Run(Definition::Manifest(self.manifest.to_owned()), launcher)
     }
 
     fn act(&self, site: &Site, action: NodeAction) -> Vec<String> {

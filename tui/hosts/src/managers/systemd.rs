@@ -5,9 +5,11 @@
 use protocol::NodeAction;
 use text::shell::quote;
 
-use super::{Identity, Operation, Preflight, ServiceManager, Tail, process};
-use crate::Site;
+use super::{
+    Definition, Identity, Launcher, Operation, Preflight, ServiceManager, Tail, TrialPlan, process,
+};
 use crate::owner::FirstStart;
+use crate::{Site, StartKind};
 
 pub struct Systemd<'a> {
     pub unit: &'a str,
@@ -50,6 +52,10 @@ impl ServiceManager for Systemd<'_> {
         }
     }
 
+    fn trial(&self, site: &Site, _kind: &StartKind) -> TrialPlan {
+        trial(self.unit, site)
+    }
+
     fn act(&self, site: &Site, action: NodeAction) -> Vec<String> {
         process::act(self, site, action, |pid| self.kill(site, pid))
     }
@@ -89,4 +95,13 @@ impl ServiceManager for Systemd<'_> {
 
 pub fn journal(unit: &str, tail: Tail) -> String {
     format!("journalctl -u {} -o cat --no-pager -n {}", quote(unit), tail.arguments())
+}
+
+pub fn trial(unit: &str, site: &Site) -> TrialPlan {
+    let launcher = if site.launch.mounts.is_some() {
+        Launcher::SameContainer
+    } else {
+        Launcher::TransientUnit
+    };
+    TrialPlan::Run(Definition::Unit(unit.to_owned()), launcher)
 }
