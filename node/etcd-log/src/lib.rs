@@ -13,6 +13,8 @@
 //! describes the records before the first damage, and nothing after it.
 
 pub mod crc32c;
+mod member_entry;
+mod membership;
 mod rank;
 mod reader;
 mod record;
@@ -20,6 +22,8 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
+pub use member_entry::{MemberEntry, MemberEntryKind, MemberRow, V2Request};
+pub use membership::Membership;
 pub use rank::{Ranked, TermStart, Tip, rank};
 pub use reader::{Reader, SegmentName};
 pub use record::{Entry, EntryKind, HardState, SnapshotMarker, frame};

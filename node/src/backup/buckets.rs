@@ -228,52 +228,15 @@ pub(super) fn restore_auth(
     Ok(())
 }
 
-/// A member as etcd writes it in JSON, to its database and to its log.
-#[derive(Default, serde::Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct MemberRow {
-    pub name: String,
-    #[serde(rename = "peerURLs")]
-    pub peer_urls: Vec<String>,
-    #[serde(rename = "clientURLs")]
-    pub client_urls: Vec<String>,
-    pub is_learner: bool,
-    pub is_promote: bool,
-}
-
-impl MemberRow {
-    /// Empty if it is malformed: a file is restored with other members, and must not fail by these.
-    pub fn parse(json: &[u8]) -> Self {
-        serde_json::from_slice(json).unwrap_or_default()
-    }
-}
-
-/// The part of raft's configuration that etcd keeps in its database since 3.5.
-#[derive(Default, serde::Deserialize)]
-struct Configuration {
-    voters: Vec<u64>,
-}
-
-/// Restores the members that the file names. etcd 3.5.1 does not write a promotion to a member's row,
-/// so raft's configuration says who votes.
+/// Restores the members that the file names.
 pub(super) fn restore_members(state: &mut State, meta: &Rows, present: &Rows, removed: &Rows) {
-    let json = meta.get(CONF_STATE.as_bytes());
-    let Configuration { voters } =
-        json.and_then(|it| serde_json::from_slice(it).ok()).unwrap_or_default();
-    let id = |key: &Vec<u8>| u64::from_str_radix(str::from_utf8(key).ok()?, 16).ok();
-    for (key, value) in present {
-        let MemberRow { name, peer_urls, client_urls, is_learner, .. } = MemberRow::parse(value);
-        let id = id(key).unwrap_or_default();
-        state.members.restore(Member {
-            id,
-            name,
-            peer_urls,
-            client_urls,
-            is_learner: is_learner && !voters.contains(&id),
-            ..Member::default()
-        });
+    let stored = etcd_log::Membership::of_database(meta, present, removed);
+    for (id, row) in stored.members {
+        let etcd_log::MemberRow { name, peer_urls, client_urls, is_learner, .. } = row;
+        let member = Member { id, name, peer_urls, client_urls, is_learner, ..Member::default() };
+        state.members.restore(member);
     }
-    removed.keys().filter_map(id).for_each(|id| state.members.restore_removed(id));
+    stored.removed.into_iter().for_each(|id| state.members.restore_removed(id));
 }
 
 /// The index of the last entry that the file has; 0 if it names none.

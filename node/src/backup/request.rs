@@ -5,12 +5,11 @@
 
 use base64::Engine as _;
 use bytes::Bytes;
-use etcd_log::{Entry, EntryKind};
+use etcd_log::{Entry, EntryKind, MemberEntry, MemberEntryKind, MemberRow, V2Request};
 use prost::Message;
 use proto::command::{self, Command, MemberAttributes, MemberChange, command::Kind, member_change};
 use proto::etcdserverpb as pb;
 
-use super::buckets::MemberRow;
 use crate::state::apply::permissions::{by_member, on_behalf};
 use crate::state::auth::Caller;
 
@@ -32,7 +31,7 @@ struct Internal {
     header: Option<Header>,
     #[prost(
         oneof = "Body",
-        tags = "2, 4, 5, 6, 7, 8, 9, 10, 11, 1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204, 1300, 1301"
+        tags = "2, 4, 5, 6, 7, 8, 9, 10, 11, 1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204, 1300"
     )]
     body: Option<Body>,
 }
@@ -48,7 +47,7 @@ struct Header {
 #[derive(Clone, PartialEq, prost::Oneof)]
 enum Body {
     #[prost(message, tag = "2")]
-    V2(V2),
+    V2(V2Request),
     #[prost(message, tag = "4")]
     Put(pb::PutRequest),
     #[prost(message, tag = "5")]
@@ -87,8 +86,6 @@ enum Body {
     RoleGrantPermission(pb::AuthRoleGrantPermissionRequest),
     #[prost(message, tag = "1204")]
     RoleRevokePermission(pb::AuthRoleRevokePermissionRequest),
-    #[prost(message, tag = "1301")]
-    Publish(Publish),
     #[prost(message, tag = "1300")]
     Version(ClusterVersion),
 }
@@ -100,52 +97,14 @@ struct ClusterVersion {
     version: String,
 }
 
-/// A request of the v2 API. Up to etcd 3.5, members publish their names with one.
-#[derive(Clone, PartialEq, Message)]
-struct V2 {
-    #[prost(bytes = "bytes", tag = "3")]
-    path: Bytes,
-    #[prost(bytes = "bytes", tag = "4")]
-    value: Bytes,
-}
-
-/// `membershippb.ClusterMemberAttrSetRequest`.
-#[derive(Clone, PartialEq, Message)]
-struct Publish {
-    #[prost(uint64, tag = "1")]
-    member_id: u64,
-    #[prost(message, required, tag = "2")]
-    attributes: Attributes,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct Attributes {
-    #[prost(string, tag = "1")]
-    name: String,
-    #[prost(string, repeated, tag = "2")]
-    client_urls: Vec<String>,
-}
-
-/// `raftpb.ConfChange`. Its context is the member as JSON.
-#[derive(Clone, PartialEq, Message)]
-struct ConfChange {
-    #[prost(int32, tag = "2")]
-    kind: i32,
-    #[prost(uint64, tag = "3")]
-    member_id: u64,
-    #[prost(bytes = "bytes", tag = "4")]
-    context: Bytes,
-}
-
 /// etcd's default.
 const BCRYPT_COST: u32 = 10;
-const ADD_NODE: i32 = 0;
-const REMOVE_NODE: i32 = 1;
-const UPDATE_NODE: i32 = 2;
-const ADD_LEARNER: i32 = 3;
 
 /// `None` if the entry cannot be read.
 pub(super) fn decode(entry: &Entry) -> Option<Request> {
+    if let Some(change) = MemberEntry::of(entry) {
+        return Some(about_member(change));
+    }
     let data = || entry.data.clone();
     match EntryKind::try_from(entry.kind).ok()? {
         EntryKind::Normal => match Internal::decode(data()) {
@@ -155,13 +114,12 @@ pub(super) fn decode(entry: &Entry) -> Option<Request> {
             Ok(_) => Some(Request::Other),
             // etcd too takes what it cannot decode for a bare request of the v2 API.
             Err(_) => {
-                let body = Body::V2(V2::decode(data()).ok()?);
+                let body = Body::V2(V2Request::decode(data()).ok()?);
                 Some(request(Header::default(), body).unwrap_or(Request::Other))
             }
         },
-        EntryKind::ConfChange => change(&ConfChange::decode(data()).ok()?),
-        // etcd proposes none.
-        EntryKind::ConfChangeV2 => None,
+        // The first is malformed here, and etcd does not propose the second.
+        EntryKind::ConfChange | EntryKind::ConfChangeV2 => None,
     }
 }
 
@@ -177,11 +135,7 @@ fn request(header: Header, body: Body) -> Option<Request> {
         Body::V2(it) if it.path == "/0/version" => {
             return Some(Request::Version(String::from_utf8_lossy(&it.value).into_owned()));
         }
-        Body::V2(it) => return unchecked(Kind::MemberAttributes(published(&it)?)),
-        Body::Publish(Publish { member_id, attributes: Attributes { name, client_urls } }) => {
-            let row = MemberRow { name, client_urls, ..MemberRow::default() };
-            return unchecked(Kind::MemberAttributes(attributes(member_id, row)));
-        }
+        Body::V2(_) => return None,
         Body::Put(it) => Kind::Put(it),
         Body::DeleteRange(it) => Kind::DeleteRange(it),
         Body::Txn(it) => Kind::Txn(it),
@@ -220,32 +174,20 @@ fn hash(hashed: &str, plain: &str) -> Bytes {
     hash.unwrap_or_default().into()
 }
 
-fn published(request: &V2) -> Option<MemberAttributes> {
-    let path = str::from_utf8(&request.path).ok()?;
-    let id = path.strip_prefix("/0/members/")?.strip_suffix("/attributes")?;
-    Some(attributes(u64::from_str_radix(id, 16).ok()?, MemberRow::parse(&request.value)))
-}
-
-fn attributes(member_id: u64, row: MemberRow) -> MemberAttributes {
-    let MemberRow { name, client_urls, .. } = row;
-    MemberAttributes { member_id, name, client_urls, ..MemberAttributes::default() }
-}
-
-fn change(wire: &ConfChange) -> Option<Request> {
-    let row = MemberRow::parse(&wire.context);
-    let kind = match wire.kind {
-        ADD_NODE if row.is_promote => member_change::Kind::Promote,
-        ADD_NODE | ADD_LEARNER => member_change::Kind::Add,
-        REMOVE_NODE => member_change::Kind::Remove,
-        UPDATE_NODE => member_change::Kind::Update,
-        _ => return None,
+fn about_member(entry: MemberEntry) -> Request {
+    let MemberEntry { member_id, kind, row } = entry;
+    let MemberRow { name, peer_urls, client_urls, is_learner, .. } = row;
+    let attributes = MemberAttributes { member_id, name, client_urls, ..Default::default() };
+    let kind = match kind {
+        MemberEntryKind::Publish => {
+            return Request::Command(by_member(Kind::MemberAttributes(attributes)));
+        }
+        MemberEntryKind::Add => member_change::Kind::Add,
+        MemberEntryKind::Promote => member_change::Kind::Promote,
+        MemberEntryKind::Remove => member_change::Kind::Remove,
+        MemberEntryKind::Update => member_change::Kind::Update,
     };
-    let change = MemberChange {
-        kind: kind as i32,
-        member_id: wire.member_id,
-        peer_urls: row.peer_urls.clone(),
-        is_learner: wire.kind == ADD_LEARNER,
-        max_learners: None,
-    };
-    Some(Request::Members(change, attributes(wire.member_id, row)))
+    let change =
+        MemberChange { kind: kind as i32, member_id, peer_urls, is_learner, max_learners: None };
+    Request::Members(change, attributes)
 }
