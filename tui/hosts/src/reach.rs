@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::Error;
 use crate::kube::Kube;
-use crate::ssh::{Destination, Master, NoTunnel};
+use crate::ssh::{self, Destination, Master, NoTunnel};
 
 /// How the user has said that the members are reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +32,7 @@ pub struct Reach {
     /// Each address that a member advertises, with the host of that member.
     homes: Mutex<Vec<(SocketAddress, Destination)>>,
     pub(crate) kube: Option<Arc<Kube>>,
+    opened: tokio::time::Instant,
 }
 
 impl Reach {
@@ -48,7 +49,13 @@ impl Reach {
             }
         };
         let gateways = Mutex::new(entries.iter().map(|host| Destination::named(host)).collect());
-        let reach = Self { entries, gateways, homes: Mutex::default(), kube };
+        let reach = Self {
+            entries,
+            gateways,
+            homes: Mutex::default(),
+            kube,
+            opened: tokio::time::Instant::now(),
+        };
         known.iter().filter_map(|site| site.ssh.as_ref()).for_each(|host| reach.add_gateway(host));
         if let Some(first) = reach.entries.first()
             && let Err(error) = reach.gateway().await
@@ -94,18 +101,27 @@ impl Reach {
         }
     }
 
-    /// The first host that answers, or why the first one does not.
+    /// A host that answers, or why the first one does not. The first one is preferred, but a host that
+    /// drops packets does not hold up the others.
     pub(crate) async fn gateway(&self) -> Result<Arc<Master>, Error> {
-        let mut failure = None;
         let gateways = self.gateways.lock().clone();
-        for gateway in gateways {
-            let master = Master::of(&gateway)?;
-            match Master::trouble(&master).await {
-                None => return Ok(master),
-                Some(error) => drop(failure.get_or_insert(error)),
+        let masters = gateways.iter().map(Master::of).collect::<Result<Vec<_>, _>>()?;
+        let first = masters.first().ok_or_else(|| Error::Route("no host is named".to_owned()))?;
+        // Its outcome is read below.
+        let _ = tokio::time::timeout_at(self.opened + ssh::HEAD_START, first.check()).await;
+        for master in masters.iter().filter(|master| master.is_up()) {
+            if Master::trouble(master).await.is_none() {
+                return Ok(master.clone());
             }
         }
-        Err(failure.unwrap_or_else(|| Error::Route("no host is named".to_owned())))
+        let answer = |master: Arc<Master>| {
+            Box::pin(async move { Master::trouble(&master).await.map_or(Ok(master), Err) })
+        };
+        let answers: Vec<_> = masters.iter().cloned().map(answer).collect();
+        match futures::future::select_ok(answers).await {
+            Ok((master, _)) => Ok(master),
+            Err(last) => Err(first.check().await.err().unwrap_or(last)),
+        }
     }
 
     async fn tunnel(&self, url: &Url) -> Result<Socket, NoTunnel> {

@@ -89,7 +89,12 @@ impl Master {
         self.outcome().await
     }
 
-    fn begin(self: &Arc<Self>) {
+    pub fn is_up(&self) -> bool {
+        matches!(*self.state.borrow(), State::Up)
+    }
+
+    /// Opens it in the background, if necessary.
+    pub fn begin(self: &Arc<Self>) {
         let is_due = self.state.send_if_modified(|state| {
             let before = match state {
                 State::Down(None) => None,
@@ -186,7 +191,7 @@ impl Master {
         while let Ok(Some(line)) = lines.next_segment().await {
             let line = text::printable(String::from_utf8_lossy(&line).trim());
             let mut said = self.said.lock();
-            let is_up = matches!(*self.state.borrow(), State::Up);
+            let is_up = self.is_up();
             match line.split_once("open failed: ") {
                 Some((_, why)) if is_up => said.1 = why.to_owned(),
                 Some((_, why)) => said.0 = why.to_owned(),

@@ -15,6 +15,27 @@ use crate::child;
 use crate::timeout::{host_timeout, seconds_or};
 pub use master::{Master, NoTunnel};
 
+/// How long the preferred host or way is waited for alone, before all others are tried at the same time.
+pub const HEAD_START: Duration = Duration::from_secs(2);
+
+/// Opens the connections to these hosts in the background, so that their timeouts run at the same time.
+pub fn begin_all<'a>(hosts: impl IntoIterator<Item = &'a Destination>) {
+    // A failure shows when the connection is used.
+    for master in hosts.into_iter().filter_map(|host| Master::of(host).ok()) {
+        master.begin();
+    }
+}
+
+/// Waits for `work`, and opens the connections to these hosts if that takes longer than the head start.
+pub async fn with_fallbacks<T>(hosts: &[Destination], work: impl Future<Output = T>) -> T {
+    let mut work = Box::pin(work);
+    if let Ok(result) = tokio::time::timeout(HEAD_START, &mut work).await {
+        return result;
+    }
+    begin_all(hosts);
+    work.await
+}
+
 /// How ssh reaches a host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Destination {
