@@ -71,7 +71,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("playground/links", &["protocol"]),
     ("playground/protocol", &["advice", "health", "text"]),
     ("tui", &["advice", "client", "health", "operations", "proto", "protocol", "text"]),
-    ("tui/hosts", &["etcd_log", "net", "protocol", "text"]),
+    ("tui/hosts", &["bbolt", "etcd_log", "net", "protocol", "text"]),
     (
         "tui/operations",
         &["advice", "bbolt", "client", "etcd_log", "health", "hosts", "proto", "protocol", "text"],

@@ -3,9 +3,8 @@
 //! Invariant: only a recovery accepts risks, because there is no prompt here.
 
 use futures::future::BoxFuture;
-use operations::cluster::risk::Risk;
-use operations::plan_run::{Operator, PlanRun};
-use operations::plans::{NodePlan, PlanKind, WayOn};
+use operations::plan_run::Operator;
+use operations::plans::{Consent, NodePlan, PlanKind, WayOn};
 use playground::Client;
 use playground::membership::{Change, Progress};
 use protocol::{NodeAction, Refusal};
@@ -20,8 +19,8 @@ struct Supervisor {
 }
 
 impl Operator for Supervisor {
-    fn accepts(&mut self, _plan: &PlanRun, _risks: &[Risk]) -> bool {
-        self.is_recovery
+    fn consent(&self) -> Consent {
+        if self.is_recovery { Consent::All } else { Consent::None }
     }
 
     fn progress(&mut self, text: &str, _is_users_turn: bool) {

@@ -3,10 +3,11 @@
 //! They take a while, so the events of the cluster are printed to standard error meanwhile.
 
 use operations::cluster::member_row::MemberRow;
-use operations::plans::{MemberPlan, NodePlan, PlanKind};
+use operations::cluster::saved_plan::{Choices, Replacement};
+use operations::plans::{NodePlan, PlanKind};
 use playground::PlaygroundError;
 use protocol::selector::Eligible;
-use protocol::{NodeState, NodeView};
+use protocol::{NodeState, NodeView, Role};
 use std::process::ExitCode;
 
 use clap::Args;
@@ -85,6 +86,7 @@ async fn replace_remotely(members: &Members) -> anyhow::Result<ExitCode> {
     match &remote {
         // It may be one that a recovery has left out.
         Some(remote) => {
+            remote.search_members().await;
             remote
                 .await_members(&members.selector.split(',').map(str::to_owned).collect::<Vec<_>>())
                 .await
@@ -100,17 +102,30 @@ async fn replace_remotely(members: &Members) -> anyhow::Result<ExitCode> {
         let node = NodeView::new(&row.name, NodeState::Running, row.role);
         NodeView { member_id: row.id, host: Some(Default::default()), ..node }
     };
-    let view = ClusterView {
+    let mut view = ClusterView {
         cluster: found.title.clone(),
         nodes: cluster.rows().into_iter().map(of_row).collect(),
         ..Default::default()
     };
+    // An interrupted replacement may have removed the member that it is about.
+    for saved in found.edits(observer.pool.clone())?.saved_plans() {
+        if let Choices::Replace(Replacement { name, old, .. }) = saved.choices
+            && view.node(&name).is_none()
+        {
+            let node = NodeView::new(&name, NodeState::Removed, Role::Unknown);
+            view.nodes.push(NodeView {
+                member_id: Some(old.id),
+                host: Some(Default::default()),
+                ..node
+            });
+        }
+    }
     let names = Selector::parse_for(&members.selector, &view.nodes)?.resolve(&view, Eligible::Any);
     let flags =
         PlanFlags { force: members.force, json: members.json, permission: members.permission };
     for name in names.map_err(PlaygroundError::from)? {
         let id = view.node(&name).and_then(|node| node.member_id).unwrap_or(0);
-        let kind = PlanKind::Members(MemberPlan::Replace(id));
+        let kind = PlanKind::Replace(id);
         let plan = match &remote {
             Some(remote) => remote.plan(&kind, None, false).await?,
             None => plan::open(&found, &kind, None, false).await?,

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use operations::cluster::risk::{self, Risk};
 use operations::observer::Observer;
 use operations::plan_run::{Operator, PlanRun, StepReport, StepState};
-use operations::plans::{Argument, Finding, NodePlan, PlanKind, Status};
+use operations::plans::{Argument, Consent, Finding, NodePlan, PlanKind, Status};
 
 use super::interrupt::{Interrupted, or_interrupted};
 use super::target::{Found, POLL_EVERY, Permission};
@@ -89,16 +89,23 @@ impl<'a> Terminal<'a> {
 }
 
 impl Operator for Terminal<'_> {
-    fn accepts(&mut self, plan: &PlanRun, risks: &[Risk]) -> bool {
+    fn consent(&self) -> Consent {
+        if self.flags.force { Consent::All } else { Consent::None }
+    }
+
+    fn explain(&mut self, plan: &PlanRun, risks: &[Risk]) {
         let mut facts = plan.facts();
         facts.retain(|fact| !self.said.contains(fact));
-        let is_shown =
-            self.print(&facts.iter().map(|fact| format!("  {fact}")).collect::<Vec<_>>()).is_ok();
-        self.said.extend(facts);
-        for risk in risks.iter().filter(|_| self.flags.force) {
-            output::print_error(&format!("! --force accepts: {}", risk.text));
+        let lines: Vec<String> = facts.iter().map(|fact| format!("  {fact}")).collect();
+        if self.print(&lines).is_err() {
+            lines.iter().for_each(|line| output::print_error(line));
         }
-        self.flags.force && is_shown
+        self.said.extend(facts);
+        if self.flags.force {
+            for risk in risks {
+                output::print_error(&format!("! --force accepts: {}", risk.text));
+            }
+        }
     }
 
     fn confirms(&mut self, risks: &[Risk]) -> BoxFuture<'_, bool> {
@@ -109,10 +116,6 @@ impl Operator for Terminal<'_> {
             self.is_prompting = false;
             is_confirmed
         })
-    }
-
-    fn is_forced(&self) -> bool {
-        self.flags.force
     }
 
     fn progress(&mut self, text: &str, is_users_turn: bool) {

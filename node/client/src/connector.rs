@@ -128,6 +128,16 @@ impl Connector {
         self.grpc.presented(&url, within).await.map_err(|error| explain(&url, error).failure)
     }
 
+    /// Whether nothing answers at the address of this URL. A host that refuses the connection is alive.
+    pub async fn is_unreachable(&self, url: &str) -> bool {
+        let Ok(url) = Url::parse(url) else { return false };
+        let within = self.options.dial_timeout.unwrap_or(DIAL_TIMEOUT);
+        self.grpc.presented(&url, within).await.is_err_and(|error| {
+            matches!(error.step, DialStep::Connect)
+                && matches!(error.cause.kind(), ErrorKind::TimedOut | ErrorKind::HostUnreachable)
+        })
+    }
+
     /// A connector without TLS files, for the members of a local cluster.
     pub fn local(dial_timeout: Duration) -> Self {
         let options = ConnectOptions { dial_timeout: Some(dial_timeout), ..Default::default() };

@@ -90,6 +90,7 @@ impl Supervisor for Staging {
             MemberCall::Remove => {
                 (PlanKind::Members(MemberPlan::Remove(member)), "removing a member")
             }
+            MemberCall::MoveLeader => (PlanKind::MoveLeader(member), "moving leadership"),
             MemberCall::Defragment => (PlanKind::Defragment(member), "defragmenting a member"),
         };
         Some(Box::pin(

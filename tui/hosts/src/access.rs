@@ -68,7 +68,21 @@ fn initial_members(launch: &Launch) -> Vec<Member> {
             }),
         }
     }
+    let peer_urls = launch.urls("initial-advertise-peer-urls");
+    if members.is_empty() && !peer_urls.is_empty() {
+        members.push(Member { name: launch.name(), peer_urls, ..Member::default() });
+    }
     members
+}
+
+/// The likely client URLs of the other members that a member's flags name.
+pub fn client_urls_of_peers(launch: &Launch) -> Vec<String> {
+    let members = initial_members(launch);
+    launch
+        .urls("advertise-client-urls")
+        .iter()
+        .flat_map(|own| like(own, launch, &members))
+        .collect()
 }
 
 /// The client URLs of the other members, if they are made like this one's: from the host of the peer URL.
@@ -161,7 +175,9 @@ impl Reach {
                 .with_certificates(access, &pod.launch, with_files, |path| Some(pod.source(path)))
                 .await;
         }
-        let (host, found) = self.any_member(endpoints, known).await?;
+        let hosts = self.hosts(endpoints, known).await;
+        let all: Vec<Destination> = hosts.iter().filter_map(|(at, _)| at.clone()).collect();
+        let (host, found) = ssh::with_fallbacks(&all, self.any_member(endpoints, hosts)).await?;
         let Candidate { launch, process, .. } = &found;
         let mut endpoints = launch.urls("advertise-client-urls");
         if endpoints.is_empty() {
@@ -211,16 +227,19 @@ impl Reach {
                 ssh::ways_to(&address, &self.entries).await.into_iter().map(|it| (Some(it), None)),
             );
         }
+        // The hosts that have answered come first, so that a dead one is not waited for.
+        let is_up = |host: &Destination| ssh::Master::of(host).is_ok_and(|master| master.is_up());
+        hosts.sort_by_cached_key(|(at, _)| !at.as_ref().is_none_or(is_up));
         hosts
     }
 
     async fn any_member(
         &self,
         endpoints: &[String],
-        known: &[Site],
+        hosts: Vec<(Option<Destination>, Option<&Site>)>,
     ) -> Result<(Option<Destination>, Candidate), Error> {
         let (mut failure, mut has_hidden, mut stopped) = (None, false, None);
-        for (at, before) in self.hosts(endpoints, known).await {
+        for (at, before) in hosts {
             let host = match inspect(
                 at.as_ref(),
                 &ControlSettings::default(),
@@ -249,8 +268,9 @@ impl Reach {
             if let Some(best) = found.min_by_key(|it| (!serves(it), it.process.is_none())) {
                 // systemd provides credentials only while the unit runs.
                 let is_credential = |path: String| path.starts_with("/run/credentials/");
-                if best.process.is_some() || !best.launch.get("key-file").is_some_and(is_credential)
-                {
+                let has_files = !best.launch.get("key-file").is_some_and(is_credential);
+                // A member without data cannot say who the others are.
+                if best.process.is_some() || has_files && best.data.is_some() {
                     return Ok((at, best));
                 }
                 stopped.get_or_insert((at, best));

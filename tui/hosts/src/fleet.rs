@@ -93,7 +93,7 @@ impl Fleet {
         self.update(|sites| assign_sites(sites, members));
     }
 
-    /// For a cluster in which no member answers: takes the members from the flags of one.
+    /// For a cluster in which no member answers: the flags of one say where to look for the others.
     pub async fn seed(self: &Arc<Self>, endpoints: &[String]) {
         if let Ok(access) = self.reach.discover(endpoints, &[], false).await {
             self.clone().expect(access.members);
@@ -271,6 +271,22 @@ impl Fleet {
         if !entries.contains(&site.member.name) && ssh::is_configured(&site.member.name).await {
             named.push(Destination::named(&site.member.name));
         }
+        let address = site.member.peer_urls.first().and_then(|url| host_of(url));
+        let ways =
+            ssh::ways_to(&address.filter(|it| !is_loopback(it)).unwrap_or_default(), entries).await;
+        let all = [&named[..], &ways[..]].concat();
+        ssh::with_fallbacks(&all, self.search(site, named, ways, is_lost, freshness)).await
+    }
+
+    /// Looks for a member on the hosts that the user has named, and then by the ways to its address.
+    async fn search(
+        &self,
+        site: &Site,
+        named: Vec<Destination>,
+        ways: Vec<Destination>,
+        is_lost: bool,
+        freshness: Freshness,
+    ) -> Result<Found, Error> {
         let mut failure = None;
         for host in named {
             match self.on_host(site, Some(host), false, freshness).await {
@@ -278,11 +294,11 @@ impl Fleet {
                 found => return found,
             }
         }
-        let address = site.member.peer_urls.first().and_then(|url| host_of(url));
-        let ways =
-            ssh::ways_to(&address.filter(|it| !is_loopback(it)).unwrap_or_default(), entries).await;
         for (at, host) in ways.into_iter().enumerate() {
-            let opened = Master::of(&host)?.open().await;
+            let master = Master::of(&host)?;
+            // The first search does not wait again for a way that has just failed in the background.
+            let is_first = site.seen.is_none() && !is_lost;
+            let opened = if is_first { master.check().await } else { master.open().await };
             let found = match opened {
                 Ok(()) => self.on_host(site, Some(host), true, freshness).await,
                 Err(why) => Err(why),
@@ -381,6 +397,7 @@ type Found = (Option<Destination>, Candidate);
 
 fn take(site: &mut Site, found: Result<Found, Error>) {
     site.is_slow = false;
+    site.is_unreachable = matches!(found, Err(Error::Route(_) | Error::Late));
     site.timeouts = if matches!(found, Err(Error::Late)) { site.timeouts + 1 } else { 0 };
     let (ssh, found) = match found {
         Ok(found) => found,

@@ -36,7 +36,7 @@ mod task;
 mod timeout;
 mod trial;
 
-pub use access::{Access, Source};
+pub use access::{Access, Source, client_urls_of_peers};
 pub use claim::{Claim, Holder};
 pub use commands::commands;
 pub use fleet::{Control, Fleet, assign_sites};
@@ -50,7 +50,8 @@ pub use owner::Owner;
 pub use perform::{is_done, refusal, run};
 pub use reach::{Reach, Way, own_route};
 pub use site::{ControlKind, ControlSettings, Ids, Member, Process, Runs, Site};
-pub use task::{LogEnd, Need, Outcome, Ran, StartKind, Task};
+pub use stored::members_of_snapshot;
+pub use task::{LogEnd, Need, Outcome, Ran, StartKind, StoredMembers, Task};
 pub use timeout::{SLOW_AFTER, host_timeout, raise_timeout};
 
 /// Why something could not be done on a host.

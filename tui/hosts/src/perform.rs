@@ -7,7 +7,7 @@ use protocol::NodeAction;
 use crate::commands::{self, checks, copied_wal, script};
 use crate::managers::ServiceManager;
 use crate::shell::Shell;
-use crate::stored::{examine, examine_ours, read_log, read_our_log, summary};
+use crate::stored::{examine, examine_ours, read_log, read_members, read_our_log, summary};
 use crate::{Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Site, Task, trial};
 
 /// The flags that a minor version of etcd has removed, for images, which cannot be asked.
@@ -21,7 +21,7 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
     let outcome = async {
         // A check follows an inspection, and changes nothing.
         let seen = fleet.sites().into_iter().find(|it| it.name == name && it.known().is_ok());
-        let site = match seen.filter(|_| matches!(task, Task::Check(_))) {
+        let site = match seen.filter(|_| matches!(task, Task::Check(_) | Task::ReadMembers)) {
             Some(site) => site,
             None => fleet.look_before_task(name).await?,
         };
@@ -144,7 +144,7 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
         Task::CheckProgram(_) | Task::Upgrade(_) => {
             site.upgrade_refusal().or_else(not_its_own).or_else(|| site.start_refusal())
         }
-        Task::Check(_) => None,
+        Task::Check(_) | Task::ReadMembers => None,
         Task::Forget => Some(format!("{name} is not a node of a local cluster")),
         Task::ReadLog | Task::Examine if site.data.is_none() => Some("its data is gone".to_owned()),
         Task::ReadLog | Task::Examine => not_its_own(),
@@ -165,6 +165,7 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
             return check_image(site, image);
         }
         (Task::CheckProgram(program), _) => return check_program(&shell, site, program).await,
+        (Task::ReadMembers, _) => return read_members(&shell, site).await.map(Outcome::Members),
         (Task::ReadLog, _) if is_ours => return read_our_log(&shell, site).await,
         (Task::ReadLog, _) => return read_log(&shell, site).await,
         (Task::Prepare { snapshot, .. }, _) => {

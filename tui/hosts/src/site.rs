@@ -160,6 +160,9 @@ pub struct Site {
     /// How the last look at its host has ended; `None` before the first.
     #[serde(skip)]
     pub seen: Option<Result<(), String>>,
+    /// Whether that look has failed because ssh did not get through.
+    #[serde(skip)]
+    pub is_unreachable: bool,
     /// Whether an inspection is overdue, and how many in a row have timed out.
     #[serde(skip)]
     pub is_slow: bool,

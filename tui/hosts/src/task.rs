@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use protocol::NodeAction;
 
-use crate::Error;
+use crate::{Error, Member};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
@@ -31,6 +31,8 @@ pub enum Task {
     Upgrade(String),
     /// Reads where its log ends.
     ReadLog,
+    /// Reads the member list from its data.
+    ReadMembers,
     /// Gets the programs and the room for a new cluster. A snapshot is sent, and restored with a
     /// revision above `revision`.
     Prepare { work: String, snapshot: Option<PathBuf>, revision: i64 },
@@ -86,6 +88,7 @@ impl Task {
             Self::Verify { .. }
                 | Self::CheckProgram(_)
                 | Self::ReadLog
+                | Self::ReadMembers
                 | Self::Check(_)
                 | Self::Examine
         )
@@ -104,6 +107,7 @@ impl Task {
             Self::Examine => format!("examine the database of {name}"),
             Self::Forget => format!("remove the node {name}"),
             Self::ReadLog => format!("read the log of {name}"),
+            Self::ReadMembers => format!("read the member list from the data of {name}"),
             Self::Prepare { .. } => format!("prepare {name} for a new cluster"),
             Self::Copy { .. } => format!("copy the data of {name}"),
             Self::NewCluster { .. } => format!("make a new cluster of {name}"),
@@ -116,12 +120,28 @@ impl Task {
 pub struct LogEnd {
     pub tip: etcd_log::Tip,
     pub commit: u64,
+    /// Of the last entry. A restored log can reach the same term and index with other entries.
+    pub checksum: Option<u32>,
+}
+
+/// The member list in one member's data.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoredMembers {
+    /// Where its log ends.
+    pub term: u64,
+    pub index: u64,
+    pub members: Vec<Member>,
+    /// The ids of former members.
+    pub removed: Vec<u64>,
+    /// If not, damage may hide later changes of the list.
+    pub is_complete: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Done,
     Log(LogEnd),
+    Members(StoredMembers),
     Program {
         version: String,
         removed: Vec<String>,

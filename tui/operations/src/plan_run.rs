@@ -1,6 +1,6 @@
-//! Runs a plan to its end without a screen.
+//! Carries out the orders of a plan's [`Driver`] without a screen.
 //!
-//! Invariant: no step starts after one has failed, and the lock is released before a prompt.
+//! Invariant: it decides nothing, and carries out the orders in their order.
 
 use crate::cluster::Polling;
 use crate::cluster::risk::Risk;
@@ -9,22 +9,20 @@ use crate::edits::EditContext;
 use crate::maintenance::Answer;
 use crate::observer::Observer;
 use crate::plans::{
-    Argument, Check, Finding, Order, Plan, PlanError, PlanKind, Runner, Situation, State, Status,
-    WayOn,
+    Argument, Check, Consent, Driver, Finding, Mode, Order, PlanError, PlanKind, Situation, State,
+    Status, WayOn,
 };
 use client::Failure;
 use futures::future::BoxFuture;
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 /// A plan on a cluster that is observed.
 pub struct PlanRun {
     observer: Observer,
     context: EditContext,
-    plan: Box<dyn Plan>,
-    runner: Runner,
-    /// Whether the last step has sent requests.
-    has_run: bool,
+    driver: Driver,
     warned: BTreeSet<String>,
 }
 
@@ -52,17 +50,17 @@ pub struct StepReport {
 
 /// Whoever runs a plan: a command line, a drill, or the supervisor of a local cluster.
 pub trait Operator: Send {
-    /// Whether these risks are accepted in advance.
-    fn accepts(&mut self, plan: &PlanRun, risks: &[Risk]) -> bool;
-
-    /// Prompts for them otherwise.
-    fn confirms(&mut self, _risks: &[Risk]) -> BoxFuture<'_, bool> {
-        Box::pin(async { false })
+    /// The risks that are accepted in advance.
+    fn consent(&self) -> Consent {
+        Consent::None
     }
 
-    /// Whether an optional step that is blocked is left out.
-    fn is_forced(&self) -> bool {
-        false
+    /// Shows what the plan knows, before these risks are taken or prompted for.
+    fn explain(&mut self, _plan: &PlanRun, _risks: &[Risk]) {}
+
+    /// Prompts for risks that are not accepted in advance.
+    fn confirms(&mut self, _risks: &[Risk]) -> BoxFuture<'_, bool> {
+        Box::pin(async { false })
     }
 
     /// What a step does now, and whether it waits for the user's commands.
@@ -96,16 +94,17 @@ impl PlanRun {
         context.means.lock = Default::default();
         observer.take_sites();
         let seen = situation(&observer, &context.cluster);
-        let mut plan = kind.build(&seen);
+        let mut driver = Driver::new(kind.build(&seen), &seen, Mode::Command);
         // Without the answer, the plan has its defaults.
-        if let Some(request) = plan.survey()
+        if let Some(request) = driver.plan().survey()
             && let Ok(answer) = context.clone().maintain(request).await
         {
-            plan.surveyed(&seen, answer);
+            driver.surveyed(&seen, answer);
         }
-        argument.map(|it| plan.set(&seen, it)).transpose()?;
-        let runner = Runner::unattended(&*plan, &seen);
-        Ok(Self { observer, context, plan, runner, has_run: false, warned: BTreeSet::new() })
+        if let Some(argument) = argument {
+            driver.set(&seen, argument)?;
+        }
+        Ok(Self { observer, context, driver, warned: BTreeSet::new() })
     }
 
     /// Surveys the cluster, and makes the plan. One that was interrupted goes on, unless `is_anew`.
@@ -130,29 +129,29 @@ impl PlanRun {
     }
 
     pub fn title(&self) -> String {
-        self.plan.title(&situation(&self.observer, &self.context.cluster))
+        self.driver.plan().title(&situation(&self.observer, &self.context.cluster))
     }
 
     /// The step that runs next.
     pub fn next(&self) -> Option<usize> {
-        self.runner.next().filter(|at| self.runner.rows[*at].state == State::Waiting)
+        self.driver.next()
     }
 
     pub fn is_needless(&self) -> bool {
-        self.plan.is_needless(&situation(&self.observer, &self.context.cluster))
+        self.driver.plan().is_needless(&situation(&self.observer, &self.context.cluster))
     }
 
     pub fn is_resumed(&self) -> bool {
-        self.runner.is_resumed
+        self.driver.runner().is_resumed
     }
 
     pub fn findings(&self) -> &[Finding] {
-        self.runner.findings()
+        self.driver.runner().findings()
     }
 
     /// `None` unless a step has failed.
     pub fn way_on(&self) -> Option<WayOn> {
-        self.runner.way_on(&*self.plan)
+        self.driver.way_on()
     }
 
     /// The step that has failed, or else the first one that was left out.
@@ -164,24 +163,15 @@ impl PlanRun {
             .cloned()
     }
 
-    /// Saves the progress. Without that, the plan goes on nevertheless.
-    fn save(&mut self) {
-        let seen = situation(&self.observer, &self.context.cluster);
-        if let Some(plan) = self.runner.unsaved(&*self.plan, &seen) {
-            let _ = self.context.save_plan(plan.clone());
-            self.observer.cluster.keep_plan(plan);
-        }
-    }
-
     /// What the plan knows of the cluster now.
     pub fn facts(&self) -> Vec<String> {
-        let facts = self.plan.facts(&situation(&self.observer, &self.context.cluster));
+        let facts = self.driver.plan().facts(&situation(&self.observer, &self.context.cluster));
         facts.into_iter().map(|(_, text)| text).collect()
     }
 
     /// How things stand after the steps.
     pub fn result(&self) -> Vec<String> {
-        self.plan.result(&situation(&self.observer, &self.context.cluster))
+        self.driver.plan().result(&situation(&self.observer, &self.context.cluster))
     }
 
     pub fn steps(&self) -> Vec<StepReport> {
@@ -193,7 +183,7 @@ impl PlanRun {
                 (State::Failed(text), _) => (StepState::Failed, text),
                 (_, Check::Ready(effect)) => (StepState::Planned, effect.sentence),
                 (_, Check::Blocked(_))
-                    if Some(index) > self.runner.next() && !row.step.is_optional() =>
+                    if Some(index) > self.driver.runner().next() && !row.step.is_optional() =>
                 {
                     (StepState::Planned, "after the steps before it".to_owned())
                 }
@@ -210,20 +200,13 @@ impl PlanRun {
                     && matches!(row.step.check(&seen), Check::Ready(_)),
             }
         };
-        self.runner.rows.iter().enumerate().map(report).collect()
+        self.driver.runner().rows.iter().enumerate().map(report).collect()
     }
 
     /// Runs the checks of all steps, and changes nothing.
     pub async fn dry_run(&mut self, operator: &mut dyn Operator) {
-        for index in self.runner.dry_run() {
-            self.attempt(index, operator).await;
-            if !self.runner.take_result(&situation(&self.observer, &self.context.cluster), index) {
-                return;
-            }
-        }
-        let mut orders = Vec::new();
-        self.runner.rehearse(&situation(&self.observer, &self.context.cluster), &mut orders);
-        self.drive(orders, operator).await;
+        let orders = self.driver.dry_run(&situation(&self.observer, &self.context.cluster));
+        self.carry_out(orders, operator).await;
     }
 
     /// Runs all steps, and releases the lock.
@@ -234,113 +217,118 @@ impl PlanRun {
 
     /// Releases the lock, also in the middle of a step, and remembers what the plan has made of the cluster.
     pub async fn close(&mut self) {
-        self.runner.halt(State::Waiting);
-        self.unlock().await;
-        let is_recovered = matches!(self.plan.choices(), Some(Choices::Recover(it)) if it.has_begun && self.observer.pool.cluster_id() != it.cluster);
+        if self.driver.close() {
+            self.unlock().await;
+        }
+        let is_recovered = matches!(self.driver.plan().choices(), Some(Choices::Recover(it)) if it.has_begun && self.observer.pool.cluster_id() != it.cluster);
         self.context.remember(&self.observer.cluster, is_recovered);
     }
 
     async fn unlock(&mut self) {
-        if let Some(request) = self.runner.unlock() {
-            // It cannot fail: what is not released expires.
-            let _ = self.context.clone().maintain(request).await;
-        }
+        self.context.means.lock.release(&self.context.pool).await;
     }
 
     /// Runs the next step, and returns its number; `None` after the last one or a failed one.
     pub async fn run_step(&mut self, operator: &mut dyn Operator) -> Option<usize> {
         let index = self.next()?;
-        // It decides by what the step before it has changed.
-        if std::mem::take(&mut self.has_run) {
-            self.observer.follow(vec![Polling::Now]);
-            self.observer.round().await;
-        }
-        let seen = situation(&self.observer, &self.context.cluster);
-        let row = &mut self.runner.rows[index];
-        if let (true, Check::Blocked(why)) = (row.step.is_optional(), row.step.check(&seen)) {
-            row.state = match operator.is_forced() {
-                true => State::Skipped(format!("left out: {why}")),
-                false => State::Failed(format!("{why}; --force skips it")),
-            };
-            return Some(index);
-        }
-        while let Some(risks) = self.attempt(index, operator).await {
-            if !operator.accepts(self, &risks) {
-                self.unlock().await;
-                if !operator.confirms(&risks).await {
-                    let texts: Vec<&str> = risks.iter().map(|it| it.text.as_str()).collect();
-                    self.runner.rows[index].state =
-                        State::Failed(format!("{}; --force accepts that", texts.join("; ")));
-                    break;
-                }
-                // The first round may have begun before the prompt.
-                self.observer.round().await;
-                self.observer.round().await;
-            }
-            self.runner.accept(&risks);
-        }
+        self.driver.consent = operator.consent();
+        let orders =
+            self.driver.start(&situation(&self.observer, &self.context.cluster), index, false);
+        self.carry_out(orders, operator).await;
         Some(index)
     }
 
-    /// Runs a step until it ends, or returns the risks that it waits for.
-    async fn attempt(&mut self, index: usize, operator: &mut dyn Operator) -> Option<Vec<Risk>> {
-        let mut orders = Vec::new();
-        // The state of the step has the reason.
-        let _ = self.runner.start(
-            &situation(&self.observer, &self.context.cluster),
-            &mut orders,
-            index,
-            false,
-        );
-        self.has_run = self.runner.running().is_some();
-        self.drive(orders, operator).await
-    }
-
-    async fn drive(
-        &mut self,
-        mut orders: Vec<Order>,
-        operator: &mut dyn Operator,
-    ) -> Option<Vec<Risk>> {
+    /// Carries out orders, and passes answers and polls to the driver, until that is idle.
+    async fn carry_out(&mut self, orders: Vec<Order>, operator: &mut dyn Operator) {
         let mut asked: BoxFuture<'static, Result<Answer, Failure>> =
             Box::pin(std::future::pending());
+        let mut orders = VecDeque::from(orders);
         loop {
-            self.save();
-            for finding in self.runner.findings().iter().filter(|it| it.status == Status::Warning) {
-                if self.warned.insert(finding.text.clone()) {
-                    operator.warn(&finding.text);
+            self.show_progress(operator);
+            match orders.pop_front() {
+                Some(Order::Save(plan)) => {
+                    self.observer.cluster.keep_plan((*plan).clone());
+                    if let Err(cause) = self.context.save_plan(*plan) {
+                        self.driver.not_saved(&cause);
+                    }
                 }
-            }
-            for order in std::mem::take(&mut orders) {
-                match order {
-                    Order::Ask(request) => asked = Box::pin(self.context.clone().maintain(request)),
-                    Order::Confirm { risks, .. } => return Some(risks),
-                    Order::PollNow | Order::Halted(_) => {}
+                Some(Order::Ask(request)) => {
+                    asked = Box::pin(self.context.clone().maintain(*request))
                 }
-            }
-            let (row, seen) = (
-                &self.runner.rows[self.runner.running()?],
-                situation(&self.observer, &self.context.cluster),
-            );
-            if let State::Running(_, text) = &row.state {
-                operator.progress(
-                    &format!("{}: {text}", row.step.title(&seen)),
-                    self.runner.is_users_turn(&seen),
-                );
-            }
-            let answer = tokio::select! {
-                answer = &mut asked => Some(answer),
-                () = self.observer.round() => None,
-            };
-            self.observer.take_sites();
-            let seen = situation(&self.observer, &self.context.cluster);
-            match (answer, &self.observer.gone) {
-                (_, Some(why)) => self.runner.halt(State::Failed(why.clone())),
-                (Some(answer), None) => {
-                    asked = Box::pin(std::future::pending());
-                    self.runner.answered(&seen, &mut orders, answer);
+                Some(Order::Unlock) => self.unlock().await,
+                Some(Order::PollNow) => self.observer.follow(vec![Polling::Now]),
+                Some(Order::Announce(risks)) => operator.explain(self, &risks),
+                Some(Order::Confirm(prompt)) => {
+                    operator.explain(self, &prompt.risks);
+                    if operator.confirms(&prompt.risks).await {
+                        let seen = situation(&self.observer, &self.context.cluster);
+                        orders.extend(self.driver.accept(&seen, &prompt));
+                    } else {
+                        self.driver.decline(&prompt);
+                    }
                 }
-                (None, None) => self.runner.polled(&seen, &mut orders),
+                // The state of the step has the reason.
+                Some(Order::Halted(_)) => {}
+                None if self.driver.is_busy() => orders.extend(self.next_event(&mut asked).await),
+                None => return,
             }
         }
     }
+
+    async fn next_event(
+        &mut self,
+        asked: &mut BoxFuture<'static, Result<Answer, Failure>>,
+    ) -> Vec<Order> {
+        let answer = tokio::select! {
+            answer = &mut *asked => Some(answer),
+            () = self.observer.round() => None,
+        };
+        if answer.is_some() {
+            *asked = Box::pin(std::future::pending());
+        }
+        self.observer.take_sites();
+        let seen = situation(&self.observer, &self.context.cluster);
+        match (answer, &self.observer.gone) {
+            (_, Some(why)) => self.driver.abort(&seen, why.clone()),
+            (Some(answer), None) => self.driver.answered(&seen, answer),
+            (None, None) => self.driver.polled(&seen),
+        }
+    }
+
+    fn show_progress(&mut self, operator: &mut dyn Operator) {
+        let (runner, seen) =
+            (self.driver.runner(), situation(&self.observer, &self.context.cluster));
+        for finding in runner.findings().iter().filter(|finding| finding.status == Status::Warning)
+        {
+            if self.warned.insert(finding.text.clone()) {
+                operator.warn(&finding.text);
+            }
+        }
+        if let Some(row) = runner.running().map(|index| &runner.rows[index])
+            && let State::Running(_, text) = &row.state
+        {
+            operator.progress(
+                &format!("{}: {text}", row.step.title(&seen)),
+                runner.is_users_turn(&seen),
+            );
+        }
+    }
+}
+
+/// An operator who accepts no risk and sees no progress.
+struct Unattended;
+
+impl Operator for Unattended {}
+
+/// Makes a member the leader, under the lock and the rules of all plans.
+pub async fn move_leader(context: EditContext, member: u64) -> Result<(), Failure> {
+    let (endpoints, credentials) = (context.pool.endpoints(), context.pool.credentials().clone());
+    let mut observer = Observer::start(endpoints, credentials, Duration::from_millis(200));
+    if let Some(control) = context.means.control.clone() {
+        observer.control_by(control, &context.cluster);
+    }
+    let opened = PlanRun::open(observer, context, &PlanKind::MoveLeader(member), None, true).await;
+    let mut plan = opened.map_err(|error| Failure::local(error.to_string()))?;
+    plan.run(&mut Unattended).await;
+    plan.shortfall().map_or(Ok(()), |step| Err(Failure::local(step.text)))
 }

@@ -21,11 +21,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::Cluster;
-use crate::cluster::risk::Risk;
 use crate::edits::EditContext;
+use crate::maintenance::member_list::Search;
 use crate::observer::Observer;
 use crate::plan_run::{Operator, PlanRun};
-use crate::plans::{Argument, MemberPlan, PlanError, PlanKind};
+use crate::plans::{Argument, Consent, PlanError, PlanKind};
 use crate::time::Clock;
 
 /// How long the first look at the members may take.
@@ -57,8 +57,8 @@ struct Requester<'a> {
 }
 
 impl Operator for Requester<'_> {
-    fn accepts(&mut self, _plan: &PlanRun, risks: &[Risk]) -> bool {
-        self.outage.is_some_and(|absent| risks.iter().all(|it| it.kind.is_outage_without(absent)))
+    fn consent(&self) -> Consent {
+        self.outage.map_or(Consent::None, |absent| Consent::OutageWithout(absent.to_vec()))
     }
 
     fn progress(&mut self, text: &str, _is_users_turn: bool) {
@@ -151,6 +151,25 @@ impl Remote {
             timeout(2 * hosts::host_timeout(), async { drop(cluster.wait_for(are_seen).await) })
                 .await;
         self.context.remember(&self.cluster.borrow(), false);
+    }
+
+    /// If no known member responds: reads the member list on the hosts. The cluster may have grown since
+    /// this machine last saw it.
+    pub async fn search_members(&self) {
+        let cluster = self.cluster();
+        let is_recovering =
+            self.context.saved_plans().iter().any(|plan| plan.choices.recovery().is_some());
+        if !cluster.members.is_empty() || cluster.refusal().is_some() || is_recovering {
+            return;
+        }
+        let mut wanted = cluster.witnesses();
+        wanted.search = Search::Everywhere { snapshot: None };
+        if self.context.inspect(wanted).await.has_quorum() {
+            let mut changes = self.cluster.clone();
+            let is_listed = |cluster: &Cluster| !cluster.members.is_empty();
+            let _ = timeout(SURVEY_WITHIN, async { drop(changes.wait_for(is_listed).await) }).await;
+            self.survey().await;
+        }
     }
 
     /// Takes former members with these names into the view, and looks at their hosts.
@@ -364,6 +383,10 @@ impl Remote {
         argument: Option<Argument>,
         is_anew: bool,
     ) -> Result<PlanRun, PlanError> {
+        // A recovery searches in its own steps.
+        if *kind != PlanKind::Recover {
+            self.search_members().await;
+        }
         let mut observer =
             Observer::start(self.endpoints.clone(), self.credentials().clone(), PLAN_POLL_EVERY);
         observer.control_by(self.fleet.clone(), &self.context.cluster);
@@ -375,7 +398,7 @@ impl Remote {
         if let Some(why) = node.refusal("replace") {
             return Err(refuse(format!("cannot replace {name}: {why}")));
         }
-        let kind = PlanKind::Members(MemberPlan::Replace(node.member_id.unwrap_or(0)));
+        let kind = PlanKind::Replace(node.member_id.unwrap_or(0));
         self.run(&kind, format!("replacing {name}")).await.map(|()| format!("{name} is replaced"))
     }
 

@@ -111,7 +111,7 @@ fn is_final(command: &Command) -> bool {
         Command::Access(AccessRequest::Change { changes, .. }) => changes
             .iter()
             .any(|it| matches!(it, AuthChange::DeleteUser { .. } | AuthChange::DeleteRole { .. })),
-        Command::ConfirmStep { .. }
+        Command::ConfirmStep(_)
         | Command::PerformWithOutage(..)
         | Command::RevokeLeases(_)
         | Command::Perform(Operation::Restore)

@@ -52,7 +52,7 @@ fn leadership_moves_through_the_leaders_endpoint() {
     let mut scene = Scene::remote(3, false);
     scene.press(&["down", "m", "right", "enter"]);
     let name = "n2".to_owned();
-    let expected = Effect::MoveLeader { name: name.clone(), endpoint: url(1), target: id(2) };
+    let expected = Effect::MoveLeader { name: name.clone(), target: id(2) };
     assert_eq!(scene.effects, [expected]);
     scene.send(Msg::LeaderMoved { name, outcome: Ok(()) });
     assert_eq!(scene.toast(), "moved leadership to n2");
@@ -91,7 +91,7 @@ fn an_edit_names_the_keys_that_prevented_it() {
 fn a_read_only_session_never_writes() {
     let writes = [
         Effect::Edit(1, delete()),
-        Effect::MoveLeader { name: "n1".into(), endpoint: url(1), target: 1 },
+        Effect::MoveLeader { name: "n1".into(), target: 1 },
         Effect::Supervisor(SupervisorCommand::Perform(vec![act(NodeAction::Kill, "n1")])),
         Effect::Supervisor(SupervisorCommand::StopDrill),
         Effect::Supervisor(SupervisorCommand::StartLoad),

@@ -100,6 +100,7 @@ impl Model {
                 }
             }
             Msg::Supervisor(update) => self.on_supervisor(update),
+            Msg::PlanNotSaved(cause) => self.screens.plan.not_saved(&cause),
             Msg::SavedPlans(plans) => self.shared.cluster.saved_plans = plans,
             Msg::SupervisorGone => {
                 let text = self.shared.supervisor_gone_text();
@@ -251,9 +252,7 @@ impl Model {
             Command::PerformWithOutage(operation, absent) => {
                 operation.perform_with_outage(shared, out, absent)
             }
-            Command::ConfirmStep { index, all, risks } => {
-                self.screens.plan.confirm(shared, out, index, all, &risks)
-            }
+            Command::ConfirmStep(prompt) => self.screens.plan.confirm(shared, out, &prompt),
             Command::Prompt(prompt) => self.overlay = Some(Overlay::Prompt(prompt)),
             Command::Act(action) => self.act(action),
             Command::Show(title) => self.show(title),

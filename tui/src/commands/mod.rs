@@ -69,12 +69,8 @@ pub enum Command {
     ConfirmEdit(RequestId, EditRequest),
     /// Perform an operation whose outage the user has accepted, while these voters were absent.
     PerformWithOutage(Operation, Vec<String>),
-    /// Accept the risks of a step of the plan and start it, and with `all` those after it.
-    ConfirmStep {
-        index: usize,
-        all: bool,
-        risks: Vec<operations::cluster::risk::Risk>,
-    },
+    /// Accept the risks of a step of the plan and start it.
+    ConfirmStep(operations::plans::Prompt),
     /// Show the versions of a key.
     ShowHistory(Vec<u8>),
     /// Show the keys that were deleted under a prefix; with `since`, those that existed at this

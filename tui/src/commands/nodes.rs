@@ -163,8 +163,8 @@ pub fn question_about_several(shared: &Shared, action: NodeAction, names: &[Stri
 pub fn move_leader(shared: &Shared, out: &mut Outbox, name: &str) {
     let target = shared.cluster.row(name).and_then(|row| row.id);
     match (target, shared.cluster.leader_endpoint()) {
-        (Some(target), Some(endpoint)) => {
-            out.send(Effect::MoveLeader { name: name.to_owned(), endpoint, target });
+        (Some(target), Some(_)) => {
+            out.send(Effect::MoveLeader { name: name.to_owned(), target });
         }
         _ => out.notify(Tone::Warn, "the leader's own endpoint does not respond from here"),
     }

@@ -9,7 +9,7 @@ use operations::plans::{MemberPlan, PlanKind};
 pub fn for_member(action: Action, id: Option<u64>) -> Option<PlanKind> {
     Some(PlanKind::Members(match action {
         Action::AddMember => MemberPlan::Add,
-        Action::Replace => MemberPlan::Replace(id?),
+        Action::Replace => return id.map(PlanKind::Replace),
         Action::RemoveMember => MemberPlan::Remove(id?),
         Action::Promote => MemberPlan::Promote(id?),
         Action::PeerUrls => MemberPlan::Move(id?),
@@ -37,10 +37,10 @@ pub fn entries(shared: &Shared) -> Vec<Entry> {
     for row in shared.cluster.rows() {
         if let Some(id) = row.id {
             if !shared.session.local {
-                let (replace, remove) = (MemberPlan::Replace(id), MemberPlan::Remove(id));
+                let remove = MemberPlan::Remove(id);
                 let text = format!("replace {}", row.name);
                 let about = "remove it and add a new member";
-                entries.push(entry(text, about, PlanKind::Members(replace)));
+                entries.push(entry(text, about, PlanKind::Replace(id)));
                 let text = format!("remove {}", row.name);
                 entries.push(entry(text, "remove it from the cluster", PlanKind::Members(remove)));
             }

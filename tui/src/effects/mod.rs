@@ -31,7 +31,7 @@ use operations::cluster::PollResult;
 use operations::edits::{EditContext, KnownAs, Means, PlannedEdit, ReachOther, ShortEdit};
 use operations::journal::Journal;
 use operations::space::{self, SpaceRequest};
-use operations::{certificates, connection_test, history, maintenance, poll};
+use operations::{certificates, connection_test, history, poll};
 use reads::with_rights;
 use snapshot::{OpenSnapshot, SaveSnapshot};
 use std::collections::HashMap;
@@ -298,8 +298,11 @@ impl Executor {
                 self.request(id, self.edits.clone().maintain(request).map_ok(Reply::Maintenance));
             }
             Effect::SavePlan(plan) => {
-                // The plan goes on without it, and the next step tries again.
-                let _ = self.edits.save_plan((*plan).clone());
+                if let Err(cause) = self.edits.save_plan(*plan) {
+                    let failed = Msg::PlanNotSaved(cause.to_string());
+                    // Sending fails only when the UI has ended.
+                    self.lasting.spawn(async move { drop(messages.send(failed).await) });
+                }
             }
             Effect::ReadJournal(id) => {
                 self.request(id, self.edits.clone().entries().map_ok(Reply::Journal))
@@ -395,9 +398,10 @@ impl Executor {
                 self.comparison = Some(self.tasks.spawn(task));
             }
             Effect::StopComparing => stop(&mut self.comparison),
-            Effect::MoveLeader { name, endpoint, target } => {
+            Effect::MoveLeader { name, target } => {
+                let moved = operations::plan_run::move_leader(self.edits.clone(), target);
                 self.tasks.spawn(async move {
-                    let outcome = maintenance::move_leader(&pool, &endpoint, target).await;
+                    let outcome = moved.await;
                     let _ = messages.send(Msg::LeaderMoved { name, outcome }).await;
                 });
             }

@@ -129,10 +129,9 @@ pub enum Effect {
         serializable: bool,
     },
     CancelScan,
-    /// Transfer leadership to `target`; the request goes to the leader at `endpoint`.
+    /// Transfer leadership to `target`, under the lock and the rules of plans.
     MoveLeader {
         name: String,
-        endpoint: String,
         target: u64,
     },
     /// Save a snapshot of the member at `endpoint` to a new file. Replaces the previous run.

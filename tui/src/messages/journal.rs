@@ -14,14 +14,14 @@ pub fn describe(effect: &Effect, cluster: &str) -> Option<(String, String)> {
         (words, command)
     };
     Some(match effect {
-        Effect::Edit(..) | Effect::MakeEdit(_) | Effect::Access(..) | Effect::Maintain(..) => {
+        Effect::Edit(..)
+        | Effect::MakeEdit(_)
+        | Effect::Access(..)
+        | Effect::Maintain(..)
+        | Effect::MoveLeader { .. } => {
             return None;
         }
         effect if !effect.writes() => return None,
-        Effect::MoveLeader { name, endpoint, target } => (
-            format!("make {name} the leader"),
-            format!("etcdctl --endpoints={} move-leader {target:x}", quote(endpoint.as_bytes())),
-        ),
         Effect::Leases(_, LeaseRequest::Revoke(leases)) => {
             let leases: Vec<String> = leases.iter().map(|lease| text::lease_id(*lease)).collect();
             // A negative id would be taken for a flag.
@@ -96,9 +96,7 @@ mod tests {
     #[test]
     fn every_effect_that_writes_has_a_text() {
         let perform = |requests| Effect::Supervisor(SupervisorCommand::Perform(requests));
-        let leader = Effect::MoveLeader { name: "n2".into(), endpoint: "u".into(), target: 255 };
         for (effect, text, command) in [
-            (leader, "make n2 the leader", "etcdctl --endpoints=u move-leader ff"),
             (
                 perform(vec![act(NodeAction::Kill, "n1,n2")]),
                 "kill n1,n2",

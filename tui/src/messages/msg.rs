@@ -103,6 +103,8 @@ pub enum Msg {
     SupervisorGone,
     /// The plans that have begun and not ended.
     SavedPlans(Vec<operations::cluster::saved_plan::SavedPlan>),
+    /// Why the progress of a plan was not written to the disk.
+    PlanNotSaved(String),
     Log {
         node: String,
         lines: Vec<String>,

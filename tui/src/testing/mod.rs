@@ -206,7 +206,7 @@ impl Scene {
             Maintenance::Lock(_) => {
                 Answer::Lock(Ok(Coverage { hosts: Vec::new(), key: KeyState::Held }))
             }
-            Maintenance::Unlock => Answer::Done,
+            Maintenance::Unlock | Maintenance::TestSaving => Answer::Done,
             Maintenance::Inspect(mut evidence) => {
                 for it in
                     evidence.witnesses.iter_mut().filter(|it| cluster.target(it.member.id).healthy)

@@ -136,11 +136,11 @@ async fn by_api(context: &Context, view: &ClusterView, action: &Action) -> Resul
         Action::MoveLeader => {
             let other = view.nodes.iter().find(|node| node.role == Role::Follower);
             let other = other.ok_or("there is no follower to transfer leadership to")?;
-            member_api::move_leader(
-                channel,
-                other.member_id.ok_or("the follower's member id is not known")?,
-            )
-            .await?;
+            let id = other.member_id.ok_or("the follower's member id is not known")?;
+            match context.client.guarded(MemberCall::MoveLeader, id) {
+                Some(plan) => plan.await?,
+                None => member_api::move_leader(channel, id).await?,
+            }
             Ok(format!("leadership moved from {} to {}", leads.name, other.name))
         }
         Action::MemberAdd(text) => {

@@ -10,11 +10,13 @@ use tokio::sync::mpsc;
 
 use crate::workload::Target;
 
-/// A call to etcd that can cost a cluster its quorum.
+/// A call to etcd that can disrupt a cluster.
 #[derive(Clone, Copy, Debug)]
 pub enum MemberCall {
     Remove,
     Defragment,
+    /// Make the member the leader.
+    MoveLeader,
 }
 
 /// The errors are sentences.

@@ -61,6 +61,7 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
         Task::Verify { .. }
         | Task::CheckProgram(_)
         | Task::ReadLog
+        | Task::ReadMembers
         | Task::Check(_)
         | Task::Examine
         | Task::Forget => Vec::new(),

@@ -8,7 +8,8 @@ use protocol::{Capability, ClusterView, NodeAction, NodeState, NodeView, Role};
 
 use super::Cluster;
 use super::member_row::MemberRow;
-use crate::maintenance::{Evidence, Witness};
+use crate::maintenance::Evidence;
+use crate::maintenance::member_list::{self, ListSource, on_host};
 
 fn host_view(site: &Site) -> HostView {
     let of_actions = NodeAction::ALL.map(|action| (action.as_str(), site.refusal(action)));
@@ -119,40 +120,17 @@ impl Cluster {
 
     /// The members and former members to ask for evidence. Nothing is known of them yet.
     pub fn witnesses(&self) -> Evidence {
-        let (rows, mut sites) = (self.rows(), self.sites.iter().collect::<Vec<&Site>>());
-        let endpoint = |member: &client::members::Member| {
-            let row = rows.iter().find(|row| row.id == Some(member.id));
-            row.and_then(|row| row.endpoint.clone())
-        };
-        let mut witnesses = Vec::new();
-        for member in &self.members {
-            let by_url = || sites.iter().position(|it| it.member.peer_urls == member.peer_urls);
-            let at = sites.iter().position(|it| it.member.id == member.id).or_else(by_url);
-            let site = at.map(|at| sites.remove(at).clone());
-            let name =
-                site.as_ref().map_or_else(|| self.member_name(member.id), |it| it.name.clone());
-            witnesses.push(Witness {
-                name,
-                endpoint: endpoint(member),
-                member: member.clone(),
-                is_listed: true,
-                site,
-                ..Witness::default()
-            });
+        let rows = self.rows();
+        let endpoint_of = |id| rows.iter().find(|row| row.id == Some(id))?.endpoint.clone();
+        Evidence {
+            witnesses: member_list::witnesses(&self.members, &self.sites, endpoint_of),
+            source: if self.members.is_empty() {
+                ListSource::Unconfirmed
+            } else {
+                ListSource::Member
+            },
+            ..Evidence::default()
         }
-        for site in sites {
-            let (name, member) = (site.name.clone(), as_listed(&site.member));
-            let is_listed = self.members.is_empty() && site.is_listed;
-            witnesses.push(Witness {
-                name,
-                endpoint: endpoint(&member),
-                member,
-                is_listed,
-                site: Some(site.clone()),
-                ..Witness::default()
-            });
-        }
-        Evidence { witnesses, ..Evidence::default() }
     }
 
     /// The supervisor's view with the health that follows from the members' answers.
@@ -167,18 +145,6 @@ impl Cluster {
             ..self.view.clone()
         }
     }
-}
-
-/// A member as its host knows it.
-pub fn on_host(member: &client::members::Member) -> hosts::Member {
-    let client::members::Member { id, name, peer_urls, client_urls, learner } = member.clone();
-    hosts::Member { id, name, peer_urls, client_urls, is_learner: learner }
-}
-
-/// The reverse.
-pub fn as_listed(member: &hosts::Member) -> client::members::Member {
-    let hosts::Member { id, name, peer_urls, client_urls, is_learner } = member.clone();
-    client::members::Member { id, name, peer_urls, client_urls, learner: is_learner }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ pub mod risk;
 pub mod rounds;
 pub mod samples;
 pub mod saved_plan;
+mod saved_steps;
 mod updates;
 
 use crate::certificates::Certificate;
@@ -33,7 +34,7 @@ use revision_times::RevisionTimes;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-pub use hosts_view::{as_listed, on_host};
+pub use crate::maintenance::member_list::{as_listed, on_host};
 pub use poll_result::PollResult;
 use saved_plan::SavedPlan;
 use text::order::Order as _;

@@ -30,12 +30,31 @@ pub enum RiskKind {
     StaysOff(String),
     /// The assumption that this member has its data.
     HasData(String),
+    /// The assumption that these are all the members.
+    UnconfirmedMembers(Vec<String>),
+    /// A learner is added at these peer URLs, whose host does not respond.
+    DeadAddress(Vec<String>),
+    /// The members' data differs without a majority, and that of these members is kept.
+    KeepsDataOf(Vec<String>),
+    /// The plan cannot be resumed after an interruption.
+    NotSaved,
 }
 
 impl RiskKind {
     /// Whether a command line accepts it by naming the command. The UI prompts for these too.
     pub fn is_implied(&self) -> bool {
         matches!(self, Self::RemovesServing(_) | Self::Compaction)
+    }
+
+    /// Whether it is asked before the first step, and not only before the one that it is about. By then
+    /// a member would be removed.
+    pub fn is_asked_early(&self) -> bool {
+        matches!(self, Self::DeadAddress(_))
+    }
+
+    /// Whether a resumed plan keeps the consent.
+    pub fn is_saved(&self) -> bool {
+        matches!(self, Self::StaysOff(_))
     }
 
     /// Whether it is an outage that was foreseen by someone who knew these voters to be absent.

@@ -9,20 +9,39 @@ use serde::{Deserialize, Serialize};
 
 use super::Cluster;
 use super::risk::RiskKind;
+pub use super::saved_steps::StepId;
+use crate::maintenance::member_list::Quorum;
 
 /// After this time, the cluster may have been mended in another way.
 pub const KEPT_FOR_MS: u64 = 24 * 60 * 60 * 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "super::saved_steps::StoredPlan")]
 pub struct SavedPlan {
     pub title: String,
     pub unix_ms: u64,
     pub choices: Choices,
-    /// How each step has ended, if it has.
-    pub steps: Vec<Option<Ending>>,
+    pub steps: Vec<SavedStep>,
     /// The assumptions that the user has accepted.
-    #[serde(default)]
     pub accepted: Vec<RiskKind>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedStep {
+    pub id: StepId,
+    /// How it has ended, if it has.
+    pub ending: Option<Ending>,
+}
+
+impl SavedPlan {
+    pub fn ending(&self, id: &StepId) -> Option<&Ending> {
+        self.steps.iter().find(|step| step.id == *id)?.ending.as_ref()
+    }
+
+    /// Whether a later session is to go on with it.
+    pub fn is_open(&self) -> bool {
+        self.choices.is_kept() && self.steps.iter().any(|step| step.ending.is_none())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,14 +56,43 @@ pub enum Ending {
 #[serde(rename_all = "kebab-case")]
 pub enum Choices {
     Replace(Replacement),
+    /// Any other change of one member.
+    Member(MemberGoal),
     Roll(Rolling),
     Recover(Recovery),
 }
 
-/// A member that is replaced on its own host.
+/// What to change, and the id of the member if it is about one that exists.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MemberPlan {
+    Add,
+    Remove(u64),
+    Promote(u64),
+    /// Change its peer URLs.
+    Move(u64),
+}
+
+/// The name and the peer URLs that a member is to have.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Place {
+    pub name: String,
+    pub peer_urls: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberGoal {
+    pub change: MemberPlan,
+    /// The member as it was when the plan began; `None` for a new one.
+    pub old: Option<Member>,
+    pub place: Place,
+    pub cluster: u64,
+}
+
+/// A member that is replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replacement {
-    /// The name of its site.
+    /// The name of its site, or else its own.
     pub name: String,
     pub old: Member,
     pub cluster: u64,
@@ -53,6 +101,12 @@ pub struct Replacement {
     /// Whether the new member is not promoted.
     #[serde(default)]
     pub stays_learner: bool,
+    /// Whether the user starts the new member.
+    #[serde(default)]
+    pub is_by_hand: bool,
+    /// Set if the new member does not get the name and the peer URLs of the old one.
+    #[serde(default)]
+    pub elsewhere: Option<Place>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +124,8 @@ pub struct Rolling {
 pub struct Recovery {
     /// The members of the old cluster, by name.
     pub members: Vec<(String, Member)>,
+    /// Their quorum, if the comparison has confirmed this list.
+    pub quorum: Option<Quorum>,
     /// The id of the old cluster; 0 until it is known.
     pub cluster: u64,
     pub work: String,
@@ -82,6 +138,9 @@ pub struct Recovery {
     pub findings: Vec<String>,
     /// Term and index of the newest log at the comparison. Plans of earlier releases have none.
     pub newest: Option<(u64, u64)>,
+    /// The end of each log that could be read then, by the name of its member. Plans of releases before
+    /// 0.4.0 have no list.
+    pub log_ends: Option<Vec<(String, LogMark)>>,
     /// Whether the members were told to stop. From then on, the plan is needed whatever answers.
     pub has_begun: bool,
     /// Whether `newest` was read after the last stop.
@@ -100,12 +159,28 @@ pub struct Recovery {
     pub is_undoing: bool,
 }
 
+/// The last entry of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogMark {
+    pub term: u64,
+    pub index: u64,
+    pub commit: u64,
+    pub checksum: Option<u32>,
+}
+
 impl Choices {
+    pub fn recovery(&self) -> Option<&Recovery> {
+        match self {
+            Self::Recover(recovery) => Some(recovery),
+            Self::Replace(_) | Self::Member(_) | Self::Roll(_) => None,
+        }
+    }
+
     /// The sites that it is to make members again.
     pub fn names(&self) -> Vec<String> {
         match self {
             Self::Replace(replacement) => vec![replacement.name.clone()],
-            Self::Roll(_) => Vec::new(),
+            Self::Member(_) | Self::Roll(_) => Vec::new(),
             Self::Recover(recovery) => recovery.members.iter().map(|it| it.0.clone()).collect(),
         }
     }
@@ -123,7 +198,8 @@ impl Choices {
                 one.program.is_some() == other.program.is_some()
             }
             (Self::Recover(_), Self::Recover(_)) => true,
-            _ => false,
+            (Self::Member(one), Self::Member(other)) => one.change == other.change,
+            (Self::Replace(_) | Self::Member(_) | Self::Roll(_) | Self::Recover(_), _) => false,
         }
     }
 }
@@ -146,5 +222,5 @@ pub fn keep(plans: &mut Vec<SavedPlan>, plan: SavedPlan) {
     // A recovery outdates all others.
     let is_recovery = matches!(&plan.choices, Choices::Recover(it) if it.has_begun);
     plans.retain(|other| !other.choices.is_like(&plan.choices) && !is_recovery);
-    plans.extend((plan.steps.contains(&None) && plan.choices.is_kept()).then_some(plan));
+    plans.extend(plan.is_open().then_some(plan));
 }

@@ -5,10 +5,11 @@ use super::EditContext;
 use crate::edits::EditOutcome;
 use crate::maintenance::{self, Answer, Maintenance};
 use client::{Failure, FailureKind};
+use futures::future::BoxFuture;
 
 impl EditContext {
     /// Carries out a maintenance request, and writes an entry if it changes the cluster.
-    pub async fn maintain(self, mut request: Maintenance) -> Result<Answer, Failure> {
+    pub async fn maintain(self, request: Maintenance) -> Result<Answer, Failure> {
         match request {
             Maintenance::Host(name, task) => {
                 return self.on_host(name, task).await.map(Answer::Host);
@@ -25,11 +26,15 @@ impl EditContext {
                     .try_for_each(|it| it.map(drop))?;
                 return Ok(Answer::Host(hosts::Outcome::Done));
             }
-            Maintenance::Inspect(ref mut evidence) => {
-                evidence.remembered_revision = self.remembered().revision;
-                if let Some(control) = self.means.control.clone() {
-                    evidence.take_sites(&control.inspect().await);
-                }
+            Maintenance::Inspect(evidence) => {
+                return Ok(Answer::Evidence(self.inspect(evidence).await));
+            }
+            Maintenance::All(requests) => {
+                return Ok(Answer::All(self.maintain_all(requests).await));
+            }
+            Maintenance::TestSaving => {
+                self.test_saving().map_err(|error| Failure::local(error.to_string()))?;
+                return Ok(Answer::Done);
             }
             Maintenance::Lock(request) => {
                 let sites = self.means.control.as_ref().map(|it| it.sites()).unwrap_or_default();
@@ -48,6 +53,14 @@ impl EditContext {
         let text = command.strip_prefix("etcdctl ").unwrap_or(&command).to_owned();
         let recorded = changes.then_some((text, command));
         self.recorded(recorded, maintenance::perform(&self.pool, request)).await
+    }
+
+    fn maintain_all(
+        &self,
+        requests: Vec<Maintenance>,
+    ) -> BoxFuture<'static, Vec<Result<Answer, Failure>>> {
+        let answers = requests.into_iter().map(|request| self.clone().maintain(request));
+        Box::pin(futures::future::join_all(answers))
     }
 
     /// Does the work, and writes an entry with this text, the command that does the same, and the

@@ -8,6 +8,7 @@ mod bulk;
 mod compare;
 mod comparison;
 mod etcdctl;
+mod inspection;
 mod key_change;
 mod maintenance;
 mod means;

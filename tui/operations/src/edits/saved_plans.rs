@@ -2,26 +2,51 @@
 //!
 //! Invariant: a plan that is older than a day is not resumed.
 
-use client::Failure;
+use hosts::{Memory, MemoryError};
 
 use super::EditContext;
 use crate::cluster::saved_plan::{self, KEPT_FOR_MS, SavedPlan};
 use crate::time::unix_ms;
 
+#[derive(Debug, thiserror::Error)]
+pub enum PlanStoreError {
+    #[error(
+        "there is no directory for the progress of the plan (ETCD_TUI_HOME names one), so it cannot be resumed after an interruption"
+    )]
+    NoDirectory,
+    #[error("an interrupted plan may be unfinished, and cannot be resumed ({0})")]
+    Unreadable(#[from] MemoryError),
+    #[error(
+        "the progress of the plan cannot be saved on this machine ({0}), so it cannot be resumed after an interruption"
+    )]
+    Unwritable(#[from] std::io::Error),
+}
+
 impl EditContext {
-    /// The plans of this cluster that have begun lately, and not ended.
-    pub fn saved_plans(&self) -> Vec<SavedPlan> {
-        let mut plans: Vec<SavedPlan> =
-            self.memory("plans").and_then(|it| it.load().ok()).unwrap_or_default();
-        plans.retain(|plan| unix_ms().saturating_sub(plan.unix_ms) < KEPT_FOR_MS);
-        plans
+    fn plan_file(&self) -> Result<Memory, PlanStoreError> {
+        self.memory("plans").ok_or(PlanStoreError::NoDirectory)
     }
 
-    /// Saves a plan's progress. The error says why it could not go on after a crash.
-    pub fn save_plan(&self, plan: SavedPlan) -> Result<(), Failure> {
+    fn read_plans(&self) -> Result<Vec<SavedPlan>, PlanStoreError> {
+        let mut plans: Vec<SavedPlan> = self.plan_file()?.read()?;
+        plans.retain(|plan| unix_ms().saturating_sub(plan.unix_ms) < KEPT_FOR_MS);
+        Ok(plans)
+    }
+
+    /// The plans of this cluster that have begun lately, and not ended. If their file cannot be read, the
+    /// preflight of the next plan says so.
+    pub fn saved_plans(&self) -> Vec<SavedPlan> {
+        self.read_plans().unwrap_or_default()
+    }
+
+    /// Reads the file and writes it back.
+    pub(super) fn test_saving(&self) -> Result<(), PlanStoreError> {
+        Ok(self.plan_file()?.save(&self.read_plans()?)?)
+    }
+
+    pub fn save_plan(&self, plan: SavedPlan) -> Result<(), PlanStoreError> {
         let mut plans = self.saved_plans();
         saved_plan::keep(&mut plans, plan);
-        let saved = self.memory("plans").map_or(Ok(()), |memory| memory.save(&plans));
-        saved.map_err(|why| Failure::local(format!("the progress of the plan is not saved: {why}")))
+        Ok(self.plan_file()?.save(&plans)?)
     }
 }

@@ -9,6 +9,8 @@
 use client::members::{Alarm, Member, MemberStatus};
 use hosts::Site;
 
+use super::member_list::{ListSource, Search};
+
 /// How a linearizable read without a login has ended. The most telling outcome is the greatest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Contact {
@@ -35,6 +37,8 @@ pub struct Witness {
     pub endpoint: Option<String>,
     pub site: Option<Site>,
     pub contact: Contact,
+    /// For a member without a site: whether its address does not even refuse a connection.
+    pub is_unreachable: bool,
     pub status: Option<MemberStatus>,
     /// The responding members whose peer ports its host cannot reach.
     pub cut_from: Vec<String>,
@@ -43,6 +47,8 @@ pub struct Witness {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Evidence {
     pub witnesses: Vec<Witness>,
+    pub source: ListSource,
+    pub search: Search,
     /// The members and the alarms, if a serving member has listed them.
     pub members: Option<Vec<Member>>,
     pub alarms: Option<Vec<Alarm>>,
@@ -98,6 +104,7 @@ impl Witness {
         match &self.contact {
             _ if self.is_down() => format!("{name} is down"),
             _ if self.is_displaced() => format!("another member runs in the place of {name}"),
+            Contact::Closed if self.member.name.is_empty() => format!("{name} has never started"),
             Contact::Leaderless => format!("{name} has no leader"),
             Contact::Rejected(why) => format!("the state of {name} is unknown ({why})"),
             _ => format!("{name} does not respond"),
@@ -126,17 +133,14 @@ impl Evidence {
         self.witnesses.iter().filter(|it| it.is_voter())
     }
 
-    pub fn quorum(&self) -> usize {
-        health::quorum(self.voters().count())
-    }
-
     pub fn has_quorum(&self) -> bool {
         self.voters().any(Witness::serves)
     }
 
     /// Whether enough voters may be running for a quorum.
     pub fn may_have_quorum(&self) -> bool {
-        self.voters().filter(|it| !it.is_down()).count() >= self.quorum()
+        let may_run = self.voters().filter(|it| !it.is_down()).count();
+        self.quorum().is_none_or(|quorum| quorum.is_met_by(may_run))
     }
 
     /// Whether an election or a start may change the picture within seconds.
@@ -146,14 +150,18 @@ impl Evidence {
 
     /// Whether the members have changed since the witnesses were chosen.
     pub fn is_outdated(&self) -> bool {
-        let is_known = |it: &Member| {
-            self.member(it.id).is_some_and(|own| {
-                (&own.member.peer_urls, own.member.learner) == (&it.peer_urls, it.learner)
+        self.members.as_ref().is_some_and(|members| !self.lists(members))
+    }
+
+    /// Whether exactly these members are listed, with their peer URLs and roles.
+    pub fn lists(&self, members: &[Member]) -> bool {
+        let is_listed = |member: &Member| {
+            self.listed().any(|Witness { member: own, .. }| {
+                (own.id, &own.peer_urls, own.learner)
+                    == (member.id, &member.peer_urls, member.learner)
             })
         };
-        self.members
-            .as_ref()
-            .is_some_and(|all| all.len() != self.listed().count() || !all.iter().all(is_known))
+        members.len() == self.listed().count() && members.iter().all(is_listed)
     }
 
     pub fn statuses(&self) -> impl Iterator<Item = &MemberStatus> {

@@ -2,6 +2,7 @@
 
 mod evidence;
 pub mod lock;
+pub mod member_list;
 mod membership;
 pub mod probe;
 mod request;
@@ -54,6 +55,8 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
             return probe::has_authentication(pool).await.map(Answer::Authentication);
         }
         Maintenance::Act(..)
+        | Maintenance::All(_)
+        | Maintenance::TestSaving
         | Maintenance::Lock(_)
         | Maintenance::Unlock
         | Maintenance::Host(..)
@@ -178,7 +181,7 @@ fn test_write() -> TxnRequest {
 }
 
 /// Asks the leader at `endpoint` to hand over. It waits until the target has caught up.
-pub async fn move_leader(pool: &Pool, endpoint: &str, target: u64) -> Result<(), Failure> {
+async fn move_leader(pool: &Pool, endpoint: &str, target: u64) -> Result<(), Failure> {
     let mut client = MaintenanceClient::new(pool.channel(endpoint)?);
     let request = MoveLeaderRequest { target_id: target };
     within(MOVE_WITHIN, client.move_leader(request)).await.map(drop)

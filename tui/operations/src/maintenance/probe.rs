@@ -7,26 +7,33 @@ use std::time::{Duration, Instant};
 
 use client::keys::{PROBE_KEY, kv};
 use client::members::{self, MemberStatus, member_status};
-use client::{Connector, Failure, FailureKind, Pool, Session, Wire, within};
+use client::pool::Rank;
+use client::{Connector, Credentials, Failure, FailureKind, Pool, Session, Wire, within};
 use futures::future::{OptionFuture, join, join_all};
 use proto::etcdserverpb::auth_client::AuthClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{AuthenticateRequest, RangeRequest, StatusRequest};
 use tonic::metadata::MetadataValue;
 
+use super::member_list::ListSource;
 use super::{Contact, Evidence, Witness};
 
 const RESPONDS_WITHIN: Duration = Duration::from_secs(3);
 
 /// A response that is older at the end of an inspection is requested again.
-const FRESH_FOR: Duration = Duration::from_secs(2);
+pub const FRESH_FOR: Duration = Duration::from_secs(2);
 
 type Probed = (Contact, Option<MemberStatus>);
 
 /// Completes evidence whose sites are fresh.
 pub async fn gather(pool: &Pool, mut evidence: Evidence) -> Evidence {
     let began = Instant::now();
-    ask_each(pool, &mut evidence, |_| true).await;
+    let before = evidence.witnesses.clone();
+    let addresses = join_all(before.iter().map(|witness| is_unreachable(pool, witness)));
+    let (_, unreachable) = join(ask_each(pool, &mut evidence, |_| true), addresses).await;
+    for (witness, is_unreachable) in evidence.witnesses.iter_mut().zip(unreachable) {
+        witness.is_unreachable = is_unreachable && !witness.responds();
+    }
     let cuts = join_all(evidence.witnesses.iter().map(|it| cut_from(pool, it, &evidence))).await;
     evidence.witnesses.iter_mut().zip(cuts).for_each(|(witness, cut)| witness.cut_from = cut);
     // After its linearizable read, a member's own list is current.
@@ -34,11 +41,24 @@ pub async fn gather(pool: &Pool, mut evidence: Evidence) -> Evidence {
     if let Some(url) = serving.min_by_key(|url| pool.rank(url)) {
         let (list, alarms) = join(members::member_list(pool, &url), members::alarms(pool)).await;
         (evidence.members, evidence.alarms) = (list.ok(), alarms.ok());
+        if evidence.members.is_some() && !evidence.is_outdated() {
+            evidence.source = ListSource::Member;
+        }
     }
     if began.elapsed() > FRESH_FOR {
         ask_each(pool, &mut evidence, Witness::responds).await;
     }
     evidence
+}
+
+/// Where ssh reaches the hosts, the site tells that.
+async fn is_unreachable(pool: &Pool, witness: &Witness) -> bool {
+    match (&witness.site, &witness.endpoint) {
+        (None, Some(url)) if pool.rank(url) > Rank::Follower => {
+            pool.credentials().connector.is_unreachable(url).await
+        }
+        _ => false,
+    }
 }
 
 async fn ask_each(pool: &Pool, evidence: &mut Evidence, is_asked: fn(&Witness) -> bool) {
@@ -130,6 +150,18 @@ pub async fn probe(connector: &Connector, url: &str, limit: Duration) -> Probed 
         _ => Contact::Rejected(failure.text),
     });
     (contact, status.and_then(member_status).ok())
+}
+
+/// The member list of whichever member serves at this URL. It may belong to another cluster, so it gets
+/// no password.
+pub async fn served_list(pool: &Pool, url: &str) -> Option<Vec<members::Member>> {
+    let connector = &pool.credentials().connector;
+    if probe(connector, url, pool.limit(RESPONDS_WITHIN)).await.0 != Contact::Serves {
+        return None;
+    }
+    let anonymous = Pool::new(Credentials { connector: connector.clone(), ..Default::default() });
+    anonymous.set_endpoints(&[url.to_owned()]);
+    members::member_list(&anonymous, url).await.ok()
 }
 
 /// etcd 3.4 has no AuthStatus, but its refusal of a login shows the same.

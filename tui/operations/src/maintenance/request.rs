@@ -14,6 +14,8 @@ use super::lock::{Coverage, LockRequest};
 pub enum Answer {
     /// The change was made.
     Done,
+    /// The outcome of each request of [`Maintenance::All`].
+    All(Vec<Result<Answer, client::Failure>>),
     Status(MemberStatus),
     Alarms(Vec<Alarm>),
     Host(Outcome),
@@ -41,6 +43,10 @@ pub enum Answer {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Maintenance {
+    /// Send these requests at the same time.
+    All(Vec<Maintenance>),
+    /// Check that this machine can read and save the progress of plans.
+    TestSaving,
     /// The status of one member, now and not at the next round of polling.
     Status {
         endpoint: String,
@@ -160,8 +166,10 @@ impl Maintenance {
             | Self::Snapshot { .. }
             | Self::Inspect(_)
             | Self::Unlock
+            | Self::TestSaving
             | Self::Authentication
             | Self::TestRead { .. } => false,
+            Self::All(requests) => requests.iter().any(Self::writes),
             Self::Host(_, task) => task.writes(),
             Self::Compact { .. }
             | Self::Defragment { .. }
@@ -183,6 +191,8 @@ impl Maintenance {
     pub fn etcdctl(&self) -> String {
         match self {
             Self::Status { endpoint } => format!("etcdctl {} endpoint status", at(endpoint)),
+            Self::All(requests) => Vec::from_iter(requests.iter().map(Self::etcdctl)).join("; "),
+            Self::TestSaving => "# save the progress of the plan".to_owned(),
             Self::Alarms => "etcdctl alarm list".to_owned(),
             Self::History => "etcdctl watch --rev 1 KEY".to_owned(),
             Self::HashKv { endpoint, revision } => {

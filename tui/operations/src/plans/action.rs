@@ -7,7 +7,7 @@ use protocol::NodeAction;
 
 use super::on_host;
 use super::rules::Intent;
-use super::step::{Check, Context, Event, Next, Plan, Situation, Step};
+use super::step::{Check, Context, Event, Next, Plan, Situation, Step, StepId};
 use crate::cluster::quorum;
 use crate::level::Level;
 use crate::maintenance::Maintenance;
@@ -50,6 +50,10 @@ impl Plan for Act {
 }
 
 impl Step for Act {
+    fn id(&self) -> StepId {
+        StepId::Act
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("{} {}", self.action.as_str(), self.names.join(", "))
     }

@@ -1,20 +1,19 @@
 //! The gate, through which the runner sends every step and every request that can disrupt a cluster.
 //!
-//! One *pass* takes the lock, gathers evidence, judges the intents, checks their hosts, and compares the
+//! One *pass* takes the lock, gathers evidence, judges the intents, makes their preflight, and compares the
 //! risks with the user's consent. Pure: it returns the next request, or its decision.
 //!
 //! Invariant: the gate opens only in reaction to evidence, so no prompt, wait or other request lies
 //! between the evidence and the disruption.
 
-use std::mem::{Discriminant, discriminant};
+use hosts::Holder;
 
-use hosts::{Holder, Need, Outcome, Task};
-use serde::Serialize;
-
+use super::preflight::{Findings, Preflight, Status};
 use super::rules::{Intent, Objection, Rule, judge};
 use super::step::{Event, Situation};
 use crate::cluster::risk::{Risk, RiskKind};
 use crate::maintenance::lock::{Coverage, KeyState, LockRequest, Scope};
+use crate::maintenance::member_list::Search;
 use crate::maintenance::{Answer, Evidence, Maintenance};
 use crate::time::Now;
 
@@ -26,25 +25,22 @@ const SCRIPT_PATIENCE_MS: u64 = 10 * 60_000;
 const SETTLES_WITHIN_MS: u64 = 8_000;
 const RETURNS_WITHIN_MS: u64 = 60_000;
 
-/// One result of the preflight.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Finding {
-    pub rule: Rule,
-    pub status: Status,
-    pub text: String,
-}
+/// A rolling restart of large members takes long, and a disk can fill in that time.
+const PREFLIGHT_HOLDS_FOR_MS: u64 = 5 * 60_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Status {
-    Passed,
-    Warning,
-    Failed,
+/// What a pass waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Delay {
+    Objection,
+    OtherOperator,
+    PartOfLock,
+    Election,
+    Route,
 }
 
 #[derive(Debug)]
 pub enum Decision {
-    Ask(Maintenance, &'static str),
+    Ask(Maintenance, String),
     Wait(String),
     Open,
     Confirm(Vec<Risk>),
@@ -70,15 +66,18 @@ pub struct Gate {
     pub is_dry: bool,
     /// Whether a command line runs the plan: see [`RiskKind::is_implied`].
     pub is_unattended: bool,
+    /// Whether the plan saves its progress.
+    pub is_saved: bool,
     pub accepted: Vec<RiskKind>,
-    pub findings: Vec<Finding>,
+    pub findings: Findings,
     /// Whether a part of the lock may be held.
     is_locked: bool,
     coverage: Coverage,
-    checked: Vec<(String, Discriminant<Need>)>,
-    checking: Vec<(String, Need)>,
-    /// Since when this pass has been held up by each rule.
-    held_up: Vec<(Rule, Now)>,
+    preflight: Preflight,
+    /// When the preflight was last begun, by the wall clock, which also runs while a laptop sleeps.
+    preflight_unix_ms: u64,
+    /// Since when this pass has been held up for each reason.
+    held_up: Vec<(Delay, Now)>,
     /// Whether the last evidence has shown a quorum.
     has_quorum: bool,
 }
@@ -86,25 +85,31 @@ pub struct Gate {
 impl Gate {
     /// Forgets the lock and what was checked under it. Returns whether it is to be released.
     pub fn unlock(&mut self) -> bool {
-        self.checked.clear();
+        self.preflight = Preflight::default();
         std::mem::take(&mut self.is_locked)
     }
 
-    pub fn report(&mut self, rule: Rule, status: Status, text: String) {
-        let finding = Finding { rule, status, text };
-        if !self.findings.contains(&finding) {
-            self.findings.push(finding);
+    /// Before a step: forgets the results of an old preflight, so that they are found again.
+    pub fn expire_preflight(&mut self, now: Now) {
+        if now.unix_ms.abs_diff(self.preflight_unix_ms) > PREFLIGHT_HOLDS_FOR_MS {
+            (self.preflight, self.preflight_unix_ms) = (Preflight::default(), now.unix_ms);
         }
     }
 
     /// `Started` begins a pass, and `Polled` repeats one that waits.
     pub fn next(&mut self, seen: &Situation<'_>, agenda: &Agenda, event: Event) -> Decision {
-        let inspect = || {
-            Decision::Ask(Maintenance::Inspect(seen.cluster.witnesses()), "inspecting the members")
+        let mut wanted = seen.cluster.witnesses();
+        wanted.search = match self.scope {
+            Scope::Disruption if wanted.quorum().is_none() => Search::Data,
+            // Once it has begun, the hosts have the data of two clusters.
+            Scope::Recovery if !seen.cluster.is_recovering() => Search::Data,
+            Scope::Start(_) | Scope::Disruption | Scope::Recovery => Search::None,
         };
+        let inspect =
+            || Decision::Ask(Maintenance::Inspect(wanted), "inspecting the members".to_owned());
         if event == Event::Started {
             self.held_up.clear();
-            self.findings.retain(|it| it.status != Status::Failed && it.rule != Rule::Lock);
+            self.findings.0.retain(|it| it.status != Status::Failed && it.rule != Rule::Lock);
         }
         let decided = match event {
             Event::Started if Rule::Consent.is_sabotaged() && !self.accepted.is_empty() => {
@@ -122,16 +127,17 @@ impl Gate {
             Event::Answered(Ok(Answer::Evidence(evidence))) => {
                 self.decide(seen.now, agenda, &evidence)
             }
-            Event::Answered(answer) => {
-                self.take_check(answer).map(|()| self.next_check().unwrap_or_else(inspect))
-            }
+            Event::Answered(answer) => self
+                .preflight
+                .take(answer, &mut self.findings)
+                .map(|()| self.next_check().unwrap_or_else(inspect)),
         };
         let patience = if agenda.has_begun { RETURNS_WITHIN_MS } else { SETTLES_WITHIN_MS };
         decided.unwrap_or_else(|objection| {
-            if objection.is_transient && self.may_wait(Rule::Evidence, seen.now, patience) {
+            if objection.is_transient && self.may_wait(Delay::Objection, seen.now, patience) {
                 return Decision::Wait(objection.text);
             }
-            self.report(objection.rule, Status::Failed, objection.text.clone());
+            self.findings.report(objection.rule, Status::Failed, objection.text.clone());
             Decision::Refuse(objection)
         })
     }
@@ -141,22 +147,24 @@ impl Gate {
         let has_quorum = self.has_quorum || seen.cluster.has_quorum();
         let request =
             LockRequest { scope: self.scope.clone(), purpose: self.purpose.clone(), has_quorum };
-        Decision::Ask(Maintenance::Lock(request), "taking the lock")
+        Decision::Ask(Maintenance::Lock(request), "taking the lock".to_owned())
     }
 
-    fn may_wait(&mut self, rule: Rule, now: Now, patience_ms: u64) -> bool {
-        let since = self.held_up.iter().find(|it| it.0 == rule).map(|it| it.1);
-        self.held_up.extend(since.is_none().then_some((rule, now)));
-        now.since(since.unwrap_or(now)) < patience_ms
+    fn may_wait(&mut self, delay: Delay, now: Now, patience_ms: u64) -> bool {
+        if let Some((_, since)) = self.held_up.iter().find(|(known, _)| *known == delay) {
+            return now.since(*since) < patience_ms;
+        }
+        self.held_up.push((delay, now));
+        true
     }
 
     fn await_holder(&mut self, now: Now, holder: &Holder) -> Result<Decision, Objection> {
-        self.checked.clear();
+        self.preflight = Preflight::default();
         let patience = if holder.is_finishing { SCRIPT_PATIENCE_MS } else { LOCK_PATIENCE_MS };
-        if !self.may_wait(Rule::Lock, now, patience) {
+        if !self.may_wait(Delay::OtherOperator, now, patience) {
             return Err(Rule::Lock.refuses(format!("{holder}: try again when that has finished")));
         }
-        self.report(Rule::Lock, Status::Warning, format!("waiting: {holder}"));
+        self.findings.report(Rule::Lock, Status::Warning, format!("waiting: {holder}"));
         Ok(Decision::Wait(holder.to_string()))
     }
 
@@ -171,27 +179,24 @@ impl Gate {
             return Err(Rule::Evidence.awaits("the member list is changing: try again"));
         }
         let later = if Rule::Preflight.is_sabotaged() { &[] } else { &agenda.later[..] };
-        let (mut projected, mut risks) = (evidence.clone(), Vec::<Risk>::new());
-        self.checking.clear();
-        for (index, intent) in agenda.now.iter().chain(later).enumerate() {
-            let is_next = index < agenda.now.len();
-            for risk in judge(intent, &projected)?.into_iter().filter(|_| is_next || self.is_dry) {
-                let is_accepted = self.accepted.contains(&risk.kind)
-                    || self.is_unattended && risk.kind.is_implied();
-                if !is_accepted && risks.iter().all(|it| it.kind != risk.kind) {
-                    risks.push(risk);
-                }
-            }
-            let is_new = |(name, need): &(String, Need)| {
-                !self.checked.contains(&(name.clone(), discriminant(need)))
-            };
-            self.checking.extend(intent.need(evidence, is_next).filter(is_new));
-            self.checking.extend(intent.trials(evidence).into_iter().filter(is_new));
+        let intents: Vec<&Intent> = agenda.now.iter().chain(later).collect();
+        let (mut projected, mut found) = (evidence.clone(), Vec::new());
+        for (index, intent) in intents.iter().enumerate() {
+            let is_due = index < agenda.now.len() || self.is_dry;
+            let risks = judge(intent, &projected)?.into_iter();
+            found.extend(risks.filter(|risk| is_due || risk.kind.is_asked_early()));
             intent.project(&mut projected);
+        }
+        self.preflight.schedule(&intents, agenda.now.len(), evidence, &mut self.findings);
+        let begins = !agenda.has_begun && intents.iter().any(|intent| intent.disturbs());
+        if self.is_saved && begins && !self.is_dry {
+            self.preflight.schedule_saving();
         }
         if let Some(check) = self.next_check() {
             return Ok(check);
         }
+        found.extend(self.preflight.judge(&intents, evidence)?);
+        let risks = self.unaccepted(found);
         if self.is_dry {
             let serving = evidence.voters().filter(|it| it.serves()).count();
             let state = match serving {
@@ -199,9 +204,13 @@ impl Gate {
                 _ => format!("{serving} of {} voters serve", evidence.voters().count()),
             };
             let text = format!("{state}, and the quorum and membership rules allow each step");
-            self.report(Rule::Evidence, Status::Passed, text);
+            self.findings.report(Rule::Evidence, Status::Passed, text);
             risks.into_iter().for_each(|it| {
-                self.report(Rule::Consent, Status::Warning, format!("needs consent: {}", it.text))
+                self.findings.report(
+                    Rule::Consent,
+                    Status::Warning,
+                    format!("needs consent: {}", it.text),
+                )
             });
             return Ok(Decision::Open);
         }
@@ -209,9 +218,13 @@ impl Gate {
         let is_outage = risks.iter().any(|it| matches!(it.kind, RiskKind::Outage { .. }));
         if is_outage
             && evidence.is_unsettled()
-            && self.may_wait(Rule::Consent, now, SETTLES_WITHIN_MS)
+            && self.may_wait(Delay::Election, now, SETTLES_WITHIN_MS)
         {
             return Ok(Decision::Wait("waiting for all running voters to serve".to_owned()));
+        }
+        let is_dead = risks.iter().any(|risk| matches!(risk.kind, RiskKind::DeadAddress(_)));
+        if is_dead && agenda.has_begun && self.may_wait(Delay::Route, now, SETTLES_WITHIN_MS) {
+            return Ok(Decision::Wait("waiting for the host of the new member".to_owned()));
         }
         Ok(if risks.is_empty() { Decision::Open } else { Decision::Confirm(risks) })
     }
@@ -222,66 +235,43 @@ impl Gate {
             return Ok(());
         }
         let Coverage { hosts, key } = self.coverage.clone();
-        let has_majority =
-            evidence.voters().filter(|it| hosts.contains(&it.name)).count() >= evidence.quorum();
+        let locked = evidence.voters().filter(|it| hosts.contains(&it.name)).count();
+        let has_majority = evidence.quorum().is_some_and(|quorum| quorum.is_met_by(locked));
         let lacks_key = key == KeyState::Missing && evidence.has_quorum();
         let lacks_host = evidence
             .listed()
             .any(|it| it.host().is_some_and(hosts::Site::has_shell) && !hosts.contains(&it.name));
         if (lacks_key || lacks_host)
-            && (!has_majority || self.may_wait(Rule::Preflight, now, SETTLES_WITHIN_MS / 2))
+            && (!has_majority || self.may_wait(Delay::PartOfLock, now, SETTLES_WITHIN_MS / 2))
         {
             return Err(Rule::Lock.awaits(
                 "the lock cannot be taken, because members or hosts do not respond: try again",
             ));
         }
-        if key != KeyState::Held && !has_majority {
+        if key != KeyState::Held
+            && !has_majority
+            && (locked == 0 || locked < evidence.voters().count())
+        {
             let text = "neither the cluster nor a majority of its hosts can be locked: make sure that no other operator works on it";
-            self.report(Rule::Lock, Status::Warning, text.to_owned());
+            self.findings.report(Rule::Lock, Status::Warning, text.to_owned());
         }
         Ok(())
     }
 
     fn next_check(&self) -> Option<Decision> {
-        let (name, need) = self.checking.first()?.clone();
-        Some(Decision::Ask(Maintenance::Host(name, Task::Check(need)), "checking the hosts"))
+        self.preflight.request().map(|(request, text)| Decision::Ask(request, text))
     }
 
-    fn take_check(&mut self, answer: Result<Answer, client::Failure>) -> Result<(), Objection> {
-        let checked = (!self.checking.is_empty()).then(|| self.checking.remove(0));
-        match (answer, checked) {
-            (Ok(Answer::Host(Outcome::Checked { notes, .. })), Some((name, need))) => {
-                let what = match need {
-                    Need::Start => "can be started again",
-                    Need::Defragment { .. } => "has free space for a copy of its database",
-                    Need::Rebuild { .. } => "has the tools and the free space for new data",
-                    Need::Upgrade { .. } => "can take the new version",
-                    Need::NewCluster { .. } => "has the tools and the free space for a new cluster",
-                    Need::TrialStart(_) => "has passed a trial start",
-                    Need::PeerConnections { .. } => "can open new connections with its peers",
-                };
-                self.report(Rule::Preflight, Status::Passed, format!("{name} {what}"));
-                notes.iter().for_each(|note| {
-                    self.report(Rule::Preflight, Status::Warning, format!("{name}: {note}"))
-                });
-                self.checked.push((name, discriminant(&need)));
-                Ok(())
+    /// The risks that need consent, each once.
+    fn unaccepted(&self, found: Vec<Risk>) -> Vec<Risk> {
+        let mut risks: Vec<Risk> = Vec::new();
+        for risk in found {
+            let is_accepted =
+                self.accepted.contains(&risk.kind) || self.is_unattended && risk.kind.is_implied();
+            if !is_accepted && risks.iter().all(|other| other.kind != risk.kind) {
+                risks.push(risk);
             }
-            (Ok(Answer::Host(Outcome::Untested(why))), Some((name, need))) => {
-                self.report(Rule::Preflight, Status::Warning, format!("{name} is untested: {why}"));
-                self.checked.push((name, discriminant(&need)));
-                Ok(())
-            }
-            (Err(failure), checked) => {
-                let text =
-                    checked.map_or(failure.text.clone(), |(name, _)| format!("{name}: {failure}"));
-                Err(Objection {
-                    rule: Rule::Preflight,
-                    text,
-                    is_transient: failure.kind.is_temporary(),
-                })
-            }
-            (Ok(_), _) => Err(Rule::Preflight.refuses("the response to a check cannot be read")),
         }
+        risks
     }
 }

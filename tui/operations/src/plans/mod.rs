@@ -1,12 +1,14 @@
 //! Plans: operations of several steps, each of which says its effect on clients first.
 //!
-//! Pure. A [`Runner`] gets what was polled and the answers to its requests, and says what to ask next.
+//! Pure. A [`Driver`] gets what was polled and the answers to its requests, and says what to do next.
 
 mod action;
 mod arguments;
+mod driver;
 mod gate;
 pub mod members;
 mod on_host;
+mod preflight;
 mod recover;
 mod roll;
 mod rules;
@@ -18,13 +20,16 @@ mod space;
 mod step;
 mod verification;
 
+pub use crate::cluster::saved_plan::MemberPlan;
 use crate::cluster::saved_plan::{Choices, SavedPlan};
 pub use arguments::{Argument, PlanError};
-pub use gate::{Finding, Status};
+pub use driver::{Consent, Driver, Mode, Order, Prompt};
+pub use preflight::{Finding, Status};
 pub use rules::Rule;
-pub use runner::{Order, Row, Runner, State, WayOn};
+pub use runner::{Row, Runner, State, WayOn};
 pub use space::Keep;
 pub use space::hashes::{MemberHash, Sameness, sameness};
+use space::{Space, SpaceKind};
 pub use step::{Check, Plan, Situation, Step};
 
 /// Which plan to open.
@@ -40,29 +45,22 @@ pub enum PlanKind {
     Disarm,
     /// Compare the data of all members.
     CompareHashes,
-    /// Change the members of a remote cluster.
+    /// Replace the member of a remote cluster that has or had this id.
+    Replace(u64),
+    /// Change its members in another way.
     Members(MemberPlan),
     /// Change the nodes of a local cluster, with the same steps.
     Nodes(NodePlan),
     /// Act on the processes of the members with these names.
     Act(protocol::NodeAction, Vec<String>),
+    /// Make the member with this id the leader.
+    MoveLeader(u64),
     /// Restart one member after the other.
     RollingRestart,
     /// The same, each with another program.
     Upgrade,
     /// Get a quorum back.
     Recover,
-}
-
-/// What to change, and the id of the member if it is about one that exists.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MemberPlan {
-    Add,
-    Replace(u64),
-    Remove(u64),
-    Promote(u64),
-    /// Change its peer URLs.
-    Move(u64),
 }
 
 /// A change of the nodes with these names.
@@ -73,11 +71,13 @@ pub enum NodePlan {
     Remove(Vec<String>),
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 impl PlanKind {
     /// The kind whose [`Self::build`] goes on with a saved plan.
     pub fn of(saved: &SavedPlan) -> Self {
         match &saved.choices {
-            Choices::Replace(replacement) => Self::Members(MemberPlan::Replace(replacement.old.id)),
+            Choices::Replace(replacement) => Self::Replace(replacement.old.id),
+            Choices::Member(goal) => Self::Members(goal.change.clone()),
             Choices::Roll(rolling) if rolling.program.is_some() => Self::Upgrade,
             Choices::Roll(_) => Self::RollingRestart,
             Choices::Recover(_) => Self::Recover,
@@ -94,16 +94,25 @@ impl PlanKind {
             Self::RollingRestart | Self::Upgrade => {
                 cluster.saved_plans.iter().any(|it| Self::of(it) == *self)
             }
-            _ => false,
+            Self::FreeSpace
+            | Self::Compact(_)
+            | Self::Defragment(_)
+            | Self::Disarm
+            | Self::CompareHashes
+            | Self::Replace(_)
+            | Self::Members(_)
+            | Self::Nodes(_)
+            | Self::MoveLeader(_) => false,
         };
-        cluster.unreachable().filter(|_| !works_on_hosts)
+        if works_on_hosts { None } else { cluster.unreachable() }
     }
 
     /// The plan for the cluster as it is now.
     pub fn build(&self, seen: &Situation<'_>) -> Box<dyn Plan> {
         match self {
             Self::CompareHashes => Box::new(space::CompareHashes),
-            Self::Members(kind) => Box::new(members::ChangeMembers::new(seen, kind)),
+            Self::Members(kind) => Box::new(members::ChangeMember::new(seen, kind.clone())),
+            Self::Replace(id) => Box::new(members::Replace::new(seen, *id)),
             Self::Nodes(kind) => Box::new(members::ChangeNodes(kind.clone())),
             Self::Act(action, names) => {
                 Box::new(action::Act { action: *action, names: names.clone() })
@@ -112,7 +121,11 @@ impl PlanKind {
                 Box::new(roll::Roll::new(seen, *self == Self::Upgrade))
             }
             Self::Recover => Box::new(recover::Recover::new(seen)),
-            _ => Box::new(space::Space::new(seen, self.clone())),
+            Self::MoveLeader(id) => Box::new(members::MoveLeader(*id)),
+            Self::FreeSpace => Box::new(Space::new(seen, SpaceKind::FreeSpace)),
+            Self::Compact(revision) => Box::new(Space::new(seen, SpaceKind::Compact(*revision))),
+            Self::Defragment(id) => Box::new(Space::new(seen, SpaceKind::Defragment(*id))),
+            Self::Disarm => Box::new(Space::new(seen, SpaceKind::Disarm)),
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Runs the steps of a plan, one after the other, and enforces the rules for all of them.
+//! Runs one step of a plan at a time, and enforces the rules for all of them.
 //!
-//! Pure: events go in, orders come out.
+//! Pure: events go in, and signals for the [`Driver`](super::Driver) come out.
 //!
 //! # Invariants
 //! - A step with intents passes the [`Gate`] before it starts, together with the intents of all later
@@ -10,12 +10,13 @@
 
 use client::Failure;
 
-use super::gate::{Agenda, Decision, Finding, Gate, Status};
+use super::gate::{Agenda, Decision, Gate};
+use super::preflight::{Finding, Status};
 use super::rules::{Intent, Rule};
 use super::step::{Check, Context, Event, Next, Plan, Situation, Step};
 use super::verification::{Goal, Verification};
-use crate::cluster::risk::{Risk, RiskKind};
-use crate::cluster::saved_plan::{Choices, Ending, SavedPlan};
+use crate::cluster::risk::Risk;
+use crate::cluster::saved_plan::{Choices, Ending, SavedPlan, SavedStep};
 use crate::maintenance::{Answer, Maintenance};
 use crate::time::Now;
 
@@ -30,21 +31,13 @@ pub enum State {
     Skipped(String),
 }
 
-/// What the runner wants done.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
+/// What the runner tells its driver.
+#[derive(Debug)]
+pub(super) enum Signal {
     /// Only the answer to the latest request is to be passed on.
-    Ask(Maintenance),
-    PollNow,
-    /// This step is to be started again when the user has accepted the risks; with `all`, those after it
-    /// as well.
-    Confirm {
-        index: usize,
-        all: bool,
-        risks: Vec<Risk>,
-    },
-    /// The next step has not started, for this reason.
-    Halted(String),
+    Ask(Box<Maintenance>),
+    /// The step is to be started again when these risks are accepted.
+    Confirm(Vec<Risk>),
 }
 
 /// What the same command does after a failure.
@@ -87,7 +80,17 @@ impl Row {
         }
     }
 
-    fn is_left(&self) -> bool {
+    fn saved(&self) -> SavedStep {
+        let ending = match self.state.clone() {
+            State::Done(text) => Some(Ending::Done(text)),
+            State::Skipped(text) => Some(Ending::LeftOut(text)),
+            State::Failed(text) if self.has_ended_plan() => Some(Ending::LeftOut(text)),
+            State::Failed(_) | State::Waiting | State::Running(..) => None,
+        };
+        SavedStep { id: self.step.id(), ending }
+    }
+
+    pub(super) fn is_left(&self) -> bool {
         !matches!(self.state, State::Done(_) | State::Skipped(_))
     }
 
@@ -96,16 +99,23 @@ impl Row {
     }
 }
 
+fn rows_of(plan: &dyn Plan, seen: &Situation<'_>) -> Vec<Row> {
+    let mut steps = plan.steps(seen);
+    if plan.is_verified() {
+        steps.push(Box::new(Verification::default()));
+    }
+    steps
+        .into_iter()
+        .map(|step| Row { step, state: State::Waiting, began_with: Vec::new() })
+        .collect()
+}
+
 /// The step that runs.
 #[derive(Debug)]
 struct Run {
     index: usize,
     /// Whether a request has no answer yet.
     awaiting: bool,
-    /// Whether the steps after it are to run as well.
-    all: bool,
-    /// Whether the user wants it to end after this step.
-    stopping: bool,
     at_gate: Option<Waiter>,
 }
 
@@ -129,74 +139,70 @@ pub struct Runner {
 }
 
 impl Runner {
-    /// The steps of a plan. Those that an earlier session has ended stay so, unless they are to be repeated.
-    pub fn of(plan: &dyn Plan, seen: &Situation<'_>) -> Self {
-        let saved =
-            seen.cluster.saved_plans.iter().find(|it| Some(&it.choices) == plan.choices().as_ref());
-        let baseline = plan.is_verified().then(|| Goal::of(seen.cluster));
-        let last = baseline.as_ref().map(|_| Box::new(Verification::default()) as Box<dyn Step>);
-        let row = |(index, step): (usize, Box<dyn Step>)| {
-            let ending = saved.and_then(|it| it.steps.get(index)?.clone());
-            let state = match ending.filter(|_| !step.is_repeated()) {
+    /// The steps of a plan. Those that an earlier session has ended stay so, as long as their results hold.
+    pub(super) fn of(plan: &dyn Plan, seen: &Situation<'_>, is_unattended: bool) -> Self {
+        let saved = seen.cluster.saved_plans.iter().find(|saved| plan.resumes(&saved.choices));
+        let mut rows = rows_of(plan, seen);
+        for row in rows.iter_mut().filter(|row| !row.step.is_repeated()) {
+            row.state = match saved.and_then(|saved| saved.ending(&row.step.id())).cloned() {
+                Some(Ending::Done(_)) if !row.step.still_holds(seen) => break,
                 Some(Ending::Done(text)) => State::Done(text),
                 Some(Ending::LeftOut(text)) => State::Skipped(text),
                 None => State::Waiting,
             };
-            Row { step, state, began_with: Vec::new() }
-        };
-        let rows = plan.steps(seen).into_iter().chain(last).enumerate().map(row).collect();
+        }
         let mut gate = Gate::default();
         (gate.scope, gate.purpose) = (plan.scope(), plan.title(seen));
-        gate.accepted = saved.map(|it| it.accepted.clone()).unwrap_or_default();
+        (gate.is_unattended, gate.is_saved) = (is_unattended, plan.choices().is_some());
+        gate.accepted = saved.map(|saved| saved.accepted.clone()).unwrap_or_default();
         Self {
             rows,
             run: None,
             gate,
-            baseline,
+            baseline: plan.is_verified().then(|| Goal::of(seen.cluster)),
             is_resumed: saved.is_some(),
             has_begun: saved.is_some(),
         }
     }
 
-    /// The same for a command line.
-    pub fn unattended(plan: &dyn Plan, seen: &Situation<'_>) -> Self {
-        let mut runner = Self::of(plan, seen);
-        runner.gate.is_unattended = true;
-        runner
+    /// Takes the later steps from the plan again, if the check at `index` has found other members.
+    pub(super) fn follow_check(&mut self, plan: &dyn Plan, seen: &Situation<'_>, index: usize) {
+        let rows = rows_of(plan, seen);
+        let id = |row: &Row| row.step.id();
+        if !rows.iter().map(id).eq(self.rows.iter().map(id)) {
+            self.rows.truncate(index + 1);
+            self.rows.extend(rows.into_iter().skip(index + 1));
+        }
     }
 
     /// What is to be saved before the next request; `None` if it is saved, or nothing has been changed.
-    pub fn unsaved(&self, plan: &dyn Plan, seen: &Situation<'_>) -> Option<SavedPlan> {
-        let choices =
-            plan.choices().filter(|_| !self.gate.is_dry && !Rule::Resume.is_sabotaged())?;
-        let ending = |row: &Row| match row.state.clone() {
-            State::Done(text) => Some(Ending::Done(text)),
-            State::Skipped(text) => Some(Ending::LeftOut(text)),
-            State::Failed(text) if row.has_ended_plan() => Some(Ending::LeftOut(text)),
-            _ => None,
-        };
-        let steps: Vec<Option<Ending>> = self.rows.iter().map(ending).collect();
-        let mut accepted = self.gate.accepted.clone();
-        accepted.retain(|it| matches!(it, RiskKind::StaysOff(_)));
-        let is_recovery = matches!(choices, Choices::Recover(_));
-        let is_news = match seen.cluster.saved_plans.iter().find(|it| it.choices.is_like(&choices))
-        {
-            Some(saved) => {
-                (&saved.choices, &saved.steps, &saved.accepted) != (&choices, &steps, &accepted)
-            }
-            None => steps.contains(&None) && choices.is_kept(),
-        };
-        (is_news && (self.has_begun || is_recovery)).then(|| SavedPlan {
+    pub(super) fn unsaved(&self, plan: &dyn Plan, seen: &Situation<'_>) -> Option<SavedPlan> {
+        let choices = plan.choices()?;
+        // A new recovery also closes the one before it.
+        let has_progress = self.has_begun || choices.recovery().is_some();
+        if !has_progress || self.gate.is_dry || Rule::Resume.is_sabotaged() {
+            return None;
+        }
+        let now = SavedPlan {
             title: plan.title(seen),
             unix_ms: seen.now.unix_ms,
+            steps: self.rows.iter().map(Row::saved).collect(),
+            accepted: self.gate.accepted.iter().filter(|kind| kind.is_saved()).cloned().collect(),
             choices,
-            steps,
-            accepted,
-        })
+        };
+        let is_news =
+            match seen.cluster.saved_plans.iter().find(|old| old.choices.is_like(&now.choices)) {
+                Some(old) => {
+                    (&old.choices, &old.steps, &old.accepted)
+                        != (&now.choices, &now.steps, &now.accepted)
+                }
+                None => now.is_open(),
+            };
+        is_news.then_some(now)
     }
 
     /// `None` unless a step has failed.
-    pub fn way_on(&self, plan: &dyn Plan) -> Option<WayOn> {
+    pub(super) fn way_on(&self, plan: &dyn Plan) -> Option<WayOn> {
         let failed = self.rows.iter().find(|row| matches!(row.state, State::Failed(_)))?;
         Some(match plan.choices() {
             _ if !self.has_begun => WayOn::Unchanged,
@@ -211,17 +217,21 @@ impl Runner {
     }
 
     pub fn findings(&self) -> &[Finding] {
-        &self.gate.findings
+        &self.gate.findings.0
+    }
+
+    pub(super) fn warn(&mut self, rule: Rule, text: String) {
+        self.gate.findings.report(rule, Status::Warning, text);
     }
 
     /// Takes the user's consent.
-    pub fn accept(&mut self, risks: &[Risk]) {
+    pub(super) fn accept(&mut self, risks: &[Risk]) {
         self.gate.accepted.extend(risks.iter().map(|risk| risk.kind.clone()));
     }
 
-    /// The request that releases the lock, if that is held and no step runs.
-    pub fn unlock(&mut self) -> Option<Maintenance> {
-        (self.run.is_none() && self.gate.unlock()).then_some(Maintenance::Unlock)
+    /// Forgets the lock. Returns whether it is to be released.
+    pub(super) fn unlock(&mut self) -> bool {
+        self.gate.unlock()
     }
 
     pub fn running(&self) -> Option<usize> {
@@ -235,9 +245,9 @@ impl Runner {
         })
     }
 
-    /// Whether it stops after the step that runs.
-    pub fn is_stopping(&self) -> bool {
-        self.run.as_ref().is_some_and(|run| run.stopping)
+    /// Whether the step that runs still waits for the gate, so that nothing of it has happened.
+    pub(super) fn is_at_gate(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| matches!(run.at_gate, Some(Waiter::Step)))
     }
 
     /// The first step that is still to be done.
@@ -250,57 +260,47 @@ impl Runner {
         self.next().is_some() && self.rows.iter().any(|row| row.state != State::Waiting)
     }
 
-    /// Before a failed plan is tried again: the steps whose results may be outdated are to be repeated.
-    pub fn rewind(&mut self) {
-        if self.run.is_none() && self.rows.iter().any(|row| matches!(row.state, State::Failed(_))) {
-            self.rows
-                .iter_mut()
-                .filter(|row| row.step.is_repeated())
-                .for_each(|row| row.state = State::Waiting);
+    /// Before a failed plan is tried again: it keeps only what a new session would keep.
+    pub(super) fn rewind(&mut self, plan: &dyn Plan, seen: &Situation<'_>) {
+        if !self.rows.iter().any(|row| matches!(row.state, State::Failed(_))) {
+            return;
+        }
+        let mut holds = true;
+        for row in &mut self.rows {
+            holds &= !matches!(row.state, State::Done(_)) || row.step.still_holds(seen);
+            if !holds || row.step.is_repeated() {
+                row.state = State::Waiting;
+            }
+        }
+        if plan.choices().is_some() {
+            self.gate.accepted.retain(|kind| kind.is_saved() && seen.cluster.is_recovering());
         }
     }
 
-    /// Starts one step, and with `all` those after it. The error says why it cannot start.
-    pub fn start(
-        &mut self,
-        seen: &Situation<'_>,
-        out: &mut Vec<Order>,
-        index: usize,
-        all: bool,
-    ) -> Result<(), String> {
-        let Some(row) = self.rows.get(index).filter(|_| self.run.is_none()) else { return Ok(()) };
-        if let Some(refusal) = seen.write_refusal.filter(|_| row.step.writes()) {
-            return Err(refusal.to_owned());
-        }
-        if let Some(goal) = self.baseline.clone().filter(|_| index + 1 == self.rows.len()) {
+    /// Starts one step. One that has nothing to do, or is blocked, ends at once.
+    pub(super) fn start(&mut self, seen: &Situation<'_>, out: &mut Vec<Signal>, index: usize) {
+        if let Some(goal) = self.baseline.clone()
+            && index + 1 == self.rows.len()
+        {
             self.rows[index].step = Box::new(Verification::new(self.promise(goal, seen)));
         }
         let row = &mut self.rows[index];
-        row.state = match row.step.check(seen) {
-            Check::Blocked(mut why) => {
-                why.extend(row.step.is_optional().then_some("; s skips it"));
-                row.state = State::Failed(why.clone());
-                return Err(why);
-            }
-            Check::Done(why) => State::Done(why),
-            Check::LeftOut(why) => State::Skipped(why),
+        match row.step.check(seen) {
+            Check::Blocked(why) => row.state = State::Failed(why),
+            Check::Done(why) => row.state = State::Done(why),
+            Check::LeftOut(why) => row.state = State::Skipped(why),
             Check::Ready(_) => {
                 row.began_with = row.step.etcdctl(seen);
                 let at_gate = (!row.step.intents(seen).is_empty()).then_some(Waiter::Step);
-                self.begin(
-                    seen,
-                    out,
-                    Run { index, awaiting: false, all, stopping: false, at_gate },
-                );
-                return Ok(());
+                self.begin(seen, out, Run { index, awaiting: false, at_gate });
             }
-        };
-        if all { self.go_on(seen, out, index + 1) } else { Ok(()) }
+        }
     }
 
-    fn begin(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>, run: Run) {
+    fn begin(&mut self, seen: &Situation<'_>, out: &mut Vec<Signal>, run: Run) {
         self.rows[run.index].state = State::Running(seen.now, String::new());
         self.run = Some(run);
+        self.gate.expire_preflight(seen.now);
         self.event(seen, out, Event::Started);
     }
 
@@ -314,22 +314,18 @@ impl Runner {
         goal
     }
 
-    /// Makes this a dry run, and returns the steps that only check. They precede [`Self::rehearse`].
-    pub fn dry_run(&mut self) -> Vec<usize> {
+    pub(super) fn make_dry(&mut self) {
         self.gate.is_dry = true;
-        (0..self.rows.len())
-            .filter(|at| self.rows[*at].is_left() && self.rows[*at].step.is_check())
-            .collect()
     }
 
     /// In a dry run: turns the result of a step into a finding. Returns whether it has passed.
-    pub fn take_result(&mut self, seen: &Situation<'_>, index: usize) -> bool {
+    pub(super) fn take_result(&mut self, seen: &Situation<'_>, index: usize) -> bool {
         let (status, text) = match std::mem::replace(&mut self.rows[index].state, State::Waiting) {
             State::Done(text) | State::Skipped(text) => (Status::Passed, text),
             State::Failed(text) => (Status::Failed, text),
             State::Waiting | State::Running(..) => return true,
         };
-        self.gate.report(
+        self.gate.findings.report(
             Rule::Preflight,
             status,
             format!("{}: {text}", self.rows[index].step.title(seen)),
@@ -338,59 +334,21 @@ impl Runner {
     }
 
     /// In a dry run: passes the gate with the intents of all steps, and starts none.
-    pub fn rehearse(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>) {
-        if let Some(index) = self.next().filter(|_| self.gate.is_dry) {
-            self.begin(
-                seen,
-                out,
-                Run {
-                    index,
-                    awaiting: false,
-                    all: false,
-                    stopping: false,
-                    at_gate: Some(Waiter::Step),
-                },
-            );
-        }
-    }
-
-    /// Starts all steps that are left, one after the other. The error says why the next one cannot start.
-    pub fn start_all(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>) -> Result<(), String> {
-        self.go_on(seen, out, 0)
-    }
-
-    /// Starts the first step from `index` on that is left.
-    fn go_on(
-        &mut self,
-        seen: &Situation<'_>,
-        out: &mut Vec<Order>,
-        index: usize,
-    ) -> Result<(), String> {
-        let next = (index..self.rows.len()).find(|index| self.rows[*index].is_left());
-        next.map_or(Ok(()), |next| self.start(seen, out, next, true))
-    }
-
-    /// Ends after the step that runs, or at once if that still waits for the gate. Asked again, it does
-    /// not wait for that step any longer.
-    pub fn stop(&mut self) {
-        let Some(run) = &mut self.run else { return };
-        run.all = false;
-        if matches!(run.at_gate, Some(Waiter::Step)) {
-            self.halt(State::Waiting);
-        } else if std::mem::replace(&mut run.stopping, true) {
-            self.halt(State::Failed("not waited for: it may still be carried out".to_owned()));
+    pub(super) fn rehearse(&mut self, seen: &Situation<'_>, out: &mut Vec<Signal>) {
+        if let Some(index) = self.next() {
+            self.begin(seen, out, Run { index, awaiting: false, at_gate: Some(Waiter::Step) });
         }
     }
 
     /// Ends the run, and leaves its step in this state.
-    pub fn halt(&mut self, state: State) {
+    pub(super) fn halt(&mut self, state: State) {
         if let Some(run) = self.run.take() {
             self.rows[run.index].state = state;
         }
     }
 
     /// Leaves out a step that is still to be done.
-    pub fn skip(&mut self, index: usize) {
+    pub(super) fn skip(&mut self, index: usize) {
         let running = self.running() == Some(index);
         if let Some(row) = self.rows.get_mut(index).filter(|_| !running)
             && !matches!(row.state, State::Done(_))
@@ -399,9 +357,9 @@ impl Runner {
         }
     }
 
-    pub fn polled(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>) {
+    pub(super) fn polled(&mut self, seen: &Situation<'_>, out: &mut Vec<Signal>) {
         for site in seen.cluster.sites.iter().filter(|site| site.is_slow && self.run.is_some()) {
-            self.gate.report(
+            self.gate.findings.report(
                 Rule::Evidence,
                 Status::Warning,
                 format!("the host of {} is slow: waiting for it", site.name),
@@ -411,10 +369,10 @@ impl Runner {
     }
 
     /// Takes the answer to the latest request.
-    pub fn answered(
+    pub(super) fn answered(
         &mut self,
         seen: &Situation<'_>,
-        out: &mut Vec<Order>,
+        out: &mut Vec<Signal>,
         answer: Result<Answer, Failure>,
     ) {
         if self.run.as_mut().is_some_and(|run| std::mem::take(&mut run.awaiting)) {
@@ -422,9 +380,9 @@ impl Runner {
         }
     }
 
-    fn event(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>, event: Event) {
+    fn event(&mut self, seen: &Situation<'_>, out: &mut Vec<Signal>, event: Event) {
         let Some(run) = &self.run else { return };
-        let (index, all, has_begun) = (run.index, run.all, self.has_begun);
+        let (index, has_begun) = (run.index, self.has_begun);
         let agenda = match &run.at_gate {
             None => return self.step(seen, out, event, false),
             Some(_) if run.awaiting => return,
@@ -434,13 +392,13 @@ impl Runner {
             }
         };
         match self.gate.next(seen, &agenda, event) {
-            Decision::Ask(request, text) => self.proceed(out, Some(request), text.to_owned()),
+            Decision::Ask(request, text) => self.proceed(out, Some(request), text),
             Decision::Wait(text) => self.proceed(out, None, text),
             _ if self.gate.is_dry => self.halt(State::Waiting),
             Decision::Refuse(objection) => self.halt(State::Failed(objection.text)),
             Decision::Confirm(risks) => {
                 self.halt(State::Waiting);
-                out.push(Order::Confirm { index, all, risks });
+                out.push(Signal::Confirm(risks));
             }
             Decision::Open => self.admit(seen, out, index, &agenda),
         }
@@ -448,10 +406,8 @@ impl Runner {
 
     fn agenda(&self, seen: &Situation<'_>, index: usize) -> Agenda {
         let has_committed = |row: &Row| {
-            row.step.intents(seen).iter().any(|intent| match intent {
-                Intent::Dissolve(recovery) => recovery.has_begun,
-                _ => intent.commits() && matches!(row.state, State::Done(_)),
-            })
+            let is_done = matches!(row.state, State::Done(_));
+            row.step.intents(seen).iter().any(|intent| intent.has_committed(is_done))
         };
         let is_due = |row: &&Row| {
             row.is_left() && !matches!(row.step.check(seen), Check::Done(_) | Check::LeftOut(_))
@@ -472,7 +428,13 @@ impl Runner {
         Agenda { now: self.rows[index].step.intents(seen), later, has_begun: self.has_begun }
     }
 
-    fn admit(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>, index: usize, agenda: &Agenda) {
+    fn admit(
+        &mut self,
+        seen: &Situation<'_>,
+        out: &mut Vec<Signal>,
+        index: usize,
+        agenda: &Agenda,
+    ) {
         if let Some(Waiter::Request(held)) = self.run.as_mut().and_then(|run| run.at_gate.take()) {
             return self.proceed(out, Some(held.1), held.2);
         }
@@ -481,8 +443,8 @@ impl Runner {
             *baseline = Goal::of(seen.cluster);
         }
         match self.rows[index].step.check(seen) {
-            Check::Done(text) => return self.end(seen, out, State::Done(text)),
-            Check::LeftOut(text) => return self.end(seen, out, State::Skipped(text)),
+            Check::Done(text) => return self.halt(State::Done(text)),
+            Check::LeftOut(text) => return self.halt(State::Skipped(text)),
             Check::Ready(_) | Check::Blocked(_) => {}
         }
         self.has_begun |= agenda.now.iter().any(Intent::disturbs);
@@ -494,7 +456,7 @@ impl Runner {
     fn step(
         &mut self,
         seen: &Situation<'_>,
-        out: &mut Vec<Order>,
+        out: &mut Vec<Signal>,
         event: Event,
         is_admitted: bool,
     ) {
@@ -525,30 +487,18 @@ impl Runner {
             }
             Next::Ask(request, text) => self.proceed(out, Some(request), text),
             Next::Wait(text) => self.proceed(out, None, text),
-            Next::Failed(why) => {
-                self.halt(State::Failed(why));
-                out.push(Order::PollNow);
-            }
-            Next::Done(result) => self.end(seen, out, State::Done(result)),
-            Next::LeftOut(why) => self.end(seen, out, State::Skipped(why)),
+            Next::Failed(why) => self.halt(State::Failed(why)),
+            Next::Done(result) => self.halt(State::Done(result)),
+            Next::LeftOut(why) => self.halt(State::Skipped(why)),
         }
     }
 
-    fn proceed(&mut self, out: &mut Vec<Order>, request: Option<Maintenance>, text: String) {
+    fn proceed(&mut self, out: &mut Vec<Signal>, request: Option<Maintenance>, text: String) {
         let Some(run) = &mut self.run else { return };
         run.awaiting |= request.is_some();
-        out.extend(request.map(Order::Ask));
+        out.extend(request.map(Box::new).map(Signal::Ask));
         if let State::Running(_, progress) = &mut self.rows[run.index].state {
             *progress = text;
-        }
-    }
-
-    fn end(&mut self, seen: &Situation<'_>, out: &mut Vec<Order>, state: State) {
-        let Some(Run { index, all, .. }) = self.run.take() else { return };
-        self.rows[index].state = state;
-        out.push(Order::PollNow);
-        if all && let Err(why) = self.go_on(seen, out, index + 1) {
-            out.push(Order::Halted(why));
         }
     }
 }

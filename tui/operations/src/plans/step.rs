@@ -9,6 +9,7 @@ use super::{Argument, PlanError};
 use crate::cluster::Cluster;
 use crate::cluster::quorum::Consequence;
 use crate::cluster::saved_plan::Choices;
+pub use crate::cluster::saved_plan::StepId;
 use crate::level::Level;
 use crate::maintenance::lock::Scope;
 use crate::maintenance::{Answer, Maintenance};
@@ -51,6 +52,11 @@ pub trait Plan: Debug + Send + Sync {
     /// What a later session needs to go on; `None` if the cluster itself tells it all.
     fn choices(&self) -> Option<Choices> {
         None
+    }
+
+    /// Whether it goes on with the saved plan that has these choices.
+    fn resumes(&self, saved: &Choices) -> bool {
+        self.choices().as_ref() == Some(saved)
     }
 
     /// A request whose answer the plan needs to decide what its steps do.
@@ -140,6 +146,14 @@ pub struct Context<'a> {
 }
 
 pub trait Step: Debug + Send + Sync {
+    fn id(&self) -> StepId;
+
+    /// Whether what an earlier session has done in this step still holds. Operators also work by hand
+    /// between two runs. If not, it and all later steps are to be done again.
+    fn still_holds(&self, _seen: &Situation<'_>) -> bool {
+        true
+    }
+
     /// What it does, such as `defragment n2`.
     fn title(&self, seen: &Situation<'_>) -> String;
 

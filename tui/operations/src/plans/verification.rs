@@ -10,7 +10,7 @@ use protocol::NodeAction;
 
 use super::rules::{Intent, Rule};
 use super::space::hashes::{MemberHash, Sameness, sameness};
-use super::step::{Check, Context, Event, Next, Situation, Step};
+use super::step::{Check, Context, Event, Next, Situation, Step, StepId};
 use crate::cluster::Cluster;
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::{Answer, Contact, Evidence, Maintenance, Witness};
@@ -45,6 +45,7 @@ impl Goal {
         }
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn amend(&mut self, intent: &Intent) {
         let member = |id: &u64| self.before.iter().find(|it| it.id == *id);
         let mut seat = |urls: &Vec<String>, is_learner: Option<bool>| {
@@ -60,7 +61,7 @@ impl Goal {
                 let old = member(id).inspect(|it| seat(&it.peer_urls, None));
                 seat(urls, old.map(|it| it.learner));
             }
-            Intent::Add(urls) => seat(urls, Some(true)),
+            Intent::Add { peer_urls, .. } => seat(peer_urls, Some(true)),
             Intent::Promote(urls) => seat(urls, Some(false)),
             Intent::Found(recovery) => {
                 let source =
@@ -73,7 +74,15 @@ impl Goal {
             Intent::Act(names, NodeAction::Restart) => self.subjects.extend(names.clone()),
             Intent::Upgrade { name, .. } | Intent::Join(name) => self.subjects.push(name.clone()),
             Intent::Compact(_) => self.frees_space = true,
-            _ => {}
+            Intent::Act(..)
+            | Intent::RestartByHand(_)
+            | Intent::MoveLeader
+            | Intent::MakeLeader(_)
+            | Intent::Defragment(_)
+            | Intent::Forget(_)
+            | Intent::MoveAside(_)
+            | Intent::Prepare(_)
+            | Intent::Dissolve(_) => {}
         }
     }
 
@@ -243,6 +252,10 @@ impl Verification {
 }
 
 impl Step for Verification {
+    fn id(&self) -> StepId {
+        StepId::Verification
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         "verify the cluster".to_owned()
     }

@@ -19,9 +19,9 @@ use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
 use client::Failure;
 use operations::cluster::quorum::Severity;
-use operations::cluster::risk::{Risk, RiskKind};
-use operations::maintenance::Answer;
-use operations::plans::{MemberPlan, Order, Plan, PlanKind, Row, Runner, Situation, State};
+use operations::cluster::risk::RiskKind;
+use operations::maintenance::Maintenance;
+use operations::plans::{Driver, Mode, Order, PlanKind, Prompt, Row, Situation, State};
 use operations::time::Now;
 
 /// How long a step must have been shown, without a key, before a key starts it. Keys that were typed
@@ -36,8 +36,7 @@ pub struct PlanScreen {
 #[derive(Debug)]
 struct OpenPlan {
     kind: PlanKind,
-    plan: Box<dyn Plan>,
-    runner: Runner,
+    driver: Driver,
     /// Whether the user has changed its setting.
     is_set: bool,
     list: List,
@@ -54,44 +53,39 @@ struct OpenPlan {
 
 impl PlanScreen {
     pub fn is_running(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| open.runner.running().is_some())
+        self.open.as_ref().is_some_and(|open| open.driver.is_busy())
     }
 
     /// All requests end when the session turns to a new cluster.
     pub fn lose_request(&mut self, shared: &Shared, out: &mut Outbox) {
         let lost = Err(Failure::new(client::FailureKind::Busy, "switching to the new cluster"));
         if let Some(open) = &mut self.open {
-            open.drive(shared, out, |runner, seen, orders| runner.answered(seen, orders, lost));
+            open.drive(shared, out, |driver, seen| driver.answered(seen, lost));
         }
     }
 
     /// Starts a step whose risks the user has accepted.
-    pub fn confirm(
-        &mut self,
-        shared: &Shared,
-        out: &mut Outbox,
-        index: usize,
-        all: bool,
-        risks: &[Risk],
-    ) {
-        let Some(open) = &mut self.open else { return };
-        open.runner.accept(risks);
-        if let Err(why) =
-            open.drive(shared, out, |runner, seen, orders| runner.start(seen, orders, index, all))
-        {
-            out.notify(Tone::Warn, why);
+    pub fn confirm(&mut self, shared: &Shared, out: &mut Outbox, prompt: &Prompt) {
+        if let Some(open) = &mut self.open {
+            open.drive(shared, out, |driver, seen| driver.accept(seen, prompt));
+        }
+    }
+
+    pub fn not_saved(&mut self, cause: &str) {
+        if let Some(open) = &mut self.open {
+            open.driver.not_saved(&cause);
         }
     }
 
     /// Opens a plan. One that was left before its end continues, and one that runs is not replaced.
     pub fn open(&mut self, shared: &Shared, out: &mut Outbox, kind: PlanKind) {
         if let Some(open) = &self.open {
-            if open.runner.running().is_some() && open.kind != kind {
-                let title = open.plan.title(&shared.situation());
+            if open.driver.is_busy() && open.kind != kind {
+                let title = open.driver.plan().title(&shared.situation());
                 let text = format!("this plan is still running, esc stops it: {title}");
                 return out.notify(Tone::Warn, text);
             }
-            if open.kind == kind && open.runner.is_unfinished() {
+            if open.kind == kind && open.driver.runner().is_unfinished() {
                 return;
             }
         }
@@ -106,14 +100,13 @@ impl PlanScreen {
             // Nothing can be done before it is chosen.
             out.run(Command::Act(Action::Edit));
         }
-        let runner = Runner::of(&*plan, &shared.situation());
+        let driver = Driver::new(plan, &shared.situation(), Mode::Screen);
         let offered = (None, shared.now);
         let mut list = List::default();
-        list.cursor = runner.next().unwrap_or(0);
+        list.cursor = driver.runner().next().unwrap_or(0);
         self.open = Some(OpenPlan {
             kind,
-            plan,
-            runner,
+            driver,
             is_set: false,
             list,
             ran: None,
@@ -127,66 +120,57 @@ impl PlanScreen {
 impl OpenPlan {
     /// The step that `enter` starts.
     fn target(&self) -> Option<usize> {
-        if self.runner.running().is_some() {
+        if self.driver.is_busy() {
             return None;
         }
         let is_open = |row: &Row| !matches!(row.state, State::Done(_));
-        match self.plan.is_any_order() {
-            true => {
-                Some(self.list.cursor).filter(|at| self.runner.rows.get(*at).is_some_and(is_open))
-            }
-            false => self.runner.next(),
+        match self.driver.plan().is_any_order() {
+            true => Some(self.list.cursor)
+                .filter(|at| self.driver.runner().rows.get(*at).is_some_and(is_open)),
+            false => self.driver.runner().next(),
         }
     }
 
-    /// Lets the runner act, and carries out its orders.
-    fn drive<T>(
+    /// Lets the driver act, and carries out its orders.
+    fn drive(
         &mut self,
         shared: &Shared,
         out: &mut Outbox,
-        act: impl FnOnce(&mut Runner, &Situation<'_>, &mut Vec<Order>) -> T,
-    ) -> T {
-        let mut orders = Vec::new();
-        let outcome = act(&mut self.runner, &shared.situation(), &mut orders);
-        if let Some(progress) = self.runner.unsaved(&*self.plan, &shared.situation()) {
-            out.send(Effect::SavePlan(Box::new(progress)));
-        }
-        for order in orders {
+        act: impl FnOnce(&mut Driver, &Situation<'_>) -> Vec<Order>,
+    ) {
+        for order in act(&mut self.driver, &shared.situation()) {
             match order {
+                Order::Save(progress) => out.send(Effect::SavePlan(progress)),
                 Order::Ask(request) => {
                     let id = *self.asked.insert(out.next_id());
-                    out.send(Effect::Maintain(id, request));
+                    out.send(Effect::Maintain(id, *request));
                 }
-                Order::Confirm { index, all, risks } => {
-                    let title = self.runner.rows[index].step.title(&shared.situation());
-                    let mut lines: Vec<String> = risks
-                        .iter()
-                        .map(|it| text::capitalized(&format!("{}.", it.text)))
-                        .collect();
-                    let is_final =
-                        risks.iter().any(|it| !matches!(it.kind, RiskKind::Outage { .. }));
-                    lines.extend(is_final.then(|| "This cannot be undone.".to_owned()));
-                    let question = Question {
-                        title: format!("{}?", text::capitalized(&title)),
-                        lines,
-                        severity: Severity::Narrow,
-                    };
-                    let start = Command::ConfirmStep { index, all, risks };
-                    out.run(Command::Ask(Confirm::cancel_or(
-                        Subject::Fixed(question),
-                        String::new(),
-                        start,
-                    )));
+                Order::Unlock => {
+                    let id = out.next_id();
+                    out.send(Effect::Maintain(id, Maintenance::Unlock));
                 }
                 Order::PollNow => out.send(Effect::PollNow),
+                Order::Announce(risks) => {
+                    out.notify(Tone::Warn, operations::cluster::risk::describe(&risks))
+                }
+                Order::Confirm(prompt) => out.run(Command::Ask(self.dialog(shared, prompt))),
                 Order::Halted(why) => out.notify(Tone::Warn, why),
             }
         }
-        if let Some(request) = self.runner.unlock() {
-            let id = out.next_id();
-            out.send(Effect::Maintain(id, request));
+    }
+
+    fn dialog(&self, shared: &Shared, prompt: Prompt) -> Confirm {
+        let title = self.driver.runner().rows[prompt.index].step.title(&shared.situation());
+        let mut lines: Vec<String> =
+            prompt.risks.iter().map(|risk| text::capitalized(&format!("{}.", risk.text))).collect();
+        let is_passing =
+            |kind: &RiskKind| matches!(kind, RiskKind::Outage { .. } | RiskKind::NotSaved);
+        if !prompt.risks.iter().all(|risk| is_passing(&risk.kind)) {
+            lines.push("This cannot be undone.".to_owned());
         }
-        outcome
+        let title = format!("{}?", text::capitalized(&title));
+        let question = Question { title, lines, severity: Severity::Narrow };
+        Confirm::cancel_or(Subject::Fixed(question), String::new(), Command::ConfirmStep(prompt))
     }
 
     /// Whether a key may start a step now.
@@ -195,58 +179,39 @@ impl OpenPlan {
         if !quiet {
             self.offered.1 = now;
         }
-        quiet && self.runner.running().is_none()
+        quiet && self.driver.runner().running().is_none()
     }
 
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
-        if matches!(action, Action::RunStep | Action::RunAll) {
-            self.runner.rewind();
-        }
-        let started = match action {
-            Action::RunStep | Action::RunAll if !self.accepts(shared.now) => Ok(()),
-
-            Action::RunStep => match self.target() {
-                Some(index) => self.drive(shared, out, |runner, seen, orders| {
-                    runner.start(seen, orders, index, false)
-                }),
-                None => Ok(()),
-            },
-            Action::RunAll => self.drive(shared, out, Runner::start_all),
+        match action {
+            Action::RunStep | Action::RunAll => {
+                self.driver.rewind(&shared.situation());
+                let all = action == Action::RunAll;
+                let first = if all { self.driver.runner().next() } else { self.target() };
+                if self.accepts(shared.now)
+                    && let Some(index) = first
+                {
+                    self.drive(shared, out, |driver, seen| driver.start(seen, index, all));
+                }
+            }
             Action::Skip => {
                 if let Some(index) = self.target() {
-                    self.runner.skip(index);
-                    self.list.cursor = self.runner.next().unwrap_or(index);
+                    self.drive(shared, out, |driver, seen| driver.skip(seen, index));
+                    self.list.cursor = self.driver.runner().next().unwrap_or(index);
                 }
-                Ok(())
             }
-            Action::Back if self.runner.running().is_some() => {
-                self.drive(shared, out, |runner, _, _| runner.stop());
-                Ok(())
-            }
-            Action::Back => {
-                out.run(Command::Return);
-                Ok(())
-            }
-            Action::CopyCommand => {
-                self.copy_command(shared, out);
-                Ok(())
-            }
-            Action::Edit => {
-                self.ask_for_setting(shared, out);
-                Ok(())
-            }
+            Action::Back if self.driver.is_busy() => self.drive(shared, out, Driver::stop),
+            Action::Back => out.run(Command::Return),
+            Action::CopyCommand => self.copy_command(shared, out),
+            Action::Edit => self.ask_for_setting(shared, out),
             _ => {
-                self.list.act(action, self.runner.rows.len(), 5);
-                Ok(())
+                self.list.act(action, self.driver.runner().rows.len(), 5);
             }
-        };
-        if let Err(why) = started {
-            out.notify(Tone::Warn, why);
         }
     }
 
     fn copy_command(&self, shared: &Shared, out: &mut Outbox) {
-        let row = self.runner.rows.get(self.list.cursor);
+        let row = self.driver.runner().rows.get(self.list.cursor);
         match row
             .map(|row| row.commands(&shared.situation()))
             .filter(|commands| !commands.is_empty())
@@ -257,8 +222,8 @@ impl OpenPlan {
     }
 
     fn ask_for_setting(&self, shared: &Shared, out: &mut Outbox) {
-        match self.plan.setting(&shared.situation()) {
-            Some(_) if self.runner.running().is_some() => {
+        match self.driver.plan().setting(&shared.situation()) {
+            Some(_) if self.driver.is_busy() => {
                 out.notify(Tone::Warn, "a step is running: wait for it to finish");
             }
             Some((name, value)) => out.prompt(format!(" {name}: "), &value),
@@ -266,53 +231,35 @@ impl OpenPlan {
         }
     }
 
-    fn is_untouched(&self) -> bool {
-        self.runner.rows.iter().all(|row| row.state == State::Waiting)
-    }
-
     /// What the cluster needs may have changed since the plan was opened.
     fn refresh(&mut self, shared: &Shared) {
         let is_for_hosts = matches!(
             self.kind,
-            PlanKind::Members(MemberPlan::Replace(_))
-                | PlanKind::Recover
-                | PlanKind::RollingRestart
+            PlanKind::Replace(_) | PlanKind::Recover | PlanKind::RollingRestart
         );
-        if is_for_hosts && self.is_untouched() && !self.is_set {
+        let seen = shared.situation();
+        if is_for_hosts && self.driver.is_untouched() && !self.is_set {
             // The hosts may have answered only now.
-            self.plan = self.kind.build(&shared.situation());
-            self.runner = Runner::of(&*self.plan, &shared.situation());
+            self.driver = Driver::new(self.kind.build(&seen), &seen, Mode::Screen);
         }
-        let fresh = self.is_untouched().then(|| Runner::of(&*self.plan, &shared.situation()));
-        if let Some(fresh) = fresh.filter(|it| it.rows.len() != self.runner.rows.len()) {
-            self.runner = fresh;
-        }
-    }
-
-    /// The steps follow from what the plan has found out, unless one has begun already.
-    fn surveyed(&mut self, shared: &Shared, answer: Result<Answer, Failure>) {
-        self.surveying = None;
-        if let (Ok(answer), true) = (answer, self.is_untouched()) {
-            self.plan.surveyed(&shared.situation(), answer);
-            self.runner = Runner::of(&*self.plan, &shared.situation());
-        }
+        self.driver.refresh(&seen);
     }
 
     /// Keeps the cursor on the step that runs, and then on the one to do next.
     fn follow(&mut self, shared: &Shared, out: &mut Outbox, is_shown: bool) {
-        let running = self.runner.running();
+        let running = self.driver.runner().running();
         let before = std::mem::replace(&mut self.ran, running);
         if before == running {
             return;
         }
-        let failed = |at: &usize| matches!(self.runner.rows[*at].state, State::Failed(_));
-        let failed = before.filter(|at| *at < self.runner.rows.len()).filter(failed);
-        if let Some(next) = running.or(failed).or_else(|| self.runner.next()) {
+        let failed = |at: &usize| matches!(self.driver.runner().rows[*at].state, State::Failed(_));
+        let failed = before.filter(|at| *at < self.driver.runner().rows.len()).filter(failed);
+        if let Some(next) = running.or(failed).or_else(|| self.driver.runner().next()) {
             self.list.cursor = next;
         }
         if running.is_none() && !is_shown {
-            let title = self.plan.title(&shared.situation());
-            match self.runner.next() {
+            let title = self.driver.plan().title(&shared.situation());
+            match self.driver.runner().next() {
                 Some(_) => out.notify(Tone::Warn, format!("{title}: stopped early")),
                 None => out.notify(Tone::Good, format!("{title}: done")),
             }
@@ -345,14 +292,14 @@ impl Screen for PlanScreen {
 
     fn hints(&self, shared: &Shared) -> Vec<Action> {
         let Some(open) = &self.open else { return vec![Action::Back] };
-        if open.runner.running().is_some() {
+        if open.driver.is_busy() {
             return vec![Action::CopyCommand, Action::Back];
         }
         let mut hints = Vec::new();
-        if !shared.session.read_only && open.runner.next().is_some() {
+        if !shared.session.read_only && open.driver.runner().next().is_some() {
             hints.extend([Action::RunStep, Action::RunAll, Action::Skip]);
         }
-        if open.plan.setting(&shared.situation()).is_some() {
+        if open.driver.plan().setting(&shared.situation()).is_some() {
             hints.push(Action::Edit);
         }
         hints.extend([Action::CopyCommand, Action::Back]);
@@ -375,7 +322,7 @@ impl Screen for PlanScreen {
 
     fn wheel(&mut self, _shared: &Shared, _hit: Hit, lines: i32) {
         if let Some(open) = &mut self.open {
-            open.list.step(i64::from(lines.signum()), open.runner.rows.len());
+            open.list.step(i64::from(lines.signum()), open.driver.runner().rows.len());
         }
     }
 
@@ -389,9 +336,13 @@ impl Screen for PlanScreen {
             other => return Some(other),
         };
         if open.surveying == id {
-            open.surveyed(shared, answer);
+            open.surveying = None;
+            // Without the answer, the plan has its defaults.
+            if let Ok(answer) = answer {
+                open.driver.surveyed(&shared.situation(), answer);
+            }
         } else if open.asked == id {
-            open.drive(shared, out, |runner, seen, orders| runner.answered(seen, orders, answer));
+            open.drive(shared, out, |driver, seen| driver.answered(seen, answer));
         }
         None
     }
@@ -399,7 +350,7 @@ impl Screen for PlanScreen {
     fn polled(&mut self, shared: &Shared, out: &mut Outbox) {
         if let Some(open) = &mut self.open {
             open.refresh(shared);
-            open.drive(shared, out, Runner::polled);
+            open.drive(shared, out, Driver::polled);
         }
     }
 
@@ -419,12 +370,13 @@ impl Screen for PlanScreen {
         text: &str,
     ) -> Result<(), String> {
         let Some(open) = &mut self.open else { return Ok(()) };
-        open.plan
+        open.driver
+            .plan()
             .parse(text)
-            .and_then(|it| open.plan.set(&shared.situation(), it))
+            .and_then(|it| open.driver.set(&shared.situation(), it))
             .map_err(|why| why.to_string())?;
-        (open.runner, open.is_set) = (Runner::of(&*open.plan, &shared.situation()), true);
-        open.list.cursor = open.runner.next().unwrap_or(0);
+        open.is_set = true;
+        open.list.cursor = open.driver.runner().next().unwrap_or(0);
         Ok(())
     }
 

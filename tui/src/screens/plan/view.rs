@@ -23,15 +23,15 @@ const BELOW: usize = 8;
 
 pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
     let body = layout::frame(shared.size).body;
-    let rows = &open.runner.rows;
-    let mut title = vec![(Tone::Title, open.plan.title(&shared.situation()))];
+    let rows = &open.driver.runner().rows;
+    let mut title = vec![(Tone::Title, open.driver.plan().title(&shared.situation()))];
     title.extend(progress(open));
     let inner = canvas.frame(body, &title, true);
     let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
     let width = usize::from(inner.width);
-    let facts = open.plan.facts(&shared.situation()).into_iter();
+    let facts = open.driver.plan().facts(&shared.situation()).into_iter();
     let mut facts: Vec<Piece> = facts.map(|(level, text)| (level.into(), text)).collect();
-    let warnings = open.runner.findings().iter().filter(|it| it.status == Status::Warning);
+    let warnings = open.driver.runner().findings().iter().filter(|it| it.status == Status::Warning);
     facts.extend(warnings.map(|it| (Tone::Warn, format!("! {}", it.text))));
     let facts = paragraphs(&facts, width);
     let mut details = paragraphs(&details(open, shared), width);
@@ -88,7 +88,7 @@ enum Shape {
 
 /// The lines of each step.
 fn step_lines(open: &OpenPlan, shared: &Shared, shape: Shape) -> Vec<Vec<Vec<Piece>>> {
-    let rows = &open.runner.rows;
+    let rows = &open.driver.runner().rows;
     let names: Vec<String> = rows.iter().map(|row| row.step.title(&shared.situation())).collect();
     let widest = names.iter().map(|name| name.width()).max().unwrap_or(0);
     let lines = |(index, row): (usize, &Row)| {
@@ -122,9 +122,9 @@ fn step_lines(open: &OpenPlan, shared: &Shared, shape: Shape) -> Vec<Vec<Vec<Pie
 
 /// How far it is, for the title.
 fn progress(open: &OpenPlan) -> Option<Piece> {
-    let runner = &open.runner;
+    let runner = open.driver.runner();
     let text = match (runner.running(), runner.next()) {
-        (Some(_), _) if runner.is_stopping() => " · stops after this step",
+        (Some(_), _) if open.driver.is_stopping() => " · stops after this step",
         (Some(_), _) => " · running",
         (None, None) if runner.rows.iter().any(|row| matches!(row.state, State::Skipped(_))) => {
             " · done, with steps left out"
@@ -155,10 +155,10 @@ fn state(row: &Row, shared: &Shared) -> (Tone, &'static str, String) {
 /// What is to be said about the step under the cursor, and the setting.
 fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
     let mut lines = Vec::new();
-    if let Some((name, value)) = open.plan.setting(&shared.situation()) {
+    if let Some((name, value)) = open.driver.plan().setting(&shared.situation()) {
         lines.push((Tone::Text, format!("{name}: {value}  (press e to change it)")));
     }
-    let Some(row) = open.runner.rows.get(open.list.cursor) else { return lines };
+    let Some(row) = open.driver.runner().rows.get(open.list.cursor) else { return lines };
     let number = open.list.cursor + 1;
     match &row.state {
         State::Skipped(why) => lines.push((Tone::Warn, format!("{number}: {why}"))),

@@ -3,7 +3,7 @@
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::Maintenance;
 use crate::plans::rules::Intent;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 
 const MOVED_WITHIN_MS: u64 = 30_000;
 
@@ -29,6 +29,14 @@ impl HandOver {
 }
 
 impl Step for HandOver {
+    fn id(&self) -> StepId {
+        StepId::HandOver
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        matches!(self.check(seen), Check::Done(_))
+    }
+
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
         vec![Intent::MoveLeader]
     }

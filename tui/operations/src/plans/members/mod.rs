@@ -4,38 +4,33 @@
 //! A new member joins as a learner, which does not vote, and is promoted when it has the data. A dead
 //! one is removed before: etcd refuses new members while a voter is not connected.
 
+mod change;
 mod hand_over;
+mod move_leader;
 mod nodes;
 mod rebuild;
+mod replace;
 pub mod start_command;
 mod steps;
 mod test_read;
 
-use super::on_host::work_directory;
-use super::step::{Plan, Step};
+use super::step::Step;
 use crate::cluster::as_listed;
-use crate::cluster::saved_plan::{Choices, Replacement};
+use crate::cluster::saved_plan::{Place, Replacement};
 use crate::level::Level;
-use crate::plans::{Argument, MemberPlan, PlanError, Situation};
+pub use crate::maintenance::member_list::name_of as name;
+use crate::plans::{Argument, PlanError, Situation};
+pub(super) use change::ChangeMember;
 use client::members::Member;
 pub(super) use hand_over::HandOver;
+pub(super) use move_leader::MoveLeader;
 pub(super) use nodes::ChangeNodes;
 use rebuild::{Join, MoveAside, Verify};
+pub(super) use replace::Replace;
 use text::order::Order as _;
 
-use steps::{AddLearner, Asked, Promote, Remove, StartProcess, UpdatePeerUrls};
+use steps::{AddLearner, Asked, Promote, Remove, StartProcess};
 use test_read::TestRead;
-
-/// A plan for one member.
-#[derive(Debug)]
-pub struct ChangeMembers {
-    kind: MemberPlan,
-    /// The member that exists, as it was when the plan was opened.
-    old: Option<Member>,
-    new: Newcomer,
-    /// Set if this program can replace it on its host.
-    on_host: Option<Replacement>,
-}
 
 /// The member to add.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,9 +42,23 @@ pub struct Newcomer {
 }
 
 impl Newcomer {
-    /// The member that takes the place of this one, on the same machine.
-    pub fn instead_of(old: Member) -> Self {
-        Self { name: old.name.clone(), peer_urls: old.peer_urls.clone(), replaces: Some(old) }
+    /// The member that takes the place of the old one.
+    fn of(replacement: &Replacement) -> Self {
+        let old = as_listed(&replacement.old);
+        // One that has never started has no name to pass on.
+        let name =
+            if old.name.is_empty() { format!("member-{:x}", old.id) } else { old.name.clone() };
+        let same = Place { name, peer_urls: old.peer_urls.clone() };
+        let Place { name, peer_urls } = replacement.elsewhere.clone().unwrap_or(same);
+        Self { name, peer_urls, replaces: Some(old) }
+    }
+
+    /// The name and the value of a plan's setting.
+    fn setting(&self) -> (&'static str, String) {
+        if self.peer_urls.is_empty() {
+            return ("new member (NAME=http://HOST:2380)", String::new());
+        }
+        ("new member", format!("{}={}", self.name, self.peer_urls.join(",")))
     }
 
     /// The new member, if it is in the member list.
@@ -57,14 +66,6 @@ impl Newcomer {
         let old = self.replaces.as_ref().map(|old| old.id);
         let mut members = seen.cluster.members.iter().filter(|member| Some(member.id) != old);
         members.find(|member| member.peer_urls == self.peer_urls)
-    }
-}
-
-/// A member's name, or its id if it has never started.
-pub fn name(member: &Member) -> String {
-    match member.name.as_str() {
-        "" => format!("member {}", text::member_id(member.id)),
-        name => name.to_owned(),
     }
 }
 
@@ -94,61 +95,72 @@ fn peer_urls(text: &str) -> Result<Vec<String>, PlanError> {
     }
 }
 
-/// The replacement of a member on its host: the one that was interrupted, or a new one.
-fn replacement(seen: &Situation<'_>, id: u64) -> Option<Replacement> {
-    let cluster = seen.cluster;
-    let site = cluster.sites.iter().find(|site| site.member.id == id);
-    let saved = cluster.saved_plans.iter().find_map(|plan| match &plan.choices {
-        Choices::Replace(it)
-            if it.old.id == id || site.is_some_and(|site| site.name == it.name) =>
-        {
-            // The saved plan does not go on if another voter has taken the place without it.
-            let is_ours = it.old.id == id
-                || site.is_some_and(|it| it.member.is_learner)
-                || plan.steps.iter().flatten().count() > JOIN_STEP;
-            is_ours.then(|| it.clone())
-        }
-        _ => None,
-    });
-    saved.or_else(|| {
-        // The first step refuses what cannot be done. The user starts the new member only if the old
-        // one was never found, or is gone with its host or its flags.
-        let is_healthy = cluster.rows().iter().any(|row| row.id == Some(id) && row.healthy());
-        let lacks_flags = |site: &hosts::Site| {
-            site.launch.program.is_empty()
-                && matches!(site.runs, Some(hosts::Runs::Commands { .. }))
-        };
-        let site = site.filter(|site| {
-            site.runs.is_some() && !lacks_flags(site) && (site.known().is_ok() || is_healthy)
-        })?;
-        let (name, old, work) = (site.name.clone(), site.member.clone(), work_directory(seen.now));
-        // A learner that has never started is what a failed replacement leaves.
-        let stays_learner =
-            cluster.members.iter().any(|it| it.id == id && it.learner && !it.name.is_empty());
-        Some(Replacement {
-            name,
-            old,
-            stays_learner,
-            cluster: cluster.answers().next()?.cluster_id,
-            work,
-        })
-    })
+/// Reads `NAME=URL`.
+fn parse_newcomer(text: &str) -> Result<Argument, PlanError> {
+    let usage =
+        || PlanError::Invalid("write name and peer URL, such as d=http://HOST:2380".to_owned());
+    let (name, urls) = text.split_once('=').ok_or_else(usage)?;
+    let name = name.trim();
+    if name.is_empty() || name.contains(|c: char| c.is_whitespace() || c == ',') {
+        return Err(usage());
+    }
+    Ok(Argument::Newcomer { name: name.to_owned(), peer_urls: peer_urls(urls)? })
 }
 
-/// The index of the step that starts the new member.
-const JOIN_STEP: usize = 5;
+/// The place that an argument names, unless a member other than `old` has that name or one of its URLs.
+fn free_place(
+    seen: &Situation<'_>,
+    argument: Argument,
+    old: Option<u64>,
+) -> Result<Place, PlanError> {
+    let Argument::Newcomer { name, peer_urls } = argument else {
+        return Err(PlanError::Unexpected);
+    };
+    let is_in_the_way = |other: &&Member| {
+        Some(other.id) != old
+            && other.peer_urls != peer_urls
+            && (other.name == name || other.peer_urls.iter().any(|url| peer_urls.contains(url)))
+    };
+    match seen.cluster.members.iter().find(is_in_the_way) {
+        Some(other) => Err(PlanError::Taken(self::name(other))),
+        None => Ok(Place { name, peer_urls }),
+    }
+}
 
-/// The steps that put a new member in the place of one that is no member any more. They leave the host
-/// to the user unless `is_controlled`.
-pub(super) fn rebuild(replacement: &Replacement, is_controlled: bool) -> Vec<Box<dyn Step>> {
-    let new = || Newcomer::instead_of(as_listed(&replacement.old));
-    let mut steps: Vec<Box<dyn Step>> = match is_controlled {
-        true => vec![
+fn listed<'a>(seen: &Situation<'a>, id: u64) -> Option<&'a Member> {
+    seen.cluster.members.iter().find(|member| member.id == id)
+}
+
+/// `None` if no member responds.
+fn cluster_id(seen: &Situation<'_>) -> Option<u64> {
+    seen.cluster.answers().next().map(|status| status.cluster_id)
+}
+
+/// How many voters may fail now.
+fn margin(seen: &Situation<'_>) -> (Level, String) {
+    let voters = seen.cluster.voters();
+    let spare = match (voters.has_quorum(), voters.spare()) {
+        _ if voters.is_hidden => "how many may fail is unknown".to_owned(),
+        (false, _) => "there is no quorum".to_owned(),
+        (true, 0) => "one more failure stops writes".to_owned(),
+        (true, spare) => format!("{spare} may fail"),
+    };
+    let level = if voters.spare() > 0 { Level::Good } else { Level::Warn };
+    (level, format!("Now {}: {spare}.", voters.summary()))
+}
+
+/// The steps that put a new member in the place of one that is no member any more.
+pub(super) fn rebuild(replacement: &Replacement, was_healthy: bool) -> Vec<Box<dyn Step>> {
+    let new = || Newcomer::of(replacement);
+    let mut steps: Vec<Box<dyn Step>> = if replacement.is_by_hand {
+        let add = AddLearner { follows_healthy: was_healthy, ..AddLearner::new(new()) };
+        vec![Box::new(add), Box::new(StartProcess(new()))]
+    } else {
+        vec![
             Box::new(MoveAside::new(replacement.clone(), new())),
-            Box::new(AddLearner(new(), Asked::Open)),
+            Box::new(AddLearner::new(new())),
             Box::new(Join::new(replacement.clone(), new())),
-        ],
-        false => vec![Box::new(AddLearner(new(), Asked::Open)), Box::new(StartProcess(new()))],
+        ]
     };
     if !replacement.stays_learner {
         steps.push(Box::new(Promote::new(new())));
@@ -166,171 +178,6 @@ fn remove(name: &str, old: Member) -> [Box<dyn Step>; 2] {
 fn replace(replacement: &Replacement) -> Vec<Box<dyn Step>> {
     let mut steps: Vec<Box<dyn Step>> = vec![Box::new(Verify(replacement.clone()))];
     steps.extend(remove(&replacement.name, as_listed(&replacement.old)));
-    steps.extend(rebuild(replacement, true));
+    steps.extend(rebuild(replacement, false));
     steps
-}
-
-impl ChangeMembers {
-    pub fn new(seen: &Situation<'_>, kind: &MemberPlan) -> Self {
-        let member = |id| seen.cluster.members.iter().find(|member| member.id == id).cloned();
-        let on_host =
-            if let MemberPlan::Replace(id) = kind { replacement(seen, *id) } else { None };
-        let old = match kind {
-            _ if on_host.is_some() => on_host.as_ref().map(|it| as_listed(&it.old)),
-            MemberPlan::Add => None,
-            MemberPlan::Replace(id)
-            | MemberPlan::Remove(id)
-            | MemberPlan::Promote(id)
-            | MemberPlan::Move(id) => member(*id),
-        };
-        let replaces = old.clone().filter(|_| matches!(kind, MemberPlan::Replace(_)));
-        // By default the new one takes the place of the old one, on the same machine.
-        let new = old.as_ref().map_or_else(Newcomer::default, |old| Newcomer {
-            name: old.name.clone(),
-            peer_urls: old.peer_urls.clone(),
-            replaces,
-        });
-        Self { kind: kind.clone(), old, new, on_host }
-    }
-
-    fn old_name(&self) -> String {
-        self.old.as_ref().map_or_else(|| "the member".to_owned(), name)
-    }
-}
-
-impl Plan for ChangeMembers {
-    fn title(&self, seen: &Situation<'_>) -> String {
-        let (old, cluster) = (self.old_name(), &seen.title);
-        match self.kind {
-            MemberPlan::Add => format!("Add a member to {cluster}"),
-            MemberPlan::Replace(_) => format!("Replace {old} of {cluster}"),
-            MemberPlan::Remove(_) => format!("Remove {old} from {cluster}"),
-            MemberPlan::Promote(_) => format!("Promote {old} of {cluster}"),
-            MemberPlan::Move(_) => format!("Change the peer URLs of {old}"),
-        }
-    }
-
-    fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
-        let voters = seen.cluster.voters();
-        let spare = match (voters.has_quorum(), voters.spare()) {
-            _ if voters.is_hidden => "how many may fail is unknown".to_owned(),
-            (false, _) => "there is no quorum".to_owned(),
-            (true, 0) => "one more failure stops writes".to_owned(),
-            (true, spare) => format!("{spare} may fail"),
-        };
-        let level = if voters.spare() > 0 { Level::Good } else { Level::Warn };
-        let now = format!("Now {}: {spare}.", voters.summary());
-        let mut facts = vec![(level, now)];
-        if matches!(self.kind, MemberPlan::Replace(_)) {
-            let old = self.old_name();
-            let text = format!(
-                "{old} is removed for good and its data is of no use any more. The new member gets \
-                 all data from the leader."
-            );
-            facts.push((Level::Text, text));
-            let site = seen
-                .cluster
-                .sites
-                .iter()
-                .find(|it| Some(it.member.id) == self.old.as_ref().map(|old| old.id));
-            let why =
-                site.and_then(hosts::Site::rebuild_refusal).filter(|_| self.on_host.is_none());
-            facts.extend(
-                why.map(|why| (Level::Warn, format!("You start the new member yourself: {why}."))),
-            );
-        }
-        facts
-    }
-
-    fn steps(&self, _seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
-        let old = self.old.clone().unwrap_or_default();
-        let new = || self.new.clone();
-        if let Some(replacement) = &self.on_host {
-            return replace(replacement);
-        }
-        match self.kind {
-            MemberPlan::Add => vec![
-                Box::new(AddLearner(new(), Asked::Open)),
-                Box::new(StartProcess(new())),
-                Box::new(Promote::new(new())),
-                Box::new(TestRead(new())),
-            ],
-            MemberPlan::Replace(_) if old.learner && !old.name.is_empty() => vec![
-                Box::new(Remove(old, Asked::Open)),
-                Box::new(AddLearner(new(), Asked::Open)),
-                Box::new(StartProcess(new())),
-            ],
-            MemberPlan::Replace(_) => vec![
-                Box::new(Remove(old, Asked::Open)),
-                Box::new(AddLearner(new(), Asked::Open)),
-                Box::new(StartProcess(new())),
-                Box::new(Promote::new(new())),
-                Box::new(TestRead(new())),
-            ],
-            MemberPlan::Remove(_) => vec![Box::new(Remove(old, Asked::Open))],
-            MemberPlan::Promote(_) => vec![Box::new(Promote::new(new()))],
-            MemberPlan::Move(_) => {
-                vec![Box::new(UpdatePeerUrls {
-                    member: old,
-                    urls: self.new.peer_urls.clone(),
-                    asked: Asked::Open,
-                })]
-            }
-        }
-    }
-
-    fn choices(&self) -> Option<Choices> {
-        self.on_host.clone().map(Choices::Replace)
-    }
-
-    fn setting(&self, _seen: &Situation<'_>) -> Option<(&'static str, String)> {
-        let urls = self.new.peer_urls.join(",");
-        match self.kind {
-            MemberPlan::Add | MemberPlan::Replace(_) if urls.is_empty() => {
-                Some(("new member (NAME=http://HOST:2380)", String::new()))
-            }
-            MemberPlan::Add | MemberPlan::Replace(_) => {
-                Some(("new member", format!("{}={urls}", self.new.name)))
-            }
-            MemberPlan::Move(_) => Some(("peer URLs", urls)),
-            MemberPlan::Remove(_) | MemberPlan::Promote(_) => None,
-        }
-    }
-
-    fn parse(&self, text: &str) -> Result<Argument, PlanError> {
-        if matches!(self.kind, MemberPlan::Move(_)) {
-            return peer_urls(text).map(Argument::PeerUrls);
-        }
-        let usage =
-            || PlanError::Invalid("write name and peer URL, such as d=http://HOST:2380".to_owned());
-        let (name, urls) = text.split_once('=').ok_or_else(usage)?;
-        let name = name.trim();
-        if name.is_empty() || name.contains(|c: char| c.is_whitespace() || c == ',') {
-            return Err(usage());
-        }
-        Ok(Argument::Newcomer { name: name.to_owned(), peer_urls: peer_urls(urls)? })
-    }
-
-    fn set(&mut self, seen: &Situation<'_>, argument: Argument) -> Result<(), PlanError> {
-        let (name, urls) = match argument {
-            Argument::Newcomer { name, peer_urls } => (name, peer_urls),
-            Argument::PeerUrls(urls) => {
-                self.new.peer_urls = urls;
-                return Ok(());
-            }
-            _ => return Err(PlanError::Unexpected),
-        };
-        let old = self.new.replaces.as_ref().map(|old| old.id);
-        let mut others = seen.cluster.members.iter().filter(|member| Some(member.id) != old);
-        if let Some(other) = others.find(|other| {
-            other.peer_urls != urls
-                && (other.name == name || other.peer_urls.iter().any(|url| urls.contains(url)))
-        }) {
-            return Err(PlanError::Taken(self::name(other)));
-        }
-        // Another name or address is another machine, or needs other flags.
-        self.on_host.take_if(|it| (&name, &urls) != (&it.old.name, &it.old.peer_urls));
-        (self.new.name, self.new.peer_urls) = (name, urls);
-        Ok(())
-    }
 }

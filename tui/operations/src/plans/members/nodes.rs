@@ -6,12 +6,12 @@
 use client::members::Member;
 use hosts::Task;
 
-use super::{AddLearner, Asked, Join, Newcomer, Promote, TestRead, remove, replace};
+use super::{AddLearner, Join, Newcomer, Promote, TestRead, remove, replace};
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::cluster::saved_plan::Replacement;
 use crate::level::Level;
 use crate::plans::rules::Intent;
-use crate::plans::step::{Check, Context, Event, Next, Plan, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Plan, Situation, Step, StepId};
 use crate::plans::{NodePlan, on_host};
 
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Plan for ChangeNodes {
                 replaces: None,
             };
             [
-                Box::new(AddLearner(new.clone(), Asked::Open)),
+                Box::new(AddLearner::new(new.clone())),
                 Box::new(Join::new(place(name), new.clone())),
                 Box::new(Promote::new(new.clone())),
                 Box::new(TestRead(new)),
@@ -71,6 +71,10 @@ impl Plan for ChangeNodes {
 struct Forget(String);
 
 impl Step for Forget {
+    fn id(&self) -> StepId {
+        StepId::Forget
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("stop {} and move its data aside", self.0)
     }

@@ -6,8 +6,8 @@ use super::{Newcomer, start_command};
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::cluster::saved_plan::Replacement;
 use crate::plans::on_host::{self, answered_since, has_ended};
-use crate::plans::rules::Intent;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::rules::{Intent, has_other_data};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 use crate::time::Now;
 
 /// After this time, a process that runs is enough. Its client URL may not be reached from here.
@@ -24,6 +24,10 @@ fn harmless(sentence: impl Into<String>) -> Check {
 pub struct Verify(pub Replacement);
 
 impl Step for Verify {
+    fn id(&self) -> StepId {
+        StepId::ReadHost
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("read how {} runs", self.0.name)
     }
@@ -82,6 +86,14 @@ impl MoveAside {
 }
 
 impl Step for MoveAside {
+    fn id(&self) -> StepId {
+        StepId::MoveAside
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        matches!(self.check(seen), Check::Done(_))
+    }
+
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
         vec![Intent::MoveAside(self.replacement.clone())]
     }
@@ -92,11 +104,13 @@ impl Step for MoveAside {
 
     fn check(&self, seen: &Situation<'_>) -> Check {
         match self.new.find(seen) {
-            Some(_) => Check::Done("the new member has its place".to_owned()),
+            Some(new) if !has_other_data(new, seen.cluster.site(&self.replacement.name)) => {
+                Check::Done("the new member has its place".to_owned())
+            }
             None if seen.cluster.members.iter().any(|it| it.id == self.replacement.old.id) => {
                 Check::Blocked("it must be removed first".to_owned())
             }
-            None => harmless(format!("its data is kept in {}", self.place(seen))),
+            _ => harmless(format!("its data is kept in {}", self.place(seen))),
         }
     }
 
@@ -143,6 +157,16 @@ impl Join {
 }
 
 impl Step for Join {
+    fn id(&self) -> StepId {
+        StepId::Join
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        let runs =
+            seen.cluster.site(&self.replacement.name).is_some_and(|site| site.process.is_some());
+        self.new.find(seen).is_some_and(|member| !member.learner || runs && !member.name.is_empty())
+    }
+
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
         vec![Intent::Join(self.replacement.name.clone())]
     }

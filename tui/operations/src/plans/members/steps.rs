@@ -1,12 +1,12 @@
 //! The steps that change members. Each asks the member list what has happened, because an answer can
 //! be lost.
 
-use super::{Newcomer, name, start_command};
+use super::{Newcomer, listed, name, start_command};
 use crate::cluster::quorum::{self, Consequence, Severity};
 use crate::maintenance::{Maintenance, MemberChange};
 use crate::plans::Situation;
 use crate::plans::rules::Intent;
-use crate::plans::step::{Check, Context, Event, Next, Step};
+use crate::plans::step::{Check, Context, Event, Next, Step, StepId};
 use client::members::Member;
 use client::{Failure, FailureKind};
 
@@ -105,10 +105,6 @@ impl Asked {
     }
 }
 
-fn listed<'a>(seen: &Situation<'a>, id: u64) -> Option<&'a Member> {
-    seen.cluster.members.iter().find(|member| member.id == id)
-}
-
 /// Removes a member.
 #[derive(Debug)]
 pub struct Remove(pub Member, pub Asked);
@@ -120,6 +116,14 @@ impl Remove {
 }
 
 impl Step for Remove {
+    fn id(&self) -> StepId {
+        StepId::Remove
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        matches!(self.check(seen), Check::Done(_))
+    }
+
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
         vec![Intent::Remove(self.0.id)]
     }
@@ -154,44 +158,65 @@ impl Step for Remove {
 
 /// Adds the new member, which does not vote yet.
 #[derive(Debug)]
-pub struct AddLearner(pub Newcomer, pub Asked);
+pub struct AddLearner {
+    pub new: Newcomer,
+    /// See [`Intent::Add`].
+    pub follows_healthy: bool,
+    pub asked: Asked,
+}
 
 impl AddLearner {
+    pub fn new(new: Newcomer) -> Self {
+        Self { new, follows_healthy: false, asked: Asked::Open }
+    }
+
     fn request(&self) -> Maintenance {
-        let Newcomer { name, peer_urls, .. } = self.0.clone();
+        let Newcomer { name, peer_urls, .. } = self.new.clone();
         Maintenance::Members(MemberChange::AddLearner { name, peer_urls })
     }
 }
 
 impl Step for AddLearner {
+    fn id(&self) -> StepId {
+        StepId::AddLearner
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        matches!(self.check(seen), Check::Done(_))
+    }
+
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
-        vec![Intent::Add(self.0.peer_urls.clone())]
+        vec![Intent::Add {
+            peer_urls: self.new.peer_urls.clone(),
+            follows_healthy: self.follows_healthy,
+        }]
     }
 
     fn title(&self, _seen: &Situation<'_>) -> String {
-        match self.0.name.as_str() {
+        match self.new.name.as_str() {
             "" => "add the new member as a learner".to_owned(),
             name => format!("add {name} as a learner"),
         }
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
-        if self.0.name.is_empty() || self.0.peer_urls.is_empty() {
+        if self.new.name.is_empty() || self.new.peer_urls.is_empty() {
             return Check::Blocked("name the new member first (e)".to_owned());
         }
-        match self.0.find(seen) {
-            Some(_) => Check::Done(format!("{} is a member", self.0.name)),
+        match self.new.find(seen) {
+            Some(_) => Check::Done(format!("{} is a member", self.new.name)),
             None => Check::Ready(quorum::addition(seen.cluster.voters())),
         }
     }
 
     fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
-        if self.0.peer_urls.is_empty() { Vec::new() } else { vec![self.request().etcdctl()] }
+        if self.new.peer_urls.is_empty() { Vec::new() } else { vec![self.request().etcdctl()] }
     }
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         let request = self.request();
-        self.1.next(context, event, request, |seen| self.0.find(seen).map(|_| "added".to_owned()))
+        self.asked
+            .next(context, event, request, |seen| self.new.find(seen).map(|_| "added".to_owned()))
     }
 }
 
@@ -200,6 +225,14 @@ impl Step for AddLearner {
 pub struct StartProcess(pub Newcomer);
 
 impl Step for StartProcess {
+    fn id(&self) -> StepId {
+        StepId::Join
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        matches!(self.check(seen), Check::Done(_))
+    }
+
     fn needs_user(&self, _seen: &Situation<'_>) -> bool {
         true
     }
@@ -222,12 +255,21 @@ impl Step for StartProcess {
     }
 
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
-        start_command::of(&self.0, seen).into_iter().collect()
+        let withdrawal = self.0.find(seen).filter(|member| member.name.is_empty()).map(|member| {
+            format!(
+                "# If it will never start, make room for another: etcdctl member remove {:x}",
+                member.id
+            )
+        });
+        start_command::of(&self.0, seen).into_iter().chain(withdrawal).collect()
     }
 
     fn next(&mut self, context: &Context<'_>, _event: Event) -> Next {
         match self.0.find(context.seen) {
             Some(member) if !member.name.is_empty() => Next::Done("it has joined".to_owned()),
+            None if !context.seen.cluster.members.is_empty() => {
+                Next::Failed("it is no longer a member".to_owned())
+            }
             _ => Next::Wait("waiting for it to join: run the command below".to_owned()),
         }
     }
@@ -270,6 +312,14 @@ impl Promote {
 }
 
 impl Step for Promote {
+    fn id(&self) -> StepId {
+        StepId::Promote
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        matches!(self.check(seen), Check::Done(_))
+    }
+
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
         vec![Intent::Promote(self.new.peer_urls.clone())]
     }
@@ -354,6 +404,14 @@ impl UpdatePeerUrls {
 }
 
 impl Step for UpdatePeerUrls {
+    fn id(&self) -> StepId {
+        StepId::UpdatePeerUrls
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        matches!(self.check(seen), Check::Done(_))
+    }
+
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
         vec![Intent::Relocate(self.member.id, self.urls.clone())]
     }

@@ -6,7 +6,7 @@
 use super::Newcomer;
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::Maintenance;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 use client::FailureKind;
 
 /// How long a new member may take to answer at its client URL.
@@ -24,6 +24,10 @@ impl TestRead {
 }
 
 impl Step for TestRead {
+    fn id(&self) -> StepId {
+        StepId::TestRead
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         format!("read through {}", self.0.label())
     }

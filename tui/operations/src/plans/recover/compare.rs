@@ -4,16 +4,17 @@
 //!
 //! Invariant: it changes nothing.
 
-use hosts::{Need, Outcome, Site, Task};
+use hosts::{Member, Need, Outcome, Site, Task};
 
 use super::logs::Logs;
 use super::{Shared, is_controlled};
 use crate::cluster::quorum::Severity;
 use crate::cluster::saved_plan::Recovery;
+use crate::maintenance::member_list::{self, ListSource, Search};
 use crate::maintenance::{Answer, Evidence, Maintenance, Witness};
 use crate::plans::on_host;
 use crate::plans::rules::recovery::proves_loss;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 
 /// How long a majority may run, for example in a crash loop, before the recovery is refused.
 const PROVEN_WITHIN_MS: u64 = 8_000;
@@ -32,6 +33,8 @@ struct Found {
     tasks: Option<Vec<(String, Task)>>,
     /// The members whose data must not be used, each with the cause.
     unsound: Vec<(String, String)>,
+    /// Those whose databases could not be examined.
+    unexamined: Vec<(String, String)>,
     /// Those whose hosts cannot take new data.
     unfit: Vec<(String, String)>,
     /// Those whose tools cannot raise the revision.
@@ -47,6 +50,30 @@ fn cause<'a>(causes: &'a [(String, String)], name: &str) -> Option<&'a String> {
     causes.iter().find(|(own, _)| own == name).map(|(_, why)| why)
 }
 
+/// The members of the old cluster, with those that have never started. A local cluster gets all its nodes back.
+fn members_of(evidence: &Evidence) -> Vec<(String, Member)> {
+    let mut members = Vec::new();
+    for Witness { name, member, site, is_listed, .. } in &evidence.witnesses {
+        if *is_listed || site.as_ref().is_some_and(Site::is_local) {
+            // A site keeps the name of a member whose successor has not started.
+            let known = site.as_ref().map(|site| site.member.clone());
+            members.push((name.clone(), known.unwrap_or_else(|| member_list::on_host(member))));
+        }
+    }
+    // etcd accepts no further member beside a learner.
+    members.sort_by_key(|(name, member)| (member.is_learner, text::natural(name)));
+    members
+}
+
+/// Why no member can be the first one of the new cluster, with what was found of each.
+#[derive(Debug, thiserror::Error)]
+enum NoSource {
+    #[error("{name} is not a voter with intact data: choose another member ({})", findings.join("; "))]
+    Unfit { name: String, findings: Vec<String> },
+    #[error("no voter has intact data: choose a snapshot with --snapshot ({})", findings.join("; "))]
+    NoData { findings: Vec<String> },
+}
+
 impl Found {
     fn prove(
         &mut self,
@@ -59,31 +86,13 @@ impl Found {
             Event::Answered(Ok(Answer::Evidence(evidence))) => evidence,
             Event::Polled if context.awaiting => return Err(Next::Wait(doing)),
             _ => {
-                return Err(Next::Ask(
-                    Maintenance::Inspect(context.seen.cluster.witnesses()),
-                    doing,
-                ));
+                let search = Search::Everywhere { snapshot: recovery.snapshot.clone() };
+                let wanted = Evidence { search, ..context.seen.cluster.witnesses() };
+                return Err(Next::Ask(Maintenance::Inspect(wanted), doing));
             }
         };
-        for (name, member) in &mut recovery.members {
-            // Its host may have shown its id and its URLs by now.
-            context.seen.cluster.site(name).inspect(|site| member.clone_from(&site.member));
-        }
-        let is_planned = |it: &Witness| recovery.members.iter().any(|(name, _)| *name == it.name);
-        if evidence.voters().any(|it| !is_planned(it) && !it.member.name.is_empty()) {
-            return Err(Next::Failed(
-                "the member list has changed since this plan was opened".to_owned(),
-            ));
-        }
-        let own = evidence
-            .listed()
-            .filter_map(|it| it.host()?.data.filter(|ids| ids.member == it.member.id));
-        recovery.cluster = evidence
-            .statuses()
-            .map(|it| it.cluster_id)
-            .chain(own.map(|it| it.cluster))
-            .next()
-            .unwrap_or(0);
+        (recovery.members, recovery.quorum) = (members_of(&evidence), evidence.quorum());
+        recovery.cluster = evidence.cluster_id().unwrap_or(0);
         proves_loss(&evidence, recovery).map_err(|it| {
             match it.is_transient && context.running_ms < PROVEN_WITHIN_MS {
                 true => Next::Wait(it.text),
@@ -138,6 +147,9 @@ impl Found {
                 (Err(Next::Failed(why)), Task::Check(Need::Rebuild { .. })) => {
                     self.unfit.push((name, why))
                 }
+                (Ok(Outcome::Untested(why)) | Err(Next::Failed(why)), Task::Examine) => {
+                    self.unexamined.push((name, why))
+                }
                 // Missing tools are no reason to choose older data. The preflight reports them.
                 (Ok(_) | Err(Next::Failed(_)), _) => {}
                 (Err(next), _) => return Err(next),
@@ -152,8 +164,11 @@ impl Found {
         let finding = |it: &super::logs::Reading| {
             let (name, lacks) =
                 (&it.name, ranked.iter().find(|(name, _)| *name == it.name).map_or(0, |it| it.1));
-            let flaw =
-                cause(&self.unsound, name).map(|why| format!(", but {why}")).unwrap_or_default();
+            let flaw = match (cause(&self.unsound, name), cause(&self.unexamined, name)) {
+                (Some(why), _) => format!(", but {why}"),
+                (None, Some(_)) => ", but its database could not be examined".to_owned(),
+                (None, None) => String::new(),
+            };
             match &it.log {
                 Err(why) => format!("{name}: {why}"),
                 Ok(log) if lacks > 0 => format!(
@@ -166,11 +181,15 @@ impl Found {
                 }
             }
         };
-        self.logs.0.iter().map(finding).collect()
+        let mut findings: Vec<String> = self.logs.0.iter().map(finding).collect();
+        if let Some(Evidence { source: ListSource::Data(name), .. }) = &self.evidence {
+            findings.push(format!("The member list is from the data of {name}"));
+        }
+        findings
     }
 
     /// The source, and the entries that it lacks. Among equals, a running member is proven to start.
-    fn choose(&self, recovery: &Recovery) -> Result<(String, u64), String> {
+    fn choose(&self, recovery: &Recovery) -> Result<(String, u64), NoSource> {
         let witness = |name: &str| self.evidence.as_ref().and_then(|all| all.named(name));
         let drawbacks = |name: &str| {
             let is_unreached = witness(name)
@@ -178,6 +197,7 @@ impl Found {
                 .is_none_or(|it| it.rebuild_refusal().is_some());
             (
                 is_unreached,
+                cause(&self.unexamined, name).is_some(),
                 cause(&self.unfit, name).is_some(),
                 !witness(name).is_some_and(Witness::runs),
             )
@@ -188,25 +208,21 @@ impl Found {
         };
         // A learner cannot elect itself.
         candidates.retain(|(name, _)| {
-            recovery.votes(name) && recovery.wanted.as_ref().is_none_or(|it| it == name)
+            recovery.votes(name)
+                && !recovery.has_never_started(name)
+                && recovery.wanted.as_ref().is_none_or(|it| it == name)
         });
         candidates.retain(|(name, _)| {
             recovery.snapshot.is_some() || cause(&self.unsound, name).is_none()
         });
         let best = candidates.into_iter().min_by_key(|(name, lacks)| (*lacks, drawbacks(name)));
         best.map(|(name, lacks)| (name.to_owned(), lacks)).ok_or_else(|| match &recovery.wanted {
-            Some(name) => format!(
-                "{name} is not a voter with intact data: choose another member ({})",
-                self.findings().join("; ")
-            ),
-            None => format!(
-                "no voter has intact data: choose a snapshot with --snapshot ({})",
-                self.findings().join("; ")
-            ),
+            Some(name) => NoSource::Unfit { name: name.clone(), findings: self.findings() },
+            None => NoSource::NoData { findings: self.findings() },
         })
     }
 
-    /// The member list `is_confirmed` if a member has sent it, and not if it is remembered.
+    /// The member list `is_confirmed` if it is from a member or from its data.
     fn lost_writes(
         &self,
         recovery: &Recovery,
@@ -217,7 +233,7 @@ impl Found {
             self.logs
                 .0
                 .iter()
-                .filter(|it| it.log.is_ok() == is_read)
+                .filter(|it| it.log.is_ok() == is_read && !recovery.is_idle_place(&it.name))
                 .map(|it| it.name.as_str())
                 .collect::<Vec<_>>()
         };
@@ -230,7 +246,7 @@ impl Found {
                 entries(*lacks)
             ),
             (None, 0, _) if !is_confirmed => format!(
-                "{source} has the newest data of {}: a member that was not read may have newer, and none responds to say who the members are",
+                "{source} has the newest data of {}: a member that was not read may have newer",
                 those(true).join(", ")
             ),
             (None, 0, []) => format!("{source} has the newest data: no acknowledged write is lost"),
@@ -243,10 +259,22 @@ impl Found {
 
     fn decide(&self, seen: &Situation<'_>, recovery: &mut Recovery) -> Result<String, Next> {
         recovery.findings = self.findings();
-        let chosen = self.choose(recovery).map_err(Next::Failed)?;
-        let mut losses =
-            vec![self.lost_writes(recovery, &chosen, !seen.cluster.members.is_empty())];
+        recovery.absent = Some(
+            self.logs.0.iter().filter(|it| !it.is_present).map(|it| it.name.clone()).collect(),
+        );
+        recovery.log_ends = Some(self.logs.marks());
+        let chosen = self.choose(recovery).map_err(|error| Next::Failed(error.to_string()))?;
+        let mut losses = vec![self.lost_writes(recovery, &chosen, recovery.quorum.is_some())];
         let (source, lacks) = chosen;
+        if let (Some(why), None) = (cause(&self.unexamined, &source), &recovery.snapshot) {
+            losses.push(format!("whether the database of {source} is intact is unknown ({why})"));
+        }
+        for (name, member) in recovery.members.iter().filter(|(_, member)| member.name.is_empty()) {
+            losses.push(format!(
+                "{name} at {} has never started, and is not added again",
+                member.peer_urls.join(",")
+            ));
+        }
         let has_v2 = |site: &Site| {
             site.launch.is_set("enable-v2")
                 || site.data.is_some_and(|ids| ids.is_ours)
@@ -277,9 +305,6 @@ impl Found {
                 .iter()
                 .map(|(name, why)| format!("{name} is not added again ({why})")),
         );
-        recovery.absent = Some(
-            self.logs.0.iter().filter(|it| !it.is_present).map(|it| it.name.clone()).collect(),
-        );
         recovery.revision = if raises { self.revision } else { 0 };
         (recovery.source, recovery.lacks, recovery.losses) = (Some(source), lacks, losses);
         // What was prepared for an earlier choice is not used.
@@ -297,7 +322,7 @@ impl Found {
         if recovery.has_begun {
             self.logs.read(context, event(), recovery)?;
             self.logs.confirm(context.seen, recovery)?;
-            return Ok("no member has got writes since the plan began".to_owned());
+            return Ok("no log has changed since the plan began".to_owned());
         }
         if self.evidence.is_none() {
             self.prove(context, event(), recovery)?;
@@ -317,6 +342,10 @@ impl Compare {
 }
 
 impl Step for Compare {
+    fn id(&self) -> StepId {
+        StepId::Compare
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         "compare the survivors".to_owned()
     }
@@ -371,14 +400,21 @@ mod tests {
         is_confirmed: bool,
     ) -> Result<String, String> {
         let member = |name: &str| {
-            (name.to_owned(), hosts::Member { is_learner: name == "d", ..Default::default() })
+            (
+                name.to_owned(),
+                hosts::Member { name: name.into(), is_learner: name == "d", ..Default::default() },
+            )
         };
         let recovery = Recovery {
             members: NAMES.map(member).into(),
             wanted: wanted.map(Into::into),
             ..Default::default()
         };
-        let log = |(term, index)| hosts::LogEnd { tip: etcd_log::Tip::new(term, index), commit: 0 };
+        let log = |(term, index)| hosts::LogEnd {
+            tip: etcd_log::Tip::new(term, index),
+            commit: 0,
+            checksum: None,
+        };
         let reading = |(name, tip): (&str, Option<_>)| Reading {
             name: name.into(),
             log: tip.map(log).ok_or("gone".into()),
@@ -390,7 +426,11 @@ mod tests {
             unsound: vec![(damaged.into(), "it is damaged".into())],
             ..Found::default()
         };
-        Ok(found.lost_writes(&recovery, &found.choose(&recovery)?, is_confirmed))
+        Ok(found.lost_writes(
+            &recovery,
+            &found.choose(&recovery).map_err(|error| error.to_string())?,
+            is_confirmed,
+        ))
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! Reads where the logs of the old members end, and finds out whether a recovery still holds.
 //!
-//! Invariant: a recovery is given up if the old cluster has got writes since the comparison.
+//! Invariant: a recovery is given up if a log has grown or was replaced since the comparison.
 
 use etcd_log::Tip;
 use hosts::{LogEnd, Outcome, Task};
 
 use super::{has_new_data, is_controlled, is_founded};
-use crate::cluster::saved_plan::Recovery;
+use crate::cluster::saved_plan::{LogMark, Recovery};
 use crate::plans::on_host;
 use crate::plans::step::{Context, Event, Next, Situation};
 
@@ -31,9 +31,12 @@ fn unasked(
     if has_new_data(seen, recovery, name) {
         return Some(Err("it has the data of another cluster".to_owned()));
     }
+    if recovery.has_never_started(name) {
+        return Some(Err("it has never started".to_owned()));
+    }
     // Status shows only how far a member knows its log to be committed.
     let status = seen.cluster.row(name).filter(|row| row.healthy()).and_then(|row| row.status);
-    let committed = |term, commit| LogEnd { tip: Tip::new(term, commit), commit };
+    let committed = |term, commit| LogEnd { tip: Tip::new(term, commit), commit, checksum: None };
     if !recovery.members.iter().any(|(name, _)| is_controlled(seen, name)) {
         return Some(
             status
@@ -102,6 +105,48 @@ impl Logs {
         etcd_log::rank(&tips).iter().map(|it| (names[it.copy], it.lacks)).collect()
     }
 
+    pub fn marks(&self) -> Vec<(String, LogMark)> {
+        let mark = |LogEnd { tip, commit, checksum }: &LogEnd| LogMark {
+            term: tip.term,
+            index: tip.index,
+            commit: *commit,
+            checksum: *checksum,
+        };
+        self.ends().map(|(name, log)| (name.to_owned(), mark(log))).collect()
+    }
+
+    /// The members whose logs do not continue those that were compared. A restore with the same flags
+    /// gives a member its old ids, and a log that begins again.
+    fn replaced(&self, recovery: &Recovery) -> Vec<&str> {
+        let was_absent = |name: &str| {
+            recovery.absent.as_ref().is_none_or(|all| all.iter().any(|own| own == name))
+        };
+        let is_replaced = |(name, log): &(&str, &LogEnd)| {
+            let end = (log.tip.term, log.tip.index);
+            let Some(marks) = &recovery.log_ends else {
+                // Earlier releases have saved only the newest end, and what the source lacked of it.
+                let is_source = recovery.source.as_deref() == Some(*name);
+                return match recovery.newest {
+                    Some(newest) if recovery.snapshot.is_some() => {
+                        !was_absent(name) && self.newest() < Some(newest)
+                    }
+                    Some(newest) => is_source && log.tip.index + recovery.lacks < newest.1,
+                    None => !was_absent(name),
+                };
+            };
+            match marks.iter().find(|(own, _)| own == name) {
+                Some((_, then)) if end == (then.term, then.index) => {
+                    log.checksum.zip(then.checksum).is_some_and(|(now, then)| now != then)
+                }
+                // What a running member reports is only the committed part of its log.
+                Some((_, then)) if then.checksum.is_none() => log.tip.index < then.commit,
+                Some((_, then)) => end < (then.term, then.index) || log.tip.index < then.commit,
+                None => !was_absent(name),
+            }
+        };
+        self.ends().filter(is_replaced).map(|(name, _)| name).collect()
+    }
+
     /// Why the comparison is outdated.
     fn news(&self, seen: &Situation<'_>, recovery: &Recovery) -> Option<String> {
         // Until the last stop, a leader without a quorum may append entries that it cannot commit.
@@ -116,11 +161,19 @@ impl Logs {
         // A minority has only the writes whose loss was accepted, and the new cluster cannot be undone.
         let is_unseen = |name: &str| seen.cluster.site(name).is_none_or(|it| it.known().is_err());
         let is_accepted = is_founded(seen, recovery)
-            && !recovery.is_majority(|name| names.contains(&name) || is_unseen(name));
+            && !recovery.may_be_majority(|name| names.contains(&name) || is_unseen(name));
         if !names.is_empty() && !is_accepted {
             return Some(format!(
                 "the log of {} has grown since this plan began",
                 names.join(" and ")
+            ));
+        }
+        let replaced = self.replaced(recovery);
+        let can_tell = recovery.log_ends.is_some() || !is_founded(seen, recovery);
+        if !replaced.is_empty() && can_tell {
+            return Some(format!(
+                "the data of {} was restored or repaired since this plan began",
+                replaced.join(" and ")
             ));
         }
         let absent = recovery.absent.as_ref().filter(|_| !is_founded(seen, recovery))?;

@@ -5,7 +5,7 @@
 //! - Nothing is stopped before all that can fail harmlessly has been tried.
 //! - The new cluster is made only when no old member runs. It has another id, so one that comes back
 //!   later is refused.
-//! - An interrupted recovery is given up if the old cluster has got writes since.
+//! - An interrupted recovery is given up if the data of the old members has changed since.
 //! - Every member's old data stays on its host.
 
 mod compare;
@@ -117,10 +117,10 @@ pub struct Recover {
 impl Recover {
     pub fn new(seen: &Situation<'_>) -> Self {
         let cluster = seen.cluster;
-        let saved = cluster.saved_plans.iter().find_map(|plan| match &plan.choices {
-            Choices::Recover(it) if it.has_begun && !is_lost_again(seen, it) => Some(it.clone()),
-            _ => None,
-        });
+        let interrupted = cluster.saved_plans.iter().find_map(|plan| plan.choices.recovery());
+        let saved =
+            interrupted.filter(|saved| saved.has_begun && !is_lost_again(seen, saved)).cloned();
+        // The comparison replaces this list by the one of the cluster or its data.
         let sites = cluster.sites.iter().filter(|site| site.is_listed);
         let mut members: Vec<_> =
             sites.map(|site| (site.name.clone(), site.member.clone())).collect();
@@ -130,10 +130,7 @@ impl Recover {
         }
         // etcd accepts no further member beside a learner.
         members.order_by_key(|(_, member)| member.is_learner);
-        let is_undoing = cluster
-            .saved_plans
-            .iter()
-            .any(|plan| matches!(&plan.choices, Choices::Recover(it) if it.is_undoing));
+        let is_undoing = interrupted.is_some_and(|saved| saved.is_undoing);
         let new = || Recovery {
             members,
             work: work_directory(seen.now),
@@ -169,7 +166,9 @@ impl Plan for Recover {
             Box::new(OnSource::new(shared(), Phase::Copy)),
             Box::new(OnSource::new(shared(), Phase::Start)),
         ];
-        let members = self.shared.get().members.into_iter();
+        // A member that has never started has neither flags nor a known host.
+        let members =
+            self.shared.get().members.into_iter().filter(|(_, member)| !member.name.is_empty());
         steps.extend(
             members.map(|(name, _)| Box::new(Rejoin::new(shared(), name)) as Box<dyn Step>),
         );
@@ -212,13 +211,15 @@ impl Plan for Recover {
         Ok(Argument::Source { snapshot: file.map(Into::into), member: name.map(str::to_owned) })
     }
 
-    fn set(&mut self, _seen: &Situation<'_>, argument: Argument) -> Result<(), PlanError> {
+    fn set(&mut self, seen: &Situation<'_>, argument: Argument) -> Result<(), PlanError> {
         let Argument::Source { snapshot, member } = argument else {
             return Err(PlanError::Unexpected);
         };
         let mut recovery = self.shared.0.lock();
         let members: Vec<String> = recovery.members.iter().map(|(name, _)| name.clone()).collect();
-        if let Some(name) = member.clone().filter(|name| !members.contains(name)) {
+        if let Some(name) = member.clone().filter(|name| !members.contains(name))
+            && !seen.cluster.members.is_empty()
+        {
             return Err(PlanError::UnknownMember { name, members });
         }
         if !recovery.has_begun {

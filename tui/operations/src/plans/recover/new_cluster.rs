@@ -12,7 +12,7 @@ use crate::cluster::saved_plan::Recovery;
 
 use crate::plans::on_host::{self, has_ended};
 use crate::plans::rules::Intent;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 use crate::time::Now;
 
 const SERVES_WITHIN_MS: u64 = 180_000;
@@ -127,6 +127,14 @@ fn by_hand(recovery: &Recovery, source: &str) -> Vec<String> {
 }
 
 impl Step for OnSource {
+    fn id(&self) -> StepId {
+        match self.phase {
+            Phase::Prepare => StepId::Prepare,
+            Phase::Copy => StepId::Copy,
+            Phase::Start => StepId::NewCluster,
+        }
+    }
+
     fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
         self.shared.intents(seen, |recovery, source| match self.phase {
             Phase::Prepare | Phase::Copy => vec![Intent::Prepare(source)],

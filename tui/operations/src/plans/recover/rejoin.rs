@@ -8,7 +8,7 @@ use crate::cluster::saved_plan::{Recovery, Replacement};
 use crate::plans::members::rebuild;
 use crate::plans::rules::Intent;
 use crate::plans::sequence::Sequence;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 
 #[derive(Debug)]
 pub struct Rejoin {
@@ -34,12 +34,18 @@ impl Rejoin {
             cluster,
             work,
             stays_learner,
+            is_by_hand: !is_controlled(seen, &self.name),
+            elsewhere: None,
         };
-        Sequence::new(rebuild(&replacement, is_controlled(seen, &self.name)))
+        Sequence::new(rebuild(&replacement, false))
     }
 }
 
 impl Step for Rejoin {
+    fn id(&self) -> StepId {
+        StepId::Rejoin(self.name.clone())
+    }
+
     fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
         self.shared.intents(seen, |_, source| {
             if source == self.name { Vec::new() } else { self.steps(seen).intents(seen) }

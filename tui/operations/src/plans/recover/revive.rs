@@ -11,7 +11,7 @@ use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::Maintenance;
 use crate::plans::on_host;
 use crate::plans::rules::Intent;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 
 /// How long an election may take after members were started, and if none was.
 const ELECTED_WITHIN_MS: [u64; 2] = [25_000, 4_000];
@@ -56,6 +56,10 @@ impl StartStopped {
 }
 
 impl Step for StartStopped {
+    fn id(&self) -> StepId {
+        StepId::StartStopped
+    }
+
     fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
         let starts =
             self.revivals(seen).into_iter().map(|(name, action)| Intent::Act(vec![name], action));

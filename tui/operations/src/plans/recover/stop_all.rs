@@ -11,7 +11,7 @@ use crate::cluster::quorum::Severity;
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::on_host;
 use crate::plans::rules::Intent;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 
 /// Stops the members whose hosts answer, and makes sure that no other one runs.
 #[derive(Debug)]
@@ -35,32 +35,45 @@ impl StopAll {
             seen.cluster.site(name).is_some_and(|it| it.process.is_some() && it.data.is_some())
         };
         let is_target = |name: &str| {
-            !has_new_data(seen, &recovery, name) && (!is_founded(seen, &recovery) || runs(name))
+            !recovery.is_idle_place(name)
+                && !has_new_data(seen, &recovery, name)
+                && (!is_founded(seen, &recovery) || runs(name))
         };
         recovery.members.iter().filter(|(name, _)| is_target(name)).cloned().collect()
+    }
+
+    /// Succeeds if nothing accepts a connection at the URLs of the members that cannot be stopped.
+    fn prove_off(&mut self, context: &Context<'_>, event: Event) -> Result<(), Next> {
+        let asking = "are the other members off?".to_owned();
+        let answers = match event {
+            Event::Answered(Ok(Answer::All(answers))) => answers,
+            Event::Answered(Err(failure)) => return Err(Next::Wait(failure.text)),
+            Event::Polled if context.awaiting => return Err(Next::Wait(asking)),
+            _ => {
+                let requests =
+                    self.watched.iter().map(|(_, url)| Maintenance::Listens { url: url.clone() });
+                return Err(Next::Ask(Maintenance::All(requests.collect()), asking));
+            }
+        };
+        let is_by_hand = self.needs_user(context.seen);
+        for ((name, url), answer) in self.watched.iter().zip(answers) {
+            let why = match answer {
+                Ok(Answer::Listens(false)) => continue,
+                Ok(_) if is_by_hand => format!("{name} still runs at {url}: stop it"),
+                Ok(_) => format!("{name} still runs at {url}: stop it, or make its host reachable"),
+                Err(failure) => failure.text,
+            };
+            return Err(if is_by_hand { Next::Wait(why) } else { Next::Failed(why) });
+        }
+        self.watched.clear();
+        Ok(())
     }
 
     /// Those that cannot be stopped come first, so that a refusal leaves the others running.
     fn advance(&mut self, context: &Context<'_>, mut event: Event) -> Result<(), Next> {
         let mut event = || std::mem::replace(&mut event, Event::Started);
-        while let Some((name, url)) = self.watched.first().cloned() {
-            let (runs, asking) =
-                (format!("{name} still runs at {url}: stop it"), format!("is {name} off?"));
-            match event() {
-                Event::Answered(Ok(Answer::Listens(false))) => drop(self.watched.remove(0)),
-                Event::Answered(answer) if self.needs_user(context.seen) => {
-                    return Err(Next::Wait(answer.err().map_or(runs, |it| it.text)));
-                }
-                Event::Answered(answer) => {
-                    return Err(Next::Failed(
-                        answer
-                            .err()
-                            .map_or(format!("{runs}, or make its host reachable"), |it| it.text),
-                    ));
-                }
-                Event::Polled if context.awaiting => return Err(Next::Wait(asking)),
-                _ => return Err(Next::Ask(Maintenance::Listens { url }, asking)),
-            }
+        if !self.watched.is_empty() {
+            self.prove_off(context, event())?;
         }
         let mut recovery = self.shared.0.lock();
         recovery.has_begun = true;
@@ -78,6 +91,9 @@ impl StopAll {
         self.logs.confirm(context.seen, &mut recovery)?;
         if !std::mem::replace(&mut recovery.is_frozen, true) {
             recovery.newest = recovery.newest.max(self.logs.newest());
+            let (marks, read) = (recovery.log_ends.get_or_insert_default(), self.logs.marks());
+            marks.retain(|(name, _)| read.iter().all(|(own, _)| own != name));
+            marks.extend(read);
         }
         Ok(())
     }
@@ -95,6 +111,10 @@ fn own_urls(member: &Member, all: &[(String, Member)]) -> Vec<String> {
 }
 
 impl Step for StopAll {
+    fn id(&self) -> StepId {
+        StepId::StopAll
+    }
+
     fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
         self.shared.intents(seen, |recovery, _| vec![Intent::Dissolve(recovery)])
     }

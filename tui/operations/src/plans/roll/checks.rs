@@ -7,7 +7,7 @@ use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::on_host;
 use crate::plans::rules::versions::Version;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 
 /// Why the members cannot go to this version. `is_resumed` if this plan may have stopped one.
 fn misfit(
@@ -124,6 +124,10 @@ impl CheckProgram {
 }
 
 impl Step for CheckProgram {
+    fn id(&self) -> StepId {
+        StepId::CheckProgram
+    }
+
     fn is_check(&self) -> bool {
         true
     }
@@ -192,6 +196,10 @@ impl Snapshot {
 }
 
 impl Step for Snapshot {
+    fn id(&self) -> StepId {
+        StepId::Snapshot
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         "save a snapshot".to_owned()
     }

@@ -36,15 +36,20 @@ fn anew(seen: &Situation<'_>, program: Option<String>) -> Rolling {
 
 impl Roll {
     pub fn new(seen: &Situation<'_>, is_upgrade: bool) -> Self {
-        let saved = seen.cluster.saved_plans.iter().find_map(|plan| match &plan.choices {
-            Choices::Roll(rolling) if rolling.program.is_some() == is_upgrade => {
-                Some(rolling.clone())
+        let present = anew(seen, is_upgrade.then(String::new));
+        for saved in &seen.cluster.saved_plans {
+            if let Choices::Roll(rolling) = &saved.choices
+                && rolling.program.is_some() == is_upgrade
+            {
+                // A member that was added or replaced since then gets its turn too.
+                let is_new =
+                    |(_, id): &(String, u64)| rolling.order.iter().all(|(_, old)| old != id);
+                let mut resumed = rolling.clone();
+                resumed.order.extend(present.order.into_iter().filter(is_new));
+                return Self(Arc::new(Mutex::new(resumed)));
             }
-            _ => None,
-        });
-        Self(Arc::new(Mutex::new(
-            saved.unwrap_or_else(|| anew(seen, is_upgrade.then(String::new))),
-        )))
+        }
+        Self(Arc::new(Mutex::new(present)))
     }
 }
 
@@ -81,6 +86,11 @@ impl Plan for Roll {
 
     fn choices(&self) -> Option<Choices> {
         Some(Choices::Roll(self.0.lock().clone()))
+    }
+
+    fn resumes(&self, saved: &Choices) -> bool {
+        let own = self.0.lock();
+        matches!(saved, Choices::Roll(saved) if saved.program == own.program && own.order.starts_with(&saved.order))
     }
 
     fn setting(&self, seen: &Situation<'_>) -> Option<(&'static str, String)> {

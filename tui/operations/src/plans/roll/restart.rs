@@ -13,7 +13,7 @@ use crate::plans::members::HandOver;
 use crate::plans::on_host::{self, answered_since, has_ended};
 use crate::plans::rules::Intent;
 use crate::plans::sequence::Sequence;
-use crate::plans::step::{Check, Context, Event, Next, Situation, Step};
+use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 use crate::time::Now;
 
 const CATCHES_UP_WITHIN_MS: u64 = 10 * 60_000;
@@ -89,6 +89,15 @@ impl Turn {
 }
 
 impl Step for Turn {
+    fn id(&self) -> StepId {
+        StepId::Turn(self.subject.id)
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        let row = self.subject.row(seen).filter(MemberRow::healthy);
+        row.and_then(|row| self.subject.is_upgraded(&row)) != Some(false)
+    }
+
     fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
         self.sequence.intents(seen)
     }
@@ -175,6 +184,10 @@ impl Restart {
 }
 
 impl Step for Restart {
+    fn id(&self) -> StepId {
+        StepId::Restart
+    }
+
     fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
         let (name, version) =
             (self.subject.name.clone(), self.subject.shared.lock().version.clone());
@@ -239,6 +252,10 @@ struct CatchUp {
 }
 
 impl Step for CatchUp {
+    fn id(&self) -> StepId {
+        StepId::CatchUp
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         "catch up".to_owned()
     }

@@ -3,12 +3,15 @@
 //!
 //! Invariant: the runner sends no disruptive request that no intent of the running step covers.
 
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use client::members::Member;
 use hosts::{Need, Process, StartKind, Task};
 use protocol::NodeAction;
 
 use super::versions::Version;
 use crate::cluster::saved_plan::{Recovery, Replacement};
+use crate::maintenance::member_list::ListSource;
 use crate::maintenance::{Contact, Evidence, Maintenance, MemberChange, Witness};
 
 /// Members are given by the names of their sites or by their ids, and new ones by their peer URLs.
@@ -22,7 +25,9 @@ pub enum Intent {
     },
     /// The user restarts it.
     RestartByHand(u64),
+    /// Move leadership away from a member that is about to stop.
     MoveLeader,
+    MakeLeader(u64),
     Compact(i64),
     Defragment(u64),
     Relocate(u64, Vec<String>),
@@ -30,7 +35,11 @@ pub enum Intent {
     /// Take a former member out of its local cluster.
     Forget(String),
     MoveAside(Replacement),
-    Add(Vec<String>),
+    Add {
+        peer_urls: Vec<String>,
+        /// Whether it takes the place of a healthy member, and the user starts it.
+        follows_healthy: bool,
+    },
     Join(String),
     Promote(Vec<String>),
     /// Put the files of a recovery on a host.
@@ -65,38 +74,130 @@ impl Intent {
             ) => own == name,
             (Self::Relocate(own, _), Members(MemberChange::SetPeerUrls { member, .. }))
             | (Self::Remove(own), Members(MemberChange::Remove { member })) => own == member,
-            (Self::Add(own), Members(MemberChange::AddLearner { peer_urls, .. })) => {
-                own == peer_urls
-            }
+            (Self::MakeLeader(own), Maintenance::MoveLeader { target, .. }) => own == target,
+            (
+                Self::Add { peer_urls: own, .. },
+                Members(MemberChange::AddLearner { peer_urls, .. }),
+            ) => own == peer_urls,
             (Self::MoveLeader, Maintenance::MoveLeader { .. })
             | (Self::Compact(_), Maintenance::Compact { .. })
             | (Self::Defragment(_), Maintenance::Defragment { .. })
             | (Self::Promote(_), Members(MemberChange::Promote { .. }))
             | (Self::Dissolve(_), Host(_, Task::Act(NodeAction::Stop))) => true,
-            _ => false,
+            (
+                Self::Act(..)
+                | Self::Upgrade { .. }
+                | Self::RestartByHand(_)
+                | Self::MoveLeader
+                | Self::MakeLeader(_)
+                | Self::Compact(_)
+                | Self::Defragment(_)
+                | Self::Relocate(..)
+                | Self::Remove(_)
+                | Self::Forget(_)
+                | Self::MoveAside(_)
+                | Self::Add { .. }
+                | Self::Join(_)
+                | Self::Promote(_)
+                | Self::Prepare(_)
+                | Self::Dissolve(_)
+                | Self::Found(_),
+                _,
+            ) => false,
         }
     }
 
     /// Whether it takes something from the cluster, if only for a moment.
     pub fn disturbs(&self) -> bool {
-        !matches!(
-            self,
-            Self::MoveLeader
-                | Self::Prepare(_)
-                | Self::Act(_, NodeAction::Start | NodeAction::Resume)
-        )
+        match self {
+            Self::MoveLeader | Self::MakeLeader(_) | Self::Prepare(_) => false,
+            Self::Act(_, action) => !matches!(action, NodeAction::Start | NodeAction::Resume),
+            Self::Upgrade { .. }
+            | Self::RestartByHand(_)
+            | Self::Compact(_)
+            | Self::Defragment(_)
+            | Self::Relocate(..)
+            | Self::Remove(_)
+            | Self::Forget(_)
+            | Self::MoveAside(_)
+            | Self::Add { .. }
+            | Self::Join(_)
+            | Self::Promote(_)
+            | Self::Dissolve(_)
+            | Self::Found(_) => true,
+        }
     }
 
-    /// Whether stopping the plan after it would leave the cluster worse than going on.
-    pub fn commits(&self) -> bool {
-        matches!(
-            self,
-            Self::Remove(_)
-                | Self::MoveAside(_)
-                | Self::Add(_)
-                | Self::Dissolve(_)
-                | Self::Found(_)
-        )
+    /// Whether stopping the plan after it would leave the cluster worse than going on. `is_done` tells
+    /// whether its step has ended.
+    pub fn has_committed(&self, is_done: bool) -> bool {
+        match self {
+            Self::Dissolve(recovery) => recovery.has_begun,
+            Self::Remove(_) | Self::MoveAside(_) | Self::Add { .. } | Self::Found(_) => is_done,
+            Self::Act(..)
+            | Self::Upgrade { .. }
+            | Self::RestartByHand(_)
+            | Self::MoveLeader
+            | Self::MakeLeader(_)
+            | Self::Compact(_)
+            | Self::Defragment(_)
+            | Self::Relocate(..)
+            | Self::Forget(_)
+            | Self::Join(_)
+            | Self::Promote(_)
+            | Self::Prepare(_) => false,
+        }
+    }
+
+    /// Whether a member is still to get a copy of the leader's data.
+    pub fn copies_data(&self, evidence: &Evidence) -> bool {
+        match self {
+            Self::Add { peer_urls, .. } => {
+                evidence.at(peer_urls).is_none_or(|old| !old.member.learner)
+            }
+            Self::Join(name) => {
+                evidence.named(name).is_none_or(|new| new.contact != Contact::Learner)
+            }
+            Self::Act(..)
+            | Self::Upgrade { .. }
+            | Self::RestartByHand(_)
+            | Self::MoveLeader
+            | Self::MakeLeader(_)
+            | Self::Compact(_)
+            | Self::Defragment(_)
+            | Self::Relocate(..)
+            | Self::Remove(_)
+            | Self::Forget(_)
+            | Self::MoveAside(_)
+            | Self::Promote(_)
+            | Self::Prepare(_)
+            | Self::Dissolve(_)
+            | Self::Found(_) => false,
+        }
+    }
+
+    /// The working member whose next start is left to the user, and so cannot be tried.
+    pub fn started_by_hand<'a>(&self, evidence: &'a Evidence) -> Option<&'a Witness> {
+        match self {
+            Self::RestartByHand(id) => evidence.member(*id),
+            Self::Add { peer_urls, follows_healthy: true } => evidence.at(peer_urls),
+            Self::Act(..)
+            | Self::Upgrade { .. }
+            | Self::MoveLeader
+            | Self::MakeLeader(_)
+            | Self::Compact(_)
+            | Self::Defragment(_)
+            | Self::Relocate(..)
+            | Self::Remove(_)
+            | Self::Forget(_)
+            | Self::MoveAside(_)
+            | Self::Add { .. }
+            | Self::Join(_)
+            | Self::Promote(_)
+            | Self::Prepare(_)
+            | Self::Dissolve(_)
+            | Self::Found(_) => None,
+        }
     }
 
     /// The trials that must show that a working member returns, before this takes it down.
@@ -107,7 +208,22 @@ impl Intent {
                 (Some(name), StartKind::Upgrade(program.clone()))
             }
             Self::MoveAside(it) if !it.has_successor(evidence) => (Some(&it.name), StartKind::Join),
-            _ => return Vec::new(),
+            Self::Act(..)
+            | Self::RestartByHand(_)
+            | Self::MoveLeader
+            | Self::MakeLeader(_)
+            | Self::Compact(_)
+            | Self::Defragment(_)
+            | Self::Relocate(..)
+            | Self::Remove(_)
+            | Self::Forget(_)
+            | Self::MoveAside(_)
+            | Self::Add { .. }
+            | Self::Join(_)
+            | Self::Promote(_)
+            | Self::Prepare(_)
+            | Self::Dissolve(_)
+            | Self::Found(_) => return Vec::new(),
         };
         let working = || evidence.listed().filter(|it| it.contact >= Contact::Learner);
         let Some(member) = working().find(|it| Some(&it.name) == name) else { return Vec::new() };
@@ -147,7 +263,7 @@ impl Intent {
                     },
                 )
             }
-            Self::MoveAside(it) if !it.has_successor(evidence) => {
+            Self::MoveAside(it) if !it.is_vacated(evidence) => {
                 (evidence.named(&it.name)?, Need::Rebuild { bytes: evidence.database_bytes() })
             }
             Self::Found(it) if !it.has_begun => {
@@ -155,7 +271,22 @@ impl Intent {
                 witness.host().filter(|site| site.rebuild_refusal().is_none())?;
                 (witness, Need::NewCluster { snapshot: it.snapshot.clone() })
             }
-            _ => return None,
+            Self::Act(..)
+            | Self::RestartByHand(_)
+            | Self::MoveLeader
+            | Self::MakeLeader(_)
+            | Self::Compact(_)
+            | Self::Defragment(_)
+            | Self::Relocate(..)
+            | Self::Remove(_)
+            | Self::Forget(_)
+            | Self::MoveAside(_)
+            | Self::Add { .. }
+            | Self::Join(_)
+            | Self::Promote(_)
+            | Self::Prepare(_)
+            | Self::Dissolve(_)
+            | Self::Found(_) => return None,
         };
         let is_checked =
             witness.host()?.has_known_data_dir() || matches!(need, Need::Upgrade { .. });
@@ -164,7 +295,10 @@ impl Intent {
 
     /// Changes the evidence into what it would be after a success.
     pub fn project(&self, evidence: &mut Evidence) {
-        if let Self::Add(urls) = self
+        if let Self::Found(_) = self {
+            evidence.source = ListSource::Member;
+        }
+        if let Self::Add { peer_urls: urls, .. } = self
             && evidence.at(urls).is_none()
         {
             let at = evidence.witnesses.iter().position(|it| it.member.peer_urls == *urls);
@@ -183,7 +317,7 @@ impl Intent {
                 Self::Upgrade { name, .. } if *name == it.name => run(it),
                 Self::RestartByHand(id) if *id == it.member.id => run(it),
                 Self::Join(name) if *name == it.name => run(it),
-                Self::Add(urls)
+                Self::Add { peer_urls: urls, .. }
                     if it.is_listed && it.member.learner && it.member.peer_urls == *urls =>
                 {
                     run(it)
@@ -201,7 +335,21 @@ impl Intent {
                 }
                 Self::Found(recovery) if recovery.source.as_ref() == Some(&it.name) => run(it),
                 Self::Found(_) => it.is_listed = false,
-                _ => {}
+                Self::Act(..)
+                | Self::Upgrade { .. }
+                | Self::RestartByHand(_)
+                | Self::MoveLeader
+                | Self::MakeLeader(_)
+                | Self::Compact(_)
+                | Self::Defragment(_)
+                | Self::Relocate(..)
+                | Self::Remove(_)
+                | Self::Forget(_)
+                | Self::MoveAside(_)
+                | Self::Add { .. }
+                | Self::Join(_)
+                | Self::Promote(_)
+                | Self::Prepare(_) => {}
             }
         }
     }
@@ -221,4 +369,16 @@ impl Replacement {
     pub(super) fn has_successor(&self, evidence: &Evidence) -> bool {
         evidence.at(&self.old.peer_urls).is_some_and(|it| it.member.id != self.old.id)
     }
+
+    /// Whether nothing is left to move aside. A host that was down while the new member was added may
+    /// return with the old data.
+    pub(super) fn is_vacated(&self, evidence: &Evidence) -> bool {
+        let successor = evidence.at(&self.old.peer_urls).filter(|new| new.member.id != self.old.id);
+        successor.is_some_and(|new| !has_other_data(&new.member, new.host()))
+    }
+}
+
+/// Whether a learner's host has the data of another member.
+pub fn has_other_data(member: &Member, site: Option<&hosts::Site>) -> bool {
+    member.learner && site.and_then(|site| site.data).is_some_and(|ids| ids.member != member.id)
 }

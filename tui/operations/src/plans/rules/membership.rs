@@ -17,11 +17,31 @@ fn too_few(evidence: &Evidence, rule: Rule, what: String, fix: &str) -> Objectio
 }
 
 fn has_quorum(evidence: &Evidence) -> Result<(), Objection> {
-    let what = || "members cannot be changed without a quorum".to_owned();
-    evidence
-        .has_quorum()
-        .then_some(())
-        .ok_or_else(|| too_few(evidence, Rule::Evidence, what(), "bring more voters back first"))
+    if !evidence.has_quorum() {
+        let what = "members cannot be changed without a quorum".to_owned();
+        return Err(too_few(evidence, Rule::Evidence, what, "bring more voters back first"));
+    }
+    match evidence.quorum() {
+        Some(_) => Ok(()),
+        None => Err(Rule::Evidence
+            .awaits("no member has confirmed the member list: check this client's access")),
+    }
+}
+
+/// The leader takes no write while it waits for a member that does not follow it.
+pub fn make_leader(evidence: &Evidence, id: u64) -> Judgement {
+    let Some(target) = evidence.member(id).filter(|target| target.is_voter()) else {
+        return Err(Rule::Evidence.refuses(format!("member {id:x} is not a voter: choose another")));
+    };
+    if evidence.is_corrupt(id) {
+        let text = format!("{} has the alarm CORRUPT: choose another member", target.name);
+        return Err(Rule::Evidence.refuses(text));
+    }
+    // One that is only not reached from here may serve, and etcd gives up after an election timeout.
+    if target.is_down() || target.contact == Contact::Leaderless {
+        return Err(Rule::Evidence.awaits(format!("{}: choose another member", target.absence())));
+    }
+    Ok(Vec::new())
 }
 
 pub fn remove(evidence: &Evidence, id: u64) -> Judgement {
@@ -71,7 +91,7 @@ pub fn vacate(evidence: &Evidence, name: &str) -> Judgement {
 }
 
 pub fn move_aside(evidence: &Evidence, replacement: &Replacement) -> Judgement {
-    if replacement.has_successor(evidence) {
+    if replacement.is_vacated(evidence) {
         return Ok(Vec::new());
     }
     let Replacement { name, old, cluster, work, .. } = replacement.clone();
@@ -85,6 +105,9 @@ pub fn move_aside(evidence: &Evidence, replacement: &Replacement) -> Judgement {
     let listed: Vec<u64> = evidence.listed().map(|it| it.member.id).collect();
     match hosts::refusal(site, &Task::MoveAside { work, cluster, member: old.id }, &listed) {
         Some(why) => Err(Rule::Evidence.refuses(why)),
+        None if replacement.has_successor(evidence) && witness.contact != Contact::Serves => {
+            has_quorum(evidence).map(|()| Vec::new())
+        }
         None => vacate(evidence, &name),
     }
 }
@@ -95,7 +118,30 @@ fn flag(evidence: &Evidence, names: &[&str], default: &str) -> Option<String> {
     Some(names.iter().find_map(|name| site.launch.get(name)).unwrap_or_else(|| default.to_owned()))
 }
 
-pub fn add(evidence: &Evidence, urls: &[String]) -> Judgement {
+/// A learner that never starts keeps every other member from joining.
+fn dead_address(evidence: &Evidence, urls: &[String], follows_healthy: bool) -> Option<Risk> {
+    let former = evidence.witnesses.iter().find(|witness| witness.member.peer_urls == urls)?;
+    let is_dead = former.site.as_ref().map_or(former.is_unreachable, |site| site.is_unreachable);
+    if !is_dead || follows_healthy {
+        return None;
+    }
+    let cause = former.site.as_ref().and_then(|site| site.known().err());
+    let cause = cause.map(|why| format!(" ({why})")).unwrap_or_default();
+    let is_member = evidence.members.iter().flatten().any(|member| member.id == former.member.id);
+    let removal = if is_member {
+        format!("run `etcdctl member remove {:x}` and ", former.member.id)
+    } else {
+        String::new()
+    };
+    let text = format!(
+        "the host of {} does not respond{cause}. If it is gone for good, stop here, {removal}add a member on another host (`a` in the terminal UI). Otherwise a learner is added at {}, and no other member can join until that one has started",
+        former.name,
+        urls.join(",")
+    );
+    Some(Risk { kind: RiskKind::DeadAddress(urls.to_vec()), text })
+}
+
+pub fn add(evidence: &Evidence, urls: &[String], follows_healthy: bool) -> Judgement {
     if evidence.at(urls).is_some() {
         return Ok(Vec::new());
     }
@@ -125,7 +171,7 @@ pub fn add(evidence: &Evidence, urls: &[String]) -> Judgement {
             "bring them back or remove them first",
         ));
     }
-    Ok(Vec::new())
+    Ok(Vec::from_iter(dead_address(evidence, urls, follows_healthy)))
 }
 
 /// The cluster version rises when the last older member leaves, and never falls.

@@ -6,13 +6,14 @@
 //!
 //! Invariant: consent never lifts an objection.
 
+pub mod copies;
 mod intent;
 mod membership;
 mod processes;
 pub mod recovery;
 pub mod versions;
 
-pub use intent::Intent;
+pub use intent::{Intent, has_other_data};
 use protocol::NodeAction;
 use serde::Serialize;
 
@@ -89,7 +90,10 @@ pub fn judge(intent: &Intent, evidence: &Evidence) -> Judgement {
         Intent::Remove(id) => membership::remove(evidence, *id),
         Intent::Forget(name) => membership::vacate(evidence, name),
         Intent::MoveAside(replacement) => membership::move_aside(evidence, replacement),
-        Intent::Add(urls) => membership::add(evidence, urls),
+        Intent::Add { peer_urls, follows_healthy } => {
+            membership::add(evidence, peer_urls, *follows_healthy)
+        }
+        Intent::MakeLeader(id) => membership::make_leader(evidence, *id),
         Intent::Join(name) => membership::join(evidence, name),
         Intent::Promote(urls) => membership::promote(evidence, urls),
         Intent::Dissolve(recovery) => recovery::dissolve(evidence, recovery),

@@ -8,7 +8,7 @@ use protocol::NodeAction;
 
 use super::{Judgement, Objection, Rule, absences, names, reached};
 use crate::cluster::risk::{Risk, RiskKind};
-use crate::maintenance::{Evidence, Witness};
+use crate::maintenance::{Contact, Evidence, Witness};
 
 pub fn act(evidence: &Evidence, targets: &[String], action: NodeAction) -> Judgement {
     use NodeAction::{Kill, Pause, Restart, Resume, Start, Stop, Wipe};
@@ -68,11 +68,12 @@ fn outage(evidence: &Evidence, is_target: impl Fn(&Witness) -> bool) -> Option<R
     let others = || evidence.voters().filter(|it| !is_target(it));
     let left = others().filter(|it| it.serves()).count();
     let costs_a_voter = evidence.voters().any(|it| is_target(it) && !it.is_down());
-    if left >= evidence.quorum() || !costs_a_voter || !evidence.may_have_quorum() {
+    let Some(quorum) = evidence.quorum() else { return unknown_outage(evidence, is_target) };
+    if quorum.is_met_by(left) || !costs_a_voter || !evidence.may_have_quorum() {
         return None;
     }
     let targets = names(evidence.voters().filter(|it| is_target(it)));
-    let is_certain = others().filter(|it| !it.is_down()).count() < evidence.quorum();
+    let is_certain = !quorum.is_met_by(others().filter(|it| !it.is_down()).count());
     let text = format!(
         "without {}, only {left} of {} voters serve{}: writes {}",
         targets.join(" and "),
@@ -81,5 +82,20 @@ fn outage(evidence: &Evidence, is_target: impl Fn(&Witness) -> bool) -> Option<R
         if is_certain { "stop" } else { "may stop" }
     );
     let absent = names(others().filter(|it| !it.serves()));
+    Some(Risk { kind: RiskKind::Outage { targets, absent }, text })
+}
+
+/// Without a confirmed member list, a quorum may depend on any member that is not proven to be outside one.
+fn unknown_outage(evidence: &Evidence, is_target: impl Fn(&Witness) -> bool) -> Option<Risk> {
+    let may_serve = |member: &&Witness| !member.is_down() && member.contact != Contact::Leaderless;
+    let targets = names(evidence.listed().filter(|member| is_target(member)).filter(may_serve));
+    if targets.is_empty() {
+        return None;
+    }
+    let absent = names(evidence.voters().filter(|voter| !is_target(voter) && !voter.serves()));
+    let text = format!(
+        "neither a member nor its data has confirmed the member list: without {}, writes may stop",
+        targets.join(" and ")
+    );
     Some(Risk { kind: RiskKind::Outage { targets, absent }, text })
 }

@@ -30,15 +30,33 @@ impl Recovery {
         self.members.iter().any(|(own, member)| own == name && !member.is_learner)
     }
 
-    /// Whether the members for which this holds are a quorum of the old cluster.
-    pub fn is_majority(&self, counts: impl Fn(&str) -> bool) -> bool {
-        let voters = || self.members.iter().filter(|(_, member)| !member.is_learner);
-        voters().filter(|(name, _)| counts(name)).count() >= health::quorum(voters().count())
+    /// Whether the members for which this holds are a quorum of the old cluster; `None` if its member
+    /// list is not confirmed.
+    fn majority(&self, counts: impl Fn(&str) -> bool) -> Option<bool> {
+        let voters =
+            self.members.iter().filter(|(name, member)| !member.is_learner && counts(name));
+        Some(self.quorum?.is_met_by(voters.count()))
     }
 
-    fn is_quorum(&self, witnesses: &[&Witness], counts: impl Fn(&Witness) -> bool) -> bool {
-        self.is_majority(|name| witnesses.iter().any(|it| it.name == name && counts(it)))
+    pub fn may_be_majority(&self, counts: impl Fn(&str) -> bool) -> bool {
+        self.majority(counts).unwrap_or(true)
     }
+
+    /// Whether a member has never started, and cannot be part of a quorum that is not seen.
+    pub fn is_idle_place(&self, name: &str) -> bool {
+        let is_absent =
+            |name: &str| self.absent.as_ref().is_none_or(|all| all.iter().any(|own| own == name));
+        self.has_never_started(name) && !self.may_be_majority(is_absent)
+    }
+
+    pub fn has_never_started(&self, name: &str) -> bool {
+        self.members.iter().any(|(own, member)| own == name && member.name.is_empty())
+    }
+}
+
+/// Tells by its name whether a member is one of these witnesses, and counts.
+fn among(witnesses: &[&Witness], counts: impl Fn(&Witness) -> bool) -> impl Fn(&str) -> bool {
+    move |name| witnesses.iter().any(|witness| witness.name == name && counts(witness))
 }
 
 /// Proves that the old cluster has no quorum, as far as its members can be seen.
@@ -63,7 +81,7 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
             "{name} has the data of another cluster, perhaps of an earlier recovery: to keep that one, stop the other members and `replace` them; otherwise stop {name} and move its data away"
         )));
     }
-    if recovery.is_quorum(&old, Witness::runs) {
+    if recovery.majority(among(&old, Witness::runs)) == Some(true) {
         return Err(Rule::Evidence.awaits(format!(
             "a majority is running ({}), so the quorum is not proven to be lost: check this client's access, the network between the members, and their logs",
             those(Witness::runs)
@@ -73,12 +91,14 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
         matches!(it.contact, Contact::Rejected(_))
             || it.status.as_ref().is_some_and(|own| own.leader != 0 && it.runs() && !own.learner)
     };
-    match old.iter().find(is_unproven).filter(|_| recovery.is_quorum(&old, |it| !it.is_down())) {
-        Some(it) => Err(Rule::Evidence.awaits(format!(
-            "{}, so it may be part of a quorum: fix that, or stop it",
-            it.absence()
-        ))),
-        None => Ok(()),
+    match old.iter().find(is_unproven) {
+        Some(it) if recovery.may_be_majority(among(&old, |it| !it.is_down())) => {
+            Err(Rule::Evidence.awaits(format!(
+                "{}, so it may be part of a quorum: fix that, or stop it",
+                it.absence()
+            )))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -87,6 +107,13 @@ fn is_as_compared(evidence: &Evidence, recovery: &Recovery) -> Result<(), Object
     let Some(absent) = recovery.absent.as_ref().filter(|_| !recovery.is_founded(evidence)) else {
         return Ok(());
     };
+    let is_compared =
+        |listed: &&Witness| recovery.members.iter().any(|(name, _)| *name == listed.name);
+    if !recovery.has_begun
+        && let Some(Witness { name, .. }) = evidence.voters().find(|voter| !is_compared(voter))
+    {
+        return Err(Rule::Consent.refuses(format!("{name} is a member too, and was not compared")));
+    }
     for it in recovery.old(evidence) {
         let (name, was_absent) = (&it.name, absent.contains(&it.name));
         let has_committed = it
@@ -116,12 +143,12 @@ fn assumptions(evidence: &Evidence, recovery: &Recovery) -> Vec<Risk> {
     let old = recovery.old(evidence);
     let others: Vec<&Witness> =
         old.into_iter().filter(|it| recovery.source.as_ref() != Some(&it.name)).collect();
-    let may_serve = recovery.is_quorum(&others, |it| it.host().is_none());
-    let could_return = recovery.is_quorum(&others, |it| it.cluster().is_some());
+    let may_serve = recovery.may_be_majority(among(&others, |it| it.host().is_none()));
+    let could_return = recovery.may_be_majority(among(&others, |it| it.cluster().is_some()));
     let assumption = |it: &&Witness| {
         let name = &it.name;
         let text = match it.host() {
-            _ if Rule::Evidence.is_sabotaged() => return None,
+            _ if Rule::Evidence.is_sabotaged() || recovery.is_idle_place(name) => return None,
             None if may_serve => format!(
                 "the state of {name} is unknown, and it may be serving with other such members: this assumes that it is off and stays off"
             ),
@@ -141,12 +168,36 @@ fn assumptions(evidence: &Evidence, recovery: &Recovery) -> Vec<Risk> {
 pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
     proves_loss(evidence, recovery)?;
     is_as_compared(evidence, recovery)?;
-    let (source, losses) = (recovery.source.clone().unwrap_or_default(), recovery.losses.clone());
-    let text =
-        format!("a new cluster of {source} takes the place of this one; {}", losses.join("; "));
-    let replaces = (!recovery.has_begun)
-        .then_some(Risk { kind: RiskKind::NewCluster { source, losses }, text });
-    Ok(replaces.into_iter().chain(assumptions(evidence, recovery)).collect())
+    let mut risks = Vec::new();
+    if !recovery.has_begun {
+        let (source, losses) =
+            (recovery.source.clone().unwrap_or_default(), recovery.losses.clone());
+        let text =
+            format!("a new cluster of {source} takes the place of this one; {}", losses.join("; "));
+        risks.push(Risk { kind: RiskKind::NewCluster { source, losses }, text });
+        // The supervisor of a local cluster knows all of its nodes.
+        if !evidence.witnesses.iter().filter_map(Witness::host).any(hosts::Site::is_local) {
+            risks.extend(unconfirmed_members(recovery));
+        }
+    }
+    risks.extend(assumptions(evidence, recovery));
+    Ok(risks)
+}
+
+fn unconfirmed_members(recovery: &Recovery) -> Option<Risk> {
+    let members: Vec<String> = recovery.members.iter().map(|(name, _)| name.clone()).collect();
+    let is_unread = |name: &str| recovery.log_ends.iter().flatten().all(|(read, _)| read != name);
+    let doubt = match recovery.majority(is_unread) {
+        None => "neither a member nor its data has confirmed the member list",
+        // A change of the members needs a majority, so one of the logs would have it.
+        Some(false) => return None,
+        Some(true) => "only a minority has confirmed the member list",
+    };
+    let text = format!(
+        "{doubt}: this assumes that the cluster has no members besides {}, because others could go on serving beside the new cluster",
+        members.join(", ")
+    );
+    Some(Risk { kind: RiskKind::UnconfirmedMembers(members), text })
 }
 
 pub fn found(evidence: &Evidence, recovery: &Recovery) -> Judgement {

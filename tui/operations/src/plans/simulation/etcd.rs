@@ -20,6 +20,7 @@ pub struct Log {
     pub revision: i64,
     pub writes: Vec<u64>,
     pub members: Vec<Member>,
+    pub removed: Vec<u64>,
     pub alarms: Vec<Alarm>,
 }
 
@@ -41,6 +42,11 @@ pub struct Host {
     /// Which side of a partition it is on.
     pub side: bool,
     pub is_full: bool,
+    /// Faults on its disk that a running member does not notice.
+    pub has_bad_configuration: bool,
+    pub has_expired_certificate: bool,
+    /// Whether its peers refuse it, because it was started with that certificate.
+    pub is_refused: bool,
     /// Whether its service manager starts the member at a boot, and whether a file prevents that.
     pub is_enabled: bool,
     pub is_blocked: bool,
@@ -73,8 +79,15 @@ pub fn host_of(text: &str) -> usize {
 }
 
 pub fn member(at: usize, id: u64, learner: bool) -> Member {
-    let url = |port| vec![format!("http://{}:{port}", name(at))];
+    let url = |port| vec![format!("https://{}:{port}", name(at))];
     Member { id, name: name(at), peer_urls: url(2380), client_urls: url(2379), learner }
+}
+
+impl Host {
+    /// etcd allocates a segment of its log at each start.
+    pub fn can_start(&self) -> bool {
+        !self.is_full && !self.has_bad_configuration
+    }
 }
 
 impl Log {
@@ -123,6 +136,7 @@ impl Etcd {
         let all = (0..self.hosts.len()).filter_map(|other| Some((other, self.running(other)?)));
         all.filter(move |(other, data)| {
             self.hosts[*other].side == self.hosts[at].side
+                && (*other == at || !self.hosts[*other].is_refused && !self.hosts[at].is_refused)
                 && data.log.cluster == self.log(at).cluster
         })
     }
@@ -210,12 +224,15 @@ impl Etcd {
 
     /// Without data it founds a cluster of its own, as the first node of kubeadm does.
     pub fn start(&mut self, at: usize) {
+        if self.hosts[at].running_since.is_some() || !self.hosts[at].can_start() {
+            return;
+        }
         if self.hosts[at].data.is_none() && !self.hosts[at].is_blocked {
             self.hosts[at].data = Some(self.found(at, Log::default()));
         }
         let host = &mut self.hosts[at];
         if host.data.as_ref().is_some_and(|data| !data.is_damaged) {
-            host.running_since.get_or_insert(self.now);
+            (host.running_since, host.is_refused) = (Some(self.now), host.has_expired_certificate);
         }
     }
 
@@ -305,7 +322,12 @@ impl Etcd {
             }
             MemberChange::SetPeerUrls { .. } => return Err(FailureKind::Server),
         }
-        self.commit(leader, None, |log| log.members = members);
+        self.commit(leader, None, |log| {
+            if let MemberChange::Remove { member } = change {
+                log.removed.push(*member);
+            }
+            log.members = members;
+        });
         Ok(())
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! Invariant: a run depends on its seed alone.
 
+mod by_hand;
 mod etcd;
 mod operator;
 mod session;
@@ -62,9 +63,16 @@ impl Run {
         world.etcd.commit(0, None, |log| log.revision += 2_000_000_000);
         world.etcd.tick();
         let mut laptop = Laptop { revision: world.etcd.log(0).revision, ..Laptop::default() };
+        // The cluster may have grown since the laptops last saw it.
+        let known = if random.random_ratio(1, 5) {
+            random.random_range(1..=voters)
+        } else {
+            voters + learners
+        };
+        world.note(format_args!("the laptops know {known} members"));
         hosts::assign_sites(
             &mut laptop.sites,
-            world.etcd.log(0).members.iter().map(on_host).collect(),
+            world.etcd.log(0).members[..known].iter().map(on_host).collect(),
         );
         let (laptops, faults_left) = ([laptop.clone(), laptop], random.random_range(0..6));
         let fault_gap = random.random_range(8..60);
@@ -84,7 +92,7 @@ impl Run {
     }
 
     fn any_host(&mut self) -> usize {
-        self.random.random_range(0..self.world.etcd.hosts.len())
+        self.random.random_range(0..self.seats.len())
     }
 
     /// Harms a member before the command begins.
@@ -125,8 +133,14 @@ impl Run {
             5 => Command::Act([NodeAction::Start, NodeAction::Restart][at % 2], at),
             kind => Command::Recover { has_snapshot: kind == 9 },
         };
-        match (&command, self.random.random_range(0..8)) {
-            (Command::Recover { .. }, more) => (0..hosts.min(hosts.div_ceil(2) + more / 7))
+        match (&command, self.random.random_range(0..12)) {
+            (Command::Recover { .. }, 0) => {
+                by_hand::add_unstarted_voter(&mut self.world);
+                (0..hosts / 2).for_each(|next| self.harm((at + next) % hosts));
+            }
+            // Only the member that all laptops know.
+            (Command::Recover { .. }, 1) => self.harm(0),
+            (Command::Recover { .. }, more) => (0..hosts.min(hosts.div_ceil(2) + more / 11))
                 .for_each(|next| self.harm((at + next) % hosts)),
             (_, 0 | 1) => self.harm(at),
             (_, 2) => self.harm((at + 1) % hosts),
@@ -135,6 +149,14 @@ impl Run {
                 let alarm = Alarm { member: at as u64 + 1, kind: "CORRUPT".to_owned() };
                 self.world.etcd.commit(0, None, |log| log.alarms.push(alarm));
                 self.world.etcd.hosts[at].data.as_mut().unwrap().has_diverged = true;
+            }
+            (_, 6) => self.world.etcd.hosts[at].has_bad_configuration = true,
+            (_, 7) => self.world.etcd.hosts[at].has_expired_certificate = true,
+            // Without an alarm. n1 leads.
+            (Command::Replace(_), 8 | 9) => {
+                let wrong = if self.random.random() { 0 } else { self.any_host() };
+                self.world.note(format_args!("{} has diverged", name(wrong)));
+                self.world.etcd.hosts[wrong].data.as_mut().unwrap().has_diverged = true;
             }
             _ => {}
         }
@@ -153,7 +175,7 @@ impl Run {
     }
 
     fn fault(&mut self) {
-        let (at, kind) = (self.any_host(), self.random.random_range(0..13));
+        let (at, kind) = (self.any_host(), self.random.random_range(0..14));
         let host = &mut self.world.etcd.hosts[at];
         let flip = |flag: &mut bool, what| {
             *flag ^= true;
@@ -183,6 +205,9 @@ impl Run {
                     .iter_mut()
                     .for_each(|it| it.exit = it.exit.or(Some(Exit::Crashed)));
             }
+            11 => {
+                return self.first.iter_mut().for_each(|operator| operator.session.is_full = true);
+            }
             _ => return self.start_second(at),
         };
         self.world.faults += 1;
@@ -191,7 +216,8 @@ impl Run {
     }
 
     fn start_second(&mut self, at: usize) {
-        let command = match self.random.random_range(0..5) {
+        let command = match self.random.random_range(0..6) {
+            5 => Command::MoveLeader(at),
             0 => Command::Recover { has_snapshot: false },
             1 => Command::Act(NodeAction::Start, at),
             2 => Command::RollingRestart,
@@ -231,9 +257,8 @@ impl Run {
     fn pass_second(&mut self) {
         // Now and then a response takes longer than a poll.
         while self.turn() && !self.world.is_over() && !self.random.random_ratio(1, 20) {}
-        let now = self.world.etcd.now;
         self.world.etcd.tick();
-        self.world.marks.retain(|mark| mark.until > now);
+        self.world.expire_locks();
         self.world.check();
         for operator in self.first.iter_mut().chain(&mut self.second).filter(|it| it.exit.is_none())
         {
@@ -246,7 +271,9 @@ impl Run {
 
     fn present_seats(&self) -> Option<Seats> {
         let members = &self.world.etcd.log(self.world.etcd.quorums().pop()?).members;
-        Some(members.iter().map(|it| (host_of(&it.peer_urls[0]), it.learner)).collect())
+        let started =
+            members.iter().filter(|member| host_of(&member.peer_urls[0]) < self.seats.len());
+        Some(started.map(|it| (host_of(&it.peer_urls[0]), it.learner)).collect())
     }
 
     /// Runs a command to its end. With `seats`, exit code 0 promises these members.
@@ -254,6 +281,7 @@ impl Run {
         let (limit, faults) = (self.world.etcd.now + ENDS_WITHIN, self.faults_left);
         let running = |etcd: &Etcd| {
             (0..etcd.hosts.len())
+                .filter(|at| !etcd.hosts[*at].is_refused)
                 .filter_map(|at| Some((etcd.running(at)?.member, etcd.hosts[at].running_since)))
                 .collect::<BTreeSet<_>>()
         };
@@ -303,10 +331,13 @@ impl Run {
     fn heal(&mut self) {
         (self.faults_left, self.world.refuses_login) = (0, false);
         self.world.faults += 1;
+        self.laptops[0].is_full = false;
         self.world.note("the faults stop");
         for at in 0..self.seats.len() {
             let host = &mut self.world.etcd.hosts[at];
             (host.is_unrouted, host.side, host.is_full) = (false, false, false);
+            (host.has_bad_configuration, host.has_expired_certificate, host.is_refused) =
+                (false, false, false);
             host.is_enabled &= !self.world.kept_off.contains(&at);
             self.boot(at);
         }
@@ -329,7 +360,7 @@ impl Run {
             // The recovery of another laptop, or a plan that was closed, may have left members out.
             let is_rivalled = self.world.trace.iter().filter(|it| it.contains("$ Recover")).count()
                 > attempt * usize::from(matches!(command, Command::Recover { .. }));
-            let is_whole = !is_told && !is_rivalled;
+            let is_whole = !is_told && !is_rivalled && !self.world.has_lost_progress;
             exit = self.execute(&command, is_whole.then(|| self.seats.clone()));
             is_told |= exit == Exit::Failed(WayOn::BeginsAnew);
             if matches!(exit, Exit::Done | Exit::LeftOut) || self.world.is_over() {
@@ -338,18 +369,43 @@ impl Run {
             if attempt >= 2 && exit == Exit::Failed(WayOn::Unchanged) {
                 break;
             }
+            if attempt < 2
+                && self.second.is_none()
+                && self.scripts.is_empty()
+                && self.random.random_ratio(1, 3)
+            {
+                self.repair_by_hand(&command);
+            }
         }
+        self.judge_refusal(&command, exit);
+        exit
+    }
+
+    fn repair_by_hand(&mut self, command: &Command) {
+        match *command {
+            Command::Replace(at) if self.seats.contains(&(at, false)) => {
+                by_hand::settle_learner(&mut self.world, at, self.random.random())
+            }
+            Command::Recover { .. } => by_hand::restore(&mut self.world),
+            _ => {}
+        }
+    }
+
+    /// Judges a command that has not finished although the faults have stopped.
+    fn judge_refusal(&mut self, command: &Command, exit: Exit) {
         // A refusal that changes nothing needs a cause that lasts.
         let hosts = &self.world.etcd.hosts;
         let is_impaired = (0..hosts.len()).any(|at| self.world.etcd.running(at).is_none());
-        let has_cause = match command {
+        let has_cause = match *command {
             Command::Recover { has_snapshot } => !self.seats.iter().any(|(at, is_learner)| {
                 !is_learner
+                    && self.laptops[0].sites.iter().any(|site| site.name == name(*at))
                     && !hosts[*at].is_dead
                     && (has_snapshot || hosts[*at].data.as_ref().is_some_and(|it| !it.is_damaged))
             }),
             Command::Replace(_) => {
                 is_impaired
+                    || hosts.iter().flat_map(|host| &host.data).any(|data| data.has_diverged)
                     || hosts.len() == 1
                     || self.seats.iter().any(|(_, is_learner)| *is_learner)
             }
@@ -358,11 +414,13 @@ impl Run {
         // Only a start shows that a member which was down before cannot start.
         let is_damaged = matches!(command, Command::RollingRestart)
             && hosts.iter().flat_map(|it| &it.data).any(|it| it.is_damaged);
+        // The user has accepted a learner at the address of a host that never returns.
+        let awaits_host = exit == Exit::Interrupted
+            && matches!(command, Command::Replace(at) if self.gone.contains(at));
         self.world.require(
-            exit == Exit::Failed(WayOn::Unchanged) && has_cause || is_damaged,
+            exit == Exit::Failed(WayOn::Unchanged) && has_cause || is_damaged || awaits_host,
             "the plan cannot finish although the faults have stopped",
         );
-        exit
     }
 }
 

@@ -1,4 +1,5 @@
-//! An operator who runs one command with the production [`Runner`], and accepts each prompt after a while.
+//! An operator who runs one command with the production [`Driver`], answers each prompt after a while,
+//! and starts a new member by hand where the plan asks for that.
 //!
 //! Invariant: a script that has begun runs to its end, whatever becomes of its operator.
 
@@ -8,18 +9,26 @@ use protocol::NodeAction;
 use rand::Rng as _;
 use rand::rngs::StdRng;
 
+use super::by_hand;
 use super::etcd::{host_of, name};
 use super::session::{Laptop, Session};
 use super::world::{Warrant, World, failure};
-use crate::cluster::risk::{Risk, RiskKind};
+use crate::cluster::risk::RiskKind;
 use crate::cluster::saved_plan::Choices;
-use crate::maintenance::{Answer, Maintenance};
-use crate::plans::{Argument, MemberPlan, Order, Plan, PlanKind, Rule, Runner, State, WayOn};
+use crate::maintenance::member_list::Search;
+use crate::maintenance::{Answer, Evidence, Maintenance};
+use crate::plans::{
+    Argument, Driver, Mode, Order, PlanKind, Prompt, Rule, Situation, State, Status, WayOn,
+};
+
+/// How many seconds it lets a plan wait for work that it cannot do, before it presses Ctrl-C.
+const PATIENCE: u64 = 20;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     Replace(usize),
     Act(NodeAction, usize),
+    MoveLeader(usize),
     RollingRestart,
     Upgrade(String),
     Recover { has_snapshot: bool },
@@ -30,6 +39,8 @@ pub enum Exit {
     Done,
     LeftOut,
     Failed(WayOn),
+    /// It was interrupted while the plan waited for the user.
+    Interrupted,
     Crashed,
 }
 
@@ -72,11 +83,14 @@ impl Script {
 pub struct Operator {
     pub command: Command,
     pub session: Session,
-    plan: Option<Box<dyn Plan>>,
-    runner: Runner,
-    /// Until when it surveys, thinks about a prompt, or waits for a poll.
+    driver: Option<Driver>,
+    /// The step that it has started last, and how long that has waited for the user.
+    step: usize,
+    waited: u64,
+    has_searched: bool,
+    /// Until when it surveys, or thinks about a prompt.
     busy_until: u64,
-    prompt: Option<Vec<Risk>>,
+    prompt: Option<Prompt>,
     request: Option<Maintenance>,
     pub response: Option<Result<Answer, Failure>>,
     /// Whether the response to its next disruptive request is lost.
@@ -92,33 +106,46 @@ impl Operator {
     pub fn new(world: &mut World, command: Command, laptop: Laptop) -> Self {
         world.note(format_args!("$ {command:?}"));
         let (session, busy_until) = (Session::open(world, laptop), world.etcd.now + 3);
-        let (runner, warrant) = (Runner::default(), Warrant::default());
         Self {
             command,
             session,
-            plan: None,
-            runner,
+            driver: None,
+            step: 0,
+            waited: 0,
+            has_searched: false,
             busy_until,
             prompt: None,
             request: None,
             response: None,
             loses_response: false,
             awaits: None,
-            warrant,
+            warrant: Warrant::default(),
             inspected: 0,
             exit: None,
         }
     }
 
     fn open(&mut self, world: &mut World) {
+        let searches = !matches!(self.command, Command::Recover { .. } | Command::Act(..));
+        if searches && self.session.cluster.members.is_empty() && !self.has_searched {
+            let wanted = Evidence { search: Search::Data, ..self.session.cluster.witnesses() };
+            self.session.inspect(world, wanted);
+            (self.has_searched, self.busy_until) = (true, world.etcd.now + 3);
+            return;
+        }
+        self.session.look(world, None);
         let seen = self.session.seen(world);
+        let id = |at| seen.cluster.site(&name(at)).map(|site| site.member.id);
         let (kind, argument) = match self.command.clone() {
-            Command::Replace(at) => (
-                PlanKind::Members(MemberPlan::Replace(
-                    seen.cluster.site(&name(at)).unwrap().member.id,
-                )),
-                None,
-            ),
+            // The command line refuses a name that it does not know.
+            Command::Replace(at) | Command::MoveLeader(at) | Command::Act(_, at)
+                if id(at).is_none() =>
+            {
+                self.exit = Some(Exit::Failed(WayOn::Unchanged));
+                return;
+            }
+            Command::Replace(at) => (PlanKind::Replace(id(at).unwrap()), None),
+            Command::MoveLeader(at) => (PlanKind::MoveLeader(id(at).unwrap()), None),
             Command::Act(action, at) => (PlanKind::Act(action, vec![name(at)]), None),
             Command::RollingRestart => (PlanKind::RollingRestart, None),
             Command::Upgrade(version) => {
@@ -132,68 +159,76 @@ impl Operator {
                 }),
             ),
         };
-        let mut plan = kind.build(&seen);
-        let is_refused = kind.obstacle(seen.cluster).is_some()
-            || argument.is_some_and(|it| plan.set(&seen, it).is_err());
-        self.runner = Runner::unattended(&*plan, &seen);
-        // This operator does no work by hand.
-        if is_refused || matches!(kind, PlanKind::Members(_)) && plan.choices().is_none() {
+        let mut driver = Driver::new(kind.build(&seen), &seen, Mode::Command);
+        if kind.obstacle(seen.cluster).is_some()
+            || argument.is_some_and(|argument| driver.set(&seen, argument).is_err())
+        {
             self.exit = Some(Exit::Failed(WayOn::Unchanged));
         }
-        self.plan = Some(plan);
+        self.driver = Some(driver);
     }
 
+    /// Lets the driver act, and carries out its orders.
     fn drive(
         &mut self,
         world: &mut World,
         random: &mut StdRng,
-        act: impl FnOnce(&mut Runner, &crate::plans::Situation<'_>, &mut Vec<Order>),
+        act: impl FnOnce(&mut Driver, &Situation<'_>) -> Vec<Order>,
     ) {
-        let (mut orders, Some(plan), Some(index)) = (Vec::new(), &self.plan, self.runner.next())
-        else {
-            return;
+        let (Some(driver), seen) = (&mut self.driver, self.session.seen(world)) else { return };
+        let orders = if self.session.is_gone && driver.is_busy() {
+            driver.abort(&seen, "the cluster is gone".to_owned())
+        } else {
+            act(driver, &seen)
         };
-        let seen = self.session.seen(world);
-        act(&mut self.runner, &seen, &mut orders);
-        if self.session.is_gone || self.runner.is_users_turn(&seen) {
-            self.runner.halt(State::Failed("interrupted".to_owned()));
-            orders.clear();
-        }
-        if self.runner.running().is_none() {
-            world.note(format_args!(
-                "{}: {:?}",
-                self.runner.rows[index].step.title(&seen),
-                self.runner.rows[index].state
-            ));
-            (self.request, self.awaits, self.busy_until) =
-                (None, None, world.etcd.now + u64::from(!orders.is_empty()));
-        }
-        if let Some(progress) = self.runner.unsaved(&**plan, &seen) {
-            self.session.cluster.keep_plan(progress);
+        if !driver.is_busy() {
+            let row = &driver.runner().rows[self.step];
+            world.note(format_args!("{}: {:?}", row.step.title(&seen), row.state));
+            (self.request, self.awaits) = (None, None);
         }
         for order in orders {
             match order {
+                Order::Save(plan) => {
+                    if let Err(cause) = self.session.save(*plan) {
+                        driver.not_saved(&cause);
+                        let is_told = driver
+                            .runner()
+                            .findings()
+                            .iter()
+                            .any(|found| found.rule == Rule::Resume);
+                        world.require(is_told, "a failed save is not reported");
+                        world.has_lost_progress = true;
+                    }
+                }
                 Order::Ask(request) => {
-                    (self.request, self.awaits, self.response) = (Some(request), None, None)
+                    (self.request, self.awaits, self.response) = (Some(*request), None, None)
                 }
-                Order::Confirm { risks, .. } => {
-                    world.note(format_args!("prompt: {}", crate::cluster::risk::describe(&risks)));
-                    self.runner.unlock();
-                    self.session.unlock(world);
-                    (self.prompt, self.warrant.faults) = (Some(risks), None);
-                    self.busy_until += random.random_range(0..8);
+                Order::Unlock => self.session.unlock(world),
+                Order::Confirm(prompt) => {
+                    world.note(format_args!(
+                        "prompt: {}",
+                        crate::cluster::risk::describe(&prompt.risks)
+                    ));
+                    let is_locked = world.marks.iter().any(|mark| mark.token == self.session.token);
+                    world.require(!is_locked, "the lock is held during a prompt");
+                    (self.prompt, self.warrant.faults) = (Some(prompt), None);
+                    self.busy_until = world.etcd.now + random.random_range(0..8);
                 }
-                Order::PollNow | Order::Halted(_) => {}
+                Order::PollNow | Order::Announce(_) | Order::Halted(_) => {}
             }
         }
-        let is_partial = self.runner.rows.iter().any(|row| matches!(row.state, State::Skipped(_)));
-        let ending = self.runner.next().is_none().then_some(if is_partial {
-            Exit::LeftOut
-        } else {
-            Exit::Done
-        });
-        self.exit = self.runner.way_on(&**plan).map(Exit::Failed).or(ending);
-        if self.exit.is_some() {
+        if !driver.is_busy() && driver.next().is_none() {
+            let is_partial =
+                driver.runner().rows.iter().any(|row| matches!(row.state, State::Skipped(_)));
+            let ending = if is_partial { Exit::LeftOut } else { Exit::Done };
+            let exit = driver.way_on().map_or(ending, Exit::Failed);
+            self.close(world, exit);
+        }
+    }
+
+    fn close(&mut self, world: &mut World, exit: Exit) {
+        self.exit = Some(exit);
+        if self.driver.as_mut().is_some_and(Driver::close) {
             self.session.unlock(world);
         }
     }
@@ -202,9 +237,33 @@ impl Operator {
     pub fn poll(&mut self, world: &mut World, random: &mut StdRng) {
         self.session.poll(world);
         self.session.renew(world);
-        if self.runner.running().is_some() {
-            self.drive(world, random, Runner::polled);
+        let Some(driver) = self.driver.as_ref().filter(|driver| driver.is_busy()) else { return };
+        if driver.runner().is_users_turn(&self.session.seen(world)) {
+            self.waited += 1;
+            if self.waited > PATIENCE {
+                return self.close(world, Exit::Interrupted);
+            }
+            if let Command::Replace(at) = self.command {
+                by_hand::start_learner(world, at);
+            }
         }
+        self.drive(world, random, Driver::polled);
+    }
+
+    fn accept(&mut self, world: &mut World, random: &mut StdRng, prompt: &Prompt) {
+        for kind in prompt.risks.iter().map(|risk| risk.kind.clone()) {
+            match &kind {
+                RiskKind::StaysOff(name) => {
+                    let site = self.session.cluster.site(name);
+                    world.kept_off.extend(site.map(|site| host_of(&site.name)));
+                }
+                RiskKind::UnconfirmedMembers(names) => world.assume_members(names),
+                RiskKind::NewCluster { .. } => world.is_restored = false,
+                _ => {}
+            }
+            self.warrant.accepted.push(kind);
+        }
+        self.drive(world, random, |driver, seen| driver.accept(seen, prompt));
     }
 
     /// Does the next thing that needs no time. Returns whether there was one.
@@ -228,25 +287,19 @@ impl Operator {
                     FailureKind::Timeout
                 }));
             }
-            self.drive(world, random, |runner, seen, orders| {
-                runner.answered(seen, orders, response)
-            });
-        } else if self.runner.running().is_some() || world.etcd.now < self.busy_until {
+            self.drive(world, random, |driver, seen| driver.answered(seen, response));
+        } else if self.driver.as_ref().is_some_and(Driver::is_busy)
+            || world.etcd.now < self.busy_until
+        {
             return false;
-        } else if self.plan.is_none() {
-            self.open(world);
+        } else if let Some(prompt) = self.prompt.take() {
+            self.accept(world, random, &prompt);
+        } else if let Some(driver) = &self.driver {
+            let step = driver.next().unwrap();
+            self.step = step;
+            self.drive(world, random, |driver, seen| driver.start(seen, step, false));
         } else {
-            let risks = self.prompt.take().unwrap_or_default();
-            self.runner.accept(&risks);
-            for Risk { kind, .. } in risks {
-                if let RiskKind::StaysOff(name) = &kind {
-                    world.kept_off.insert(host_of(name));
-                }
-                self.warrant.accepted.push(kind);
-            }
-            self.drive(world, random, |runner, seen, orders| {
-                drop(runner.start(seen, orders, runner.next().unwrap(), false))
-            });
+            self.open(world);
         }
         true
     }
@@ -258,8 +311,12 @@ impl Operator {
         mut request: Maintenance,
         scripts: &mut Vec<Script>,
     ) {
-        let plan = self.plan.as_ref().unwrap();
+        let plan = self.driver.as_ref().unwrap().plan();
         self.warrant.drops_writes = matches!(plan.choices(), Some(Choices::Recover(it)) if it.lacks > 0 || it.snapshot.is_some());
+        let findings = self.driver.iter().flat_map(|driver| driver.runner().findings());
+        self.warrant.is_untested = findings
+            .into_iter()
+            .any(|found| (found.rule, found.status) == (Rule::Preflight, Status::Warning));
         let warrant = self.warrant.clone();
         self.warrant.faults = matches!(request, Maintenance::Inspect(_)).then_some(world.faults);
         self.inspected = self.warrant.faults.unwrap_or(self.inspected);

@@ -5,12 +5,13 @@
 use client::{Failure, FailureKind};
 use hosts::{Holder, Site};
 
-use super::etcd::{host_of, member, name};
+use super::etcd::{host_of, name};
 use super::world::{Warrant, World, failure};
-use crate::cluster::saved_plan::SavedPlan;
+use crate::cluster::risk::RiskKind;
+use crate::cluster::saved_plan::{self, SavedPlan};
 use crate::cluster::{Cluster, PollResult, Polling, on_host};
 use crate::maintenance::lock::{Coverage, KeyState, LockRequest, Scope};
-use crate::maintenance::{Answer, Contact, Evidence, Maintenance};
+use crate::maintenance::{Answer, Contact, Evidence, Maintenance, MemberChange, Witness};
 use crate::plans::Situation;
 use crate::time::Now;
 
@@ -20,6 +21,7 @@ pub struct Laptop {
     pub sites: Vec<Site>,
     pub plans: Vec<SavedPlan>,
     pub revision: i64,
+    pub is_full: bool,
 }
 
 #[derive(Debug, Default)]
@@ -29,6 +31,9 @@ pub struct Session {
     /// The id of the cluster that has responded first.
     pinned: Option<u64>,
     pub is_gone: bool,
+    /// The plans on the laptop's disk, and whether that is full.
+    stored_plans: Vec<SavedPlan>,
+    pub is_full: bool,
     pub revision: i64,
 }
 
@@ -40,10 +45,11 @@ impl Session {
     pub fn open(world: &mut World, laptop: Laptop) -> Self {
         let mut session =
             Self { token: world.etcd.new_id(), revision: laptop.revision, ..Self::default() };
+        (session.stored_plans, session.is_full) = (laptop.plans.clone(), laptop.is_full);
         let cluster = &mut session.cluster;
         (cluster.sites, cluster.saved_plans) = (laptop.sites, laptop.plans);
         cluster.given =
-            (0..world.etcd.hosts.len()).flat_map(|at| member(at, 0, false).client_urls).collect();
+            cluster.sites.iter().flat_map(|site| site.member.client_urls.clone()).collect();
         cluster.sites.iter_mut().for_each(|site| site.is_awaited = true);
         cluster.sync_endpoints();
         session.look(world, None);
@@ -53,9 +59,21 @@ impl Session {
     pub fn laptop(&self) -> Laptop {
         Laptop {
             sites: self.cluster.sites.clone(),
-            plans: self.cluster.saved_plans.clone(),
+            plans: self.stored_plans.clone(),
+            is_full: self.is_full,
             revision: self.revision,
         }
+    }
+
+    pub fn save(&mut self, plan: SavedPlan) -> Result<(), Failure> {
+        self.cluster.keep_plan(plan.clone());
+        self.test_saving()?;
+        saved_plan::keep(&mut self.stored_plans, plan);
+        Ok(())
+    }
+
+    fn test_saving(&self) -> Result<(), Failure> {
+        if self.is_full { Err(Failure::local("the laptop's disk is full")) } else { Ok(()) }
     }
 
     pub fn seen(&self, world: &World) -> Situation<'_> {
@@ -99,7 +117,9 @@ impl Session {
 
     /// The leader that any endpoint leads to.
     fn leader(&mut self, world: &World) -> Result<usize, FailureKind> {
-        let all: Vec<_> = (0..world.etcd.hosts.len()).map(|at| self.connect(world, at)).collect();
+        let known: Vec<usize> =
+            self.cluster.endpoints.iter().map(|endpoint| host_of(&endpoint.url)).collect();
+        let all: Vec<_> = known.into_iter().map(|at| self.connect(world, at)).collect();
         let otherwise = if all.contains(&Err(FailureKind::Login)) {
             FailureKind::Login
         } else {
@@ -172,7 +192,24 @@ impl Session {
         self.take_sites(world);
     }
 
-    fn inspect(&mut self, world: &World, mut evidence: Evidence) -> Evidence {
+    pub fn inspect(&mut self, world: &World, mut evidence: Evidence) -> Evidence {
+        for _ in 0..5 {
+            evidence = self.gather(world, evidence);
+            if !evidence.needs_search() {
+                break;
+            }
+            let read =
+                |site: &Site| Some((site.name.clone(), world.stored_members(host_of(&site.name))?));
+            let lists: Vec<_> =
+                evidence.witnesses.iter().filter_map(Witness::host).filter_map(read).collect();
+            let Some(members) = evidence.take_stored(&lists) else { break };
+            hosts::assign_sites(&mut self.cluster.sites, members.iter().map(on_host).collect());
+            evidence.relist(&members, &self.cluster.sites);
+        }
+        evidence
+    }
+
+    fn gather(&mut self, world: &World, mut evidence: Evidence) -> Evidence {
         self.look(world, None);
         evidence.take_sites(&self.cluster.sites);
         evidence.remembered_revision = self.revision;
@@ -253,6 +290,12 @@ impl Session {
             Maintenance::Inspect(evidence) => {
                 return Ok(Answer::Evidence(self.inspect(world, evidence)));
             }
+            Maintenance::All(requests) => {
+                let answers =
+                    requests.into_iter().map(|request| self.call(world, request, warrant));
+                return Ok(Answer::All(answers.collect()));
+            }
+            Maintenance::TestSaving => return self.test_saving().map(|()| Answer::Done),
             Maintenance::Lock(request) => {
                 return Ok(Answer::Lock(
                     self.lock(world, &request).inspect_err(|_| self.unlock(world)),
@@ -280,26 +323,45 @@ impl Session {
                     false => world.etcd.leader_of(at).map(drop).ok_or(FailureKind::Timeout),
                 })
             }
-            Maintenance::MoveLeader { endpoint, target } => at(&endpoint).and_then(|at| {
-                let etcd = &mut world.etcd;
-                let leader =
-                    etcd.leader_of(at).filter(|it| *it == at).ok_or(FailureKind::NotLeader)?;
-                let next = etcd
-                    .electors(leader)
-                    .into_iter()
-                    .find(|it| etcd.running(*it).unwrap().member == target);
-                etcd.commit(leader, None, |_| {});
-                etcd.commit(next.ok_or(FailureKind::Timeout)?, None, |log| log.tip.0 += 1);
-                Ok(())
-            }),
+            Maintenance::MoveLeader { endpoint, target } => {
+                at(&endpoint).and_then(|at| move_leader(world, at, target))
+            }
             Maintenance::Disarm(alarm) => self
                 .leader(world)
                 .map(|at| world.etcd.commit(at, None, |log| log.alarms.retain(|it| *it != alarm))),
-            Maintenance::Members(change) => self
-                .leader(world)
-                .and_then(|at| world.disrupt(warrant, |world| world.etcd.change(at, &change))),
+            Maintenance::Members(change) => {
+                self.leader(world).and_then(|at| change_members(world, at, &change, warrant))
+            }
             other => panic!("no simulated plan sends {other:?}"),
         };
         done.map(|()| Answer::Done).map_err(failure)
     }
+}
+
+fn move_leader(world: &mut World, at: usize, target: u64) -> Result<(), FailureKind> {
+    let etcd = &mut world.etcd;
+    let leader = etcd.leader_of(at).filter(|it| *it == at).ok_or(FailureKind::NotLeader)?;
+    let next =
+        etcd.electors(leader).into_iter().find(|it| etcd.running(*it).unwrap().member == target);
+    etcd.commit(leader, None, |_| {});
+    etcd.commit(next.ok_or(FailureKind::Timeout)?, None, |log| log.tip.0 += 1);
+    Ok(())
+}
+
+fn change_members(
+    world: &mut World,
+    leader: usize,
+    change: &MemberChange,
+    warrant: &Warrant,
+) -> Result<(), FailureKind> {
+    if let MemberChange::AddLearner { peer_urls, .. } = change {
+        let is_accepted = warrant.accepted.contains(&RiskKind::DeadAddress(peer_urls.clone()));
+        world.require(
+            !world.etcd.hosts[host_of(&peer_urls[0])].is_dead
+                || is_accepted
+                || world.is_raced(warrant),
+            "a learner is added at a dead address without consent",
+        );
+    }
+    world.disrupt(warrant, |world| world.etcd.change(leader, change))
 }

@@ -7,10 +7,11 @@
 use std::collections::BTreeSet;
 
 use client::{Failure, FailureKind};
-use hosts::{Holder, Ids, Launch, LogEnd, Need, Outcome, Process, Runs, Site, Task};
+use hosts::{Holder, Ids, Launch, LogEnd, Need, Outcome, Process, Runs, Site, StoredMembers, Task};
 use protocol::NodeAction;
 
 use super::etcd::{Data, Etcd, Log, host_of, member, name};
+use crate::cluster::on_host;
 use crate::cluster::risk::RiskKind;
 use crate::maintenance::lock::Scope;
 
@@ -32,6 +33,8 @@ pub struct Warrant {
     pub accepted: Vec<RiskKind>,
     /// Whether the plan has said that it drops writes of survivors.
     pub drops_writes: bool,
+    /// Whether its preflight has warned of something that it could not test.
+    pub is_untested: bool,
 }
 
 #[derive(Debug, Default)]
@@ -47,6 +50,10 @@ pub struct World {
     pub superseded: BTreeSet<u64>,
     /// Whether one of them serves again, against a user's promise. Nothing is guaranteed then.
     pub is_promise_broken: bool,
+    /// Whether the cluster was restored by hand since the last consent to a new cluster.
+    pub is_restored: bool,
+    /// Whether an operator was told that a plan cannot be resumed.
+    pub has_lost_progress: bool,
     pub violation: Option<String>,
     pub trace: Vec<String>,
 }
@@ -135,6 +142,33 @@ impl World {
         result
     }
 
+    /// A user promises that the cluster has no other members. That excuses only what no data shows.
+    pub fn assume_members(&mut self, names: &[String]) {
+        let (named, others): (Vec<usize>, Vec<usize>) =
+            (0..self.etcd.hosts.len()).partition(|at| names.contains(&name(*at)));
+        let lists = named
+            .iter()
+            .filter(|at| self.is_routed(**at))
+            .filter_map(|at| self.stored_members(*at));
+        let is_overlooked = lists
+            .flat_map(|list| list.members)
+            .any(|member| !member.name.is_empty() && !names.contains(&member.name));
+        self.require(
+            !is_overlooked || self.faults > 0,
+            "a member that the data names is overlooked",
+        );
+        self.kept_off.extend(others);
+    }
+
+    /// The lease of the lock's key runs only under a leader, and each new leader renews it.
+    pub fn expire_locks(&mut self) {
+        let has_leader = (0..self.etcd.hosts.len()).any(|at| self.etcd.leader_of(at).is_some());
+        for mark in self.marks.iter_mut().filter(|mark| mark.host.is_none() && !has_leader) {
+            mark.until = self.etcd.now + 15;
+        }
+        self.marks.retain(|mark| mark.until >= self.etcd.now);
+    }
+
     pub fn is_raced(&self, warrant: &Warrant) -> bool {
         warrant.faults.is_some_and(|faults| faults != self.faults)
     }
@@ -143,6 +177,7 @@ impl World {
         let at = host_of(&site.name);
         let host = Some(&self.etcd.hosts[at]).filter(|_| self.is_routed(at));
         site.seen = Some(host.map(drop).ok_or_else(|| "ssh: no route".to_owned()));
+        site.is_unreachable = host.is_none();
         site.data = host.and_then(|it| it.data.as_ref()).map(|it| Ids {
             member: it.member,
             cluster: it.log.cluster,
@@ -181,6 +216,30 @@ impl World {
         Ok(())
     }
 
+    /// The member list in the data of a host. A damaged database leaves it in the log.
+    pub fn stored_members(&self, at: usize) -> Option<StoredMembers> {
+        let log = &self.etcd.hosts[at].data.as_ref()?.log;
+        let (members, removed) = (log.members.iter().map(on_host).collect(), log.removed.clone());
+        Some(StoredMembers {
+            term: log.tip.0,
+            index: log.tip.1,
+            members,
+            removed,
+            is_complete: true,
+        })
+    }
+
+    fn preflight(&self, at: usize, need: &Need) -> Result<Outcome, Failure> {
+        let host = &self.etcd.hosts[at];
+        match need {
+            Need::TrialStart(_) if !host.can_start() => Err(Failure::local("it does not start")),
+            Need::PeerConnections { .. } if host.has_expired_certificate => {
+                Err(Failure::local("its certificate has expired"))
+            }
+            _ => Ok(Outcome::Checked { notes: Vec::new(), raises_revision: true }),
+        }
+    }
+
     /// The script of a task.
     pub fn run(&mut self, at: usize, task: &Task, warrant: &Warrant) -> Result<Outcome, Failure> {
         let host = &self.etcd.hosts[at];
@@ -204,9 +263,7 @@ impl World {
             .unmounted
             .take_if(|_| matches!(task, Task::Act(NodeAction::Stop) | Task::MoveAside { .. }));
         match task {
-            Task::Check(_) => {
-                return Ok(Outcome::Checked { notes: Vec::new(), raises_revision: true });
-            }
+            Task::Check(need) => return self.preflight(at, need),
             Task::CheckProgram(path) => {
                 return Ok(Outcome::Program { version: path[1..].to_owned(), removed: Vec::new() });
             }
@@ -216,9 +273,13 @@ impl World {
                 return Ok(Outcome::Log(LogEnd {
                     tip: etcd_log::Tip::new(data.log.tip.0, data.log.tip.1),
                     commit: data.log.tip.1,
+                    checksum: Some(data.log.writes.last().map_or(0, |write| *write as u32)),
                 }));
             }
-            Task::Verify { .. } | Task::Forget | Task::Prepare { snapshot: None, .. } => {}
+            Task::Verify { .. }
+            | Task::ReadMembers
+            | Task::Forget
+            | Task::Prepare { snapshot: None, .. } => {}
             Task::Act(NodeAction::Start) => self.disrupt(warrant, |world| world.etcd.start(at)),
             Task::Act(_) => self.disrupt(warrant, |world| world.etcd.stop(at)),
             Task::Upgrade(path) => {
@@ -226,7 +287,9 @@ impl World {
                 self.etcd.hosts[at].version = path[1..].to_owned();
             }
             Task::MoveAside { .. } => self.disrupt(warrant, |world| world.move_aside(at)),
-            Task::Join { member, .. } => self.disrupt(warrant, |world| world.join(at, *member))?,
+            Task::Join { member, .. } => {
+                self.disrupt(warrant, |world| world.join(at, *member, warrant))?
+            }
             Task::Prepare { work, revision, .. } => {
                 let log =
                     Log { revision: self.snapshot.revision + revision, ..self.snapshot.clone() };
@@ -245,7 +308,7 @@ impl World {
         Ok(Outcome::Done)
     }
 
-    fn move_aside(&mut self, at: usize) {
+    pub fn move_aside(&mut self, at: usize) {
         self.etcd.stop(at);
         self.etcd.hosts[at].is_blocked = true;
         let Some(data) = self.etcd.hosts[at].data.take() else { return };
@@ -258,7 +321,10 @@ impl World {
         self.etcd.hosts[at].aside.push(data);
     }
 
-    fn join(&mut self, at: usize, id: u64) -> Result<(), Failure> {
+    pub fn join(&mut self, at: usize, id: u64, warrant: &Warrant) -> Result<(), Failure> {
+        if !self.etcd.hosts[at].can_start() || self.etcd.hosts[at].has_expired_certificate {
+            return Err(Failure::local("it has exited"));
+        }
         let is_reached = |it: &usize| {
             self.etcd.hosts[*it].side == self.etcd.hosts[at].side
                 && self.etcd.log(*it).find(id).is_some()
@@ -270,6 +336,16 @@ impl World {
             .find(is_reached)
             .ok_or(Failure::local("it has exited"))?;
         let Data { log, has_diverged, .. } = self.etcd.running(leader).unwrap().clone();
+        let is_intact = |voter: &usize| self.dial(*voter).is_ok_and(|data| !data.has_diverged);
+        let spreads = has_diverged
+            && self.etcd.hosts[at].data.is_none()
+            && self.etcd.electors(leader).iter().any(is_intact);
+        let is_accepted =
+            warrant.accepted.iter().any(|risk| matches!(risk, RiskKind::KeepsDataOf(_)));
+        self.require(
+            !spreads || is_accepted || warrant.is_untested || self.is_raced(warrant),
+            "wrong data is copied although a voter has the right one",
+        );
         let host = &mut self.etcd.hosts[at];
         (host.is_blocked, host.is_enabled) = (false, true);
         host.data.get_or_insert(Data { member: id, log, has_diverged, is_damaged: false });
@@ -301,6 +377,10 @@ impl World {
             self.require(
                 !drops || warrant.drops_writes || self.is_raced(warrant),
                 "a write that a survivor has is lost without consent",
+            );
+            self.require(
+                !drops || !self.is_restored,
+                "an outdated recovery drops the writes since a restore by hand",
             );
             self.etcd.acknowledged.retain(|it| copy.log.writes.contains(it));
             self.superseded

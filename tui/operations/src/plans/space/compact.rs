@@ -4,7 +4,7 @@ use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::Maintenance;
 use crate::plans::Situation;
 use crate::plans::rules::Intent;
-use crate::plans::step::{Check, Context, Event, Next, Step};
+use crate::plans::step::{Check, Context, Event, Next, Step, StepId};
 use client::FailureKind;
 use std::fmt;
 use std::str::FromStr;
@@ -147,6 +147,10 @@ fn in_use(seen: &Situation<'_>) -> i64 {
 }
 
 impl Step for Compact {
+    fn id(&self) -> StepId {
+        StepId::Compact
+    }
+
     fn intents(&self, seen: &Situation<'_>) -> Vec<Intent> {
         vec![Intent::Compact(self.keep.revision(seen).unwrap_or(self.revision))]
     }

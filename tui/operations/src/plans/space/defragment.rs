@@ -6,7 +6,7 @@ use crate::cluster::quorum::{Consequence, Severity, Voters};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::Situation;
 use crate::plans::rules::Intent;
-use crate::plans::step::{Check, Context, Event, Next, Step};
+use crate::plans::step::{Check, Context, Event, Next, Step, StepId};
 use client::members::MemberStatus;
 use client::{Failure, FailureKind};
 use protocol::Role;
@@ -186,6 +186,10 @@ fn successor(seen: &Situation<'_>, leader: &MemberRow) -> Option<MemberRow> {
 }
 
 impl Step for Defragment {
+    fn id(&self) -> StepId {
+        StepId::Defragment(self.member)
+    }
+
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
         vec![Intent::Defragment(self.member), Intent::MoveLeader]
     }

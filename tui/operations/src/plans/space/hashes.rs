@@ -4,7 +4,8 @@ use crate::cluster::quorum::{Consequence, Severity};
 use crate::level::Level;
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::Situation;
-use crate::plans::step::{Check, Context, Event, Next, Plan, Step};
+use crate::plans::step::{Check, Context, Event, Next, Plan, Step, StepId};
+use client::Failure;
 use std::collections::VecDeque;
 
 #[derive(Debug)]
@@ -38,6 +39,17 @@ pub struct MemberHash {
     pub hash: Result<(u32, i64), String>,
 }
 
+impl MemberHash {
+    pub fn of(name: String, answer: Result<Answer, Failure>) -> Self {
+        let hash = match answer {
+            Ok(Answer::Hash { hash, compacted }) => Ok((hash, compacted)),
+            Ok(_) => Err("its response cannot be read".to_owned()),
+            Err(failure) => Err(failure.text),
+        };
+        Self { name, hash }
+    }
+}
+
 /// Whether the members have the same data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sameness {
@@ -61,7 +73,7 @@ impl Hashes {
                 let text = format!("{name} computes its hash");
                 return Next::Ask(request, text);
             }
-            self.take(Err("it does not respond".to_owned()));
+            self.take(Err(Failure::local("it does not respond")));
         }
         match sameness(&self.answers, self.revision) {
             (Sameness::Same, text) => Next::Done(text),
@@ -69,9 +81,9 @@ impl Hashes {
         }
     }
 
-    fn take(&mut self, hash: Result<(u32, i64), String>) {
+    fn take(&mut self, answer: Result<Answer, Failure>) {
         if let Some((name, _)) = self.left.pop_front() {
-            self.answers.push(MemberHash { name, hash });
+            self.answers.push(MemberHash::of(name, answer));
         }
     }
 }
@@ -122,6 +134,10 @@ pub fn sameness(answers: &[MemberHash], revision: i64) -> (Sameness, String) {
 }
 
 impl Step for Hashes {
+    fn id(&self) -> StepId {
+        StepId::CompareHashes
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         "compare the hashes of all members".to_owned()
     }
@@ -159,11 +175,7 @@ impl Step for Hashes {
                 self.ask()
             }
             Event::Answered(answer) => {
-                self.take(match answer {
-                    Ok(Answer::Hash { hash, compacted }) => Ok((hash, compacted)),
-                    Ok(_) => Err("its response cannot be read".to_owned()),
-                    Err(failure) => Err(failure.text),
-                });
+                self.take(answer);
                 self.ask()
             }
             Event::Polled => Next::Wait(match self.left.front() {

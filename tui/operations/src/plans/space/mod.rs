@@ -12,7 +12,7 @@ use super::step::{Plan, Step};
 use crate::cluster::member_row::MemberRow;
 use crate::level::Level;
 use crate::maintenance::{Answer, Maintenance};
-use crate::plans::{Argument, PlanError, PlanKind, Situation};
+use crate::plans::{Argument, PlanError, Situation};
 use compact::Compact;
 pub use compact::Keep;
 use defragment::Defragment;
@@ -23,9 +23,17 @@ use text::order::Order as _;
 use writes::{Disarm, HasRoom, TestWrites, is_nospace};
 
 /// The whole plan, or one of its steps alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SpaceKind {
+    FreeSpace,
+    Compact(Option<i64>),
+    Defragment(u64),
+    Disarm,
+}
+
 #[derive(Debug)]
 pub struct Space {
-    kind: PlanKind,
+    kind: SpaceKind,
     keep: Keep,
     /// Revisions that can be read besides the current one, and keys, once they are known.
     history: Option<(i64, i64)>,
@@ -44,19 +52,22 @@ fn is_short(seen: &Situation<'_>) -> bool {
 }
 
 impl Space {
-    pub fn new(seen: &Situation<'_>, kind: PlanKind) -> Self {
+    pub fn new(seen: &Situation<'_>, kind: SpaceKind) -> Self {
         let size = |row: MemberRow| Some((row.id?, row.status?.db_size));
         let before = seen.cluster.rows().into_iter().filter_map(size).collect();
         let keep = match kind {
-            PlanKind::Compact(Some(revision)) => Keep::From(revision),
-            _ => Keep::default_for(seen, 0),
+            SpaceKind::Compact(Some(revision)) => Keep::From(revision),
+            SpaceKind::Compact(None)
+            | SpaceKind::FreeSpace
+            | SpaceKind::Defragment(_)
+            | SpaceKind::Disarm => Keep::default_for(seen, 0),
         };
         Self { kind, keep, history: None, in_use: 0, was_short: is_short(seen), before }
     }
 
     /// Whether history is removed.
     fn compacts(&self) -> bool {
-        matches!(self.kind, PlanKind::FreeSpace | PlanKind::Compact(_))
+        matches!(self.kind, SpaceKind::FreeSpace | SpaceKind::Compact(_))
     }
 
     /// How much of what is in use is history. An estimate: all versions count the same, and each key
@@ -136,10 +147,10 @@ impl Plan for Space {
     fn title(&self, seen: &Situation<'_>) -> String {
         let cluster = &seen.title;
         match self.kind {
-            PlanKind::Compact(_) => format!("Remove history of {cluster}"),
-            PlanKind::Defragment(id) => format!("Defragment {}", seen.cluster.member_name(id)),
-            PlanKind::Disarm => format!("Clear the alarm of {cluster}"),
-            _ => format!("Free space on {cluster}"),
+            SpaceKind::Compact(_) => format!("Remove history of {cluster}"),
+            SpaceKind::Defragment(id) => format!("Defragment {}", seen.cluster.member_name(id)),
+            SpaceKind::Disarm => format!("Clear the alarm of {cluster}"),
+            SpaceKind::FreeSpace => format!("Free space on {cluster}"),
         }
     }
 
@@ -148,7 +159,7 @@ impl Plan for Space {
         let history = self.history().filter(|_| self.compacts());
         facts.extend(history);
         facts.extend(seen.cluster.rows().iter().map(|row| self.size(row)));
-        if self.kind == PlanKind::FreeSpace {
+        if self.kind == SpaceKind::FreeSpace {
             let text = "`z` in the terminal UI, or the command `du`, shows what takes the space.";
             facts.push((Level::Dim, text.to_owned()));
         }
@@ -165,10 +176,10 @@ impl Plan for Space {
     fn steps(&self, seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
         let compact = Compact::new(self.keep);
         match self.kind {
-            PlanKind::Compact(_) => return vec![Box::new(compact)],
-            PlanKind::Defragment(id) => return vec![Box::new(Defragment::new(id))],
-            PlanKind::Disarm => return vec![Box::new(Disarm), Box::new(TestWrites::default())],
-            _ => {}
+            SpaceKind::Compact(_) => return vec![Box::new(compact)],
+            SpaceKind::Defragment(id) => return vec![Box::new(Defragment::new(id))],
+            SpaceKind::Disarm => return vec![Box::new(Disarm), Box::new(TestWrites::default())],
+            SpaceKind::FreeSpace => {}
         }
         let mut rows = seen.cluster.rows();
         rows.order_by_key(|row| row.role == Role::Leader);
@@ -196,7 +207,7 @@ impl Plan for Space {
         self.history = Some((revisions, keys));
 
         self.in_use = seen.cluster.answers().filter_map(|it| it.db_in_use).max().unwrap_or(0);
-        if !matches!(self.kind, PlanKind::Compact(Some(_))) {
+        if !matches!(self.kind, SpaceKind::Compact(Some(_))) {
             self.keep = Keep::default_for(seen, compacted);
         }
     }
@@ -222,6 +233,6 @@ impl Plan for Space {
 
     /// After a single step, the cluster may still be full.
     fn is_verified(&self) -> bool {
-        self.kind == PlanKind::FreeSpace
+        self.kind == SpaceKind::FreeSpace
     }
 }

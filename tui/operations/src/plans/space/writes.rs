@@ -3,7 +3,7 @@
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::Situation;
-use crate::plans::step::{Check, Context, Event, Next, Step};
+use crate::plans::step::{Check, Context, Event, Next, Step, StepId};
 use client::members::{Alarm, MemberStatus};
 use health::rules::QUOTA_HIGH;
 use std::collections::VecDeque;
@@ -26,6 +26,10 @@ impl Disarm {
 }
 
 impl Step for Disarm {
+    fn id(&self) -> StepId {
+        StepId::Disarm
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         "clear the NOSPACE alarm".to_owned()
     }
@@ -98,6 +102,10 @@ impl TestWrites {
 }
 
 impl Step for TestWrites {
+    fn id(&self) -> StepId {
+        StepId::TestWrites
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         "check that writes work".to_owned()
     }
@@ -144,6 +152,10 @@ impl Step for TestWrites {
 pub struct HasRoom;
 
 impl Step for HasRoom {
+    fn id(&self) -> StepId {
+        StepId::HasRoom
+    }
+
     fn title(&self, _seen: &Situation<'_>) -> String {
         "check that there is free space".to_owned()
     }

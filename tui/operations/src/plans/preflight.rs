@@ -1,0 +1,278 @@
+//! The checks that the gate makes before it opens: on the hosts, of the members' hashes, and of this
+//! machine's disk. Pure: it says which request is due, and takes its answer.
+//!
+//! Invariant: a result counts only under the lock under which it was found, and a check that could not
+//! be made is reported as untested.
+
+use std::mem::{Discriminant, discriminant};
+
+use client::Failure;
+use hosts::{Need, Outcome, Task};
+use serde::Serialize;
+
+use super::rules::{Intent, Judgement, Objection, Rule, copies};
+use super::space::hashes::{MemberHash, Sameness, sameness};
+use crate::cluster::risk::{Risk, RiskKind};
+use crate::maintenance::{Answer, Evidence, Maintenance, Witness};
+
+/// A compaction between the requests makes the hashes incomparable.
+const HASH_ATTEMPTS: u32 = 3;
+
+/// One result of the preflight.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    pub rule: Rule,
+    pub status: Status,
+    pub text: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Status {
+    Passed,
+    Warning,
+    Failed,
+}
+
+#[derive(Debug, Default)]
+pub struct Findings(pub Vec<Finding>);
+
+impl Findings {
+    pub fn report(&mut self, rule: Rule, status: Status, text: String) {
+        let finding = Finding { rule, status, text };
+        if !self.0.contains(&finding) {
+            self.0.push(finding);
+        }
+    }
+
+    fn passed(&mut self, text: String) {
+        self.report(Rule::Preflight, Status::Passed, text);
+    }
+
+    fn warn(&mut self, text: String) {
+        self.report(Rule::Preflight, Status::Warning, text);
+    }
+}
+
+#[derive(Debug)]
+enum Test {
+    Host(String, Need),
+    /// Each member with its endpoint.
+    Hashes {
+        members: Vec<(Voter, String)>,
+        revision: i64,
+    },
+    Saving,
+}
+
+#[derive(Clone, Debug)]
+struct Voter {
+    id: u64,
+    name: String,
+}
+
+#[derive(Debug, Default)]
+pub struct Preflight {
+    due: Vec<Test>,
+    checked: Vec<(String, Discriminant<Need>)>,
+    /// The voters that were asked, each with its hash if that can be compared.
+    hashes: Vec<(Voter, Option<u32>)>,
+    hash_attempts: u32,
+    saving: Option<Result<(), Failure>>,
+}
+
+impl Preflight {
+    /// Chooses the tests that these intents need and that have no result yet. The first `next` intents
+    /// begin when the gate opens.
+    pub fn schedule(
+        &mut self,
+        intents: &[&Intent],
+        next: usize,
+        evidence: &Evidence,
+        findings: &mut Findings,
+    ) {
+        self.due.clear();
+        if intents.iter().any(|intent| intent.copies_data(evidence)) {
+            self.schedule_hashes(evidence, findings);
+        }
+        for (index, intent) in intents.iter().enumerate() {
+            let needs =
+                intent.need(evidence, index < next).into_iter().chain(intent.trials(evidence));
+            for (name, need) in needs {
+                if !self.checked.contains(&(name.clone(), discriminant(&need))) {
+                    self.due.push(Test::Host(name, need));
+                }
+            }
+            if let Some(Witness { name, .. }) = intent.started_by_hand(evidence) {
+                findings.warn(format!("the start of {name} is untested: you start it yourself"));
+            }
+        }
+    }
+
+    pub fn schedule_saving(&mut self) {
+        if self.saving.is_none() {
+            self.due.push(Test::Saving);
+        }
+    }
+
+    fn schedule_hashes(&mut self, evidence: &Evidence, findings: &mut Findings) {
+        let serving = || evidence.voters().filter(|voter| voter.serves());
+        let asked = |voter: &Witness| {
+            Some((Voter { id: voter.member.id, name: voter.name.clone() }, voter.endpoint.clone()?))
+        };
+        let members: Vec<_> = serving().filter_map(asked).collect();
+        let has_hash = |voter: &Voter| self.hashes.iter().any(|(known, _)| known.id == voter.id);
+        if serving().count() < 2 || members.iter().all(|(voter, _)| has_hash(voter)) {
+            return;
+        }
+        // All members have applied what the slowest one has.
+        match serving().filter_map(|voter| Some(voter.status.as_ref()?.revision)).min() {
+            Some(revision) if members.len() > 1 => {
+                self.due.push(Test::Hashes { members, revision })
+            }
+            _ => findings.warn(
+                "the members' hashes are untested: too few of them respond to this client"
+                    .to_owned(),
+            ),
+        }
+    }
+
+    /// The request of the next test, and what is shown until it is answered.
+    pub fn request(&self) -> Option<(Maintenance, String)> {
+        Some(match self.due.first()? {
+            Test::Host(name, need) => (
+                Maintenance::Host(name.clone(), Task::Check(need.clone())),
+                format!("checking the host of {name}"),
+            ),
+            Test::Hashes { members, revision } => {
+                let hash = |(_, endpoint): &(Voter, String)| Maintenance::HashKv {
+                    endpoint: endpoint.clone(),
+                    revision: *revision,
+                };
+                (
+                    Maintenance::All(members.iter().map(hash).collect()),
+                    "comparing the members' hashes".to_owned(),
+                )
+            }
+            Test::Saving => (Maintenance::TestSaving, "saving the plan".to_owned()),
+        })
+    }
+
+    /// Takes the answer to [`Self::request`].
+    pub fn take(
+        &mut self,
+        answer: Result<Answer, Failure>,
+        findings: &mut Findings,
+    ) -> Result<(), Objection> {
+        let test = if self.due.is_empty() { None } else { Some(self.due.remove(0)) };
+        match (test, answer) {
+            (Some(Test::Saving), answer) => self.saving = Some(answer.map(drop)),
+            (Some(Test::Hashes { members, revision }), Ok(Answer::All(answers))) => {
+                self.take_hashes(members, answers, revision, findings);
+            }
+            (Some(Test::Host(name, need)), Ok(Answer::Host(Outcome::Checked { notes, .. }))) => {
+                findings.passed(format!("{name} {}", proof(&need)));
+                notes.iter().for_each(|note| findings.warn(format!("{name}: {note}")));
+                self.checked.push((name, discriminant(&need)));
+            }
+            (Some(Test::Host(name, need)), Ok(Answer::Host(Outcome::Untested(why)))) => {
+                findings.warn(format!("{} untested: {why}", subject(&name, &need)));
+                self.checked.push((name, discriminant(&need)));
+            }
+            (test, Err(failure)) => {
+                let text = match test {
+                    Some(Test::Host(name, _)) => format!("{name}: {failure}"),
+                    _ => failure.text,
+                };
+                let is_transient = failure.kind.is_temporary();
+                return Err(Objection { rule: Rule::Preflight, text, is_transient });
+            }
+            (_, Ok(_)) => {
+                return Err(Rule::Preflight.refuses("the response to a check cannot be read"));
+            }
+        }
+        Ok(())
+    }
+
+    fn take_hashes(
+        &mut self,
+        members: Vec<(Voter, String)>,
+        answers: Vec<Result<Answer, Failure>>,
+        revision: i64,
+        findings: &mut Findings,
+    ) {
+        let named = members.iter().zip(answers);
+        let hashes: Vec<_> =
+            named.map(|((voter, _), answer)| MemberHash::of(voter.name.clone(), answer)).collect();
+        let (sameness, text) = sameness(&hashes, revision);
+        self.hash_attempts += 1;
+        match sameness {
+            Sameness::Same => findings.passed(text),
+            Sameness::Unknown if self.hash_attempts < HASH_ATTEMPTS => return,
+            Sameness::Unknown => findings.warn(format!("the members' hashes are untested: {text}")),
+            // The rule decides what follows from it.
+            Sameness::Different => {}
+        }
+        let comparable = |found: MemberHash| match (sameness, found.hash) {
+            (Sameness::Unknown, _) | (_, Err(_)) => None,
+            (Sameness::Same | Sameness::Different, Ok((hash, _))) => Some(hash),
+        };
+        self.hash_attempts = 0;
+        self.hashes = members
+            .into_iter()
+            .map(|(voter, _)| voter)
+            .zip(hashes.into_iter().map(comparable))
+            .collect();
+    }
+
+    /// What follows from the results. The leader may have changed since the hashes were compared.
+    pub fn judge(&self, intents: &[&Intent], evidence: &Evidence) -> Judgement {
+        let mut risks = Vec::new();
+        if intents.iter().any(|intent| intent.copies_data(evidence)) {
+            let is_removed = |id: u64| intents.contains(&&Intent::Remove(id));
+            let leader = evidence.statuses().max_by_key(|status| (status.term, status.leader));
+            let copy = |(voter, hash): &(Voter, Option<u32>)| {
+                Some(copies::Copy {
+                    name: voter.name.clone(),
+                    hash: (*hash)?,
+                    leads: leader.is_some_and(|status| status.leader == voter.id),
+                    is_leaving: is_removed(voter.id) || evidence.member(voter.id).is_none(),
+                })
+            };
+            // etcd itself has found such a member to be the wrong one.
+            let is_condemned =
+                |id| evidence.is_corrupt(id) && (is_removed(id) || evidence.member(id).is_none());
+            let open = self.hashes.iter().filter(|(voter, _)| !is_condemned(voter.id));
+            let dead = evidence.listed().map(|listed| listed.member.id).find(|id| is_removed(*id));
+            risks = copies::judge(&Vec::from_iter(open.filter_map(copy)), dead)?;
+        }
+        if let Some(Err(failure)) = &self.saving {
+            risks.push(Risk { kind: RiskKind::NotSaved, text: failure.text.clone() });
+        }
+        Ok(risks)
+    }
+}
+
+/// What a passed check has shown of its member.
+fn proof(need: &Need) -> &'static str {
+    match need {
+        Need::Start => "has the programs and the files for a start",
+        Need::Defragment { .. } => "has free space for a copy of its database",
+        Need::Rebuild { .. } => "has the tools and the free space for new data",
+        Need::Upgrade { .. } => "can take the new version",
+        Need::NewCluster { .. } => "has the tools and the free space for a new cluster",
+        Need::TrialStart(_) => "has passed a trial start",
+        Need::PeerConnections { .. } => "can open new connections with its peers",
+    }
+}
+
+fn subject(name: &str, need: &Need) -> String {
+    match need {
+        Need::Start | Need::TrialStart(_) => format!("the start of {name} is"),
+        Need::PeerConnections { .. } => format!("the peer certificates of {name} are"),
+        Need::Defragment { .. }
+        | Need::Rebuild { .. }
+        | Need::Upgrade { .. }
+        | Need::NewCluster { .. } => format!("the host of {name} is"),
+    }
+}
