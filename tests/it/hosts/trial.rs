@@ -78,7 +78,7 @@ fn a_trial_is_no_member_and_ends_with_its_killed_operator() {
     let (pids, trials) = (staging.column("pid"), || processes_with(&format!("SILENT={program}")));
     let mut plan =
         staging.machine.command(&["upgrade", "--context=staging", "--write", "--to", &program]);
-    let mut plan = plan.stdout(Stdio::null()).spawn().unwrap();
+    let mut plan = plan.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     eventually("a trial", || trials().pop().ok_or("none".to_owned()));
     assert_eq!(staging.column("pid"), pids);
     plan.kill().unwrap();
@@ -104,11 +104,14 @@ fn a_unit_is_tried_as_it_is_on_disk() {
         ("LISTEN_PEER_URLS=https://10.7.0.2:2390", 1, REPLACE, "its peers reach it at"),
         ("INITIAL_ADVERTISE_PEER_URLS=https://10.7.0.2:2390", 1, REPLACE, "make them equal"),
         ("INITIAL_ADVERTISE_PEER_URLS=https://10.7.0.2:2390", 0, DRY_RUN, "make them equal"),
+        ("LISTEN_CLIENT_URLS=https://cp2:2379", 1, REPLACE, "an IP address"),
         ("LOG_LEVEL=error", 0, REPLACE, PASSED),
     ] {
         after(&lab, &format!("echo ETCD_{variable} >>/etc/lab.env"), status, words, text);
     }
-    after(&lab, "chown root /etc/lab/server.key", 1, REPLACE, "permission denied");
+    let unreadable =
+        "cp /etc/lab/server.key /var; echo ETCD_PEER_KEY_FILE=/var/server.key >>/etc/lab.env";
+    after(&lab, unreadable, 1, REPLACE, "permission denied");
     after(&lab, "chown root /var/lib/lab/member/snap/db", 1, DRY_RUN, "could not open");
     after(
         &lab,
@@ -126,6 +129,7 @@ fn a_unit_is_tried_as_it_is_on_disk() {
 fn a_host_that_cannot_start_a_process_is_told_from_one_that_cannot_try() {
     let Some(lab) = lab("plain") else { return };
     after(&lab, "echo 'snapshot-count: many' >>/etc/lab.yaml", 1, REPLACE, "snapshot-count");
+    after(&lab, "echo 'cors: [' >>/etc/lab.yaml", 1, REPLACE, "not valid YAML");
     lab.says(0, "stop cp2 --context prod --write", "is stopped");
     lab.on(2, "set -e; cd /var/lib; mv lab/member .; mount -t tmpfs -o size=200m,mode=700 lab lab; mv member lab
         chown -R nobody lab /etc/lab

@@ -6,6 +6,7 @@ use protocol::NodeAction::{self, Pause, Restart, Resume, Start, Wipe};
 
 use super::Operation;
 use crate::Site;
+use crate::launch::yaml;
 
 impl Site {
     fn manager_refusal(&self, operation: Operation) -> Option<String> {
@@ -30,6 +31,16 @@ impl Site {
         if matches!(action, Start | Restart) && self.launch.is_set("force-new-cluster") {
             let why =
                 "it has the setting force-new-cluster, so it would leave the others: remove that";
+            return Some(why.to_owned());
+        }
+        // Its name and its data directory are then unknown, so it would look like a member without data.
+        let is_malformed = self.launch.config.as_deref().is_some_and(|text| yaml(text).is_none());
+        if matches!(action, Start | Restart)
+            && is_malformed
+            && self.data.is_none()
+            && self.has_known_data_dir()
+        {
+            let why = "its configuration file is not valid YAML, or has an alias or a repeated key: correct it";
             return Some(why.to_owned());
         }
         match self.manager_refusal(Operation::Act(action)) {

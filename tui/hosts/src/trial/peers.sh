@@ -56,9 +56,14 @@ is_valid() {
     esac
 }
 
+# Sets $option to the one that looks for the host $1. With -checkip, any name would match.
+choose_option() {
+    case $1 in *:*) option=-checkip ;; *[!0-9.]*) option=-checkhost ;; *) option=-checkip ;; esac
+}
+
 # Checks that the chain $2, which is called $1, is for the host $3.
 names_host() {
-    case $3 in *:*) option=-checkip ;; *[!0-9.]*) option=-checkhost ;; *) option=-checkip ;; esac
+    choose_option "$3"
     shown=$(printf '%s\n' "$2" | openssl x509 -noout -text "$option" "${3%.}") || [ -n "$shown" ]
     # openssl falls back on the common name, which Go has not done since 1.15.
     case $option$shown in
@@ -82,9 +87,8 @@ has_allowed_hostname() {
     title=$1 chain=$2
     shift 2
     for allowed; do
-        for option in -checkhost -checkip; do
-            if printf '%s\n' "$chain" | openssl x509 -noout "$option" "$allowed" 2>&1 | grep -q 'does match'; then return 0; fi
-        done
+        choose_option "$allowed"
+        if printf '%s\n' "$chain" | openssl x509 -noout "$option" "$allowed" 2>&1 | grep -q 'does match'; then return 0; fi
     done
     refute "$title has no name that peer-cert-allowed-hostname allows: correct the setting or the certificate"
 }
@@ -92,7 +96,7 @@ has_allowed_hostname() {
 # Sends a request to the peer port $1 of the host $2. Sets $chain to the peer's chain, $reason, and $result
 # to accepted, rejected, broken or unknown. Only a response shows acceptance: TLS 1.3 rejects a client after the
 # handshake, and so does etcd when it compares the client's address with its certificate.
-connect() {
+connect_once() {
     set -- openssl s_client -connect "$1" -servername "$2" -showcerts -ign_eof -cipher DEFAULT:@SECLEVEL=0 -no-CApath -no-CAfile
     if [ -n "$certificate" ]; then
         set -- "$@" -cert "$certificate" -key "$key" -pass pass:
@@ -114,6 +118,12 @@ connect() {
     else
         reason=${reason:-$(printf '%s\n' "$said" | head -n 1)}
     fi
+}
+
+# etcd also closes the connection of a client that an overloaded host has delayed.
+connect() {
+    connect_once "$@"
+    [ "$result" != rejected ] || connect_once "$@"
 }
 
 # Judges the last connection, from the member $1 to the member $2.

@@ -20,7 +20,7 @@ pub fn checks(site: &Site, next: &NextStart, kind: &StartKind) -> Vec<String> {
     // The rest needs the open files of its process.
     if site.process.as_ref().is_some_and(|process| process.ids.is_some()) {
         lines.extend(keeps_data(next, kind));
-        lines.extend(can_listen(next));
+        lines.extend(can_listen(site, next));
         lines.extend(keeps_peer_port(site, next));
         lines.extend(keeps_peer_urls(site, next, kind));
     }
@@ -59,7 +59,13 @@ fn port(url: &str) -> Option<u16> {
     url.rsplit_once(':')?.1.parse().ok()
 }
 
-fn can_listen(next: &NextStart) -> Vec<String> {
+fn has_host_name(url: &str) -> bool {
+    let is_name =
+        |host: &str| host != "localhost" && !host.contains(':') && host.parse::<IpAddr>().is_err();
+    url.starts_with("http") && Url::parse(url).is_ok_and(|url| is_name(url.host()))
+}
+
+fn can_listen(site: &Site, next: &NextStart) -> Vec<String> {
     let mut lines = Vec::new();
     for flag in [
         "listen-peer-urls",
@@ -84,6 +90,14 @@ fn can_listen(next: &NextStart) -> Vec<String> {
                         "{url} in its {flag} is not a URL with a scheme and a port: correct it"
                     )],
                 ));
+            } else if flag.starts_with("listen")
+                && has_host_name(&url)
+                && !crate::commands::is_ours(site)
+            {
+                let why = format!(
+                    "etcd cannot listen at the host name in {url}: give {flag} an IP address"
+                );
+                lines.push(call("refute", &[&why]));
             } else if let Some(SocketAddr::V4(address)) = socket(&url)
                 && flag.starts_with("listen")
             {

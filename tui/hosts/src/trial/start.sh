@@ -186,6 +186,7 @@ probe_launcher() {
     status=$? said=$(printf '%s\n' "$said" | head -n 1)
     case $status in
     77) refute "it could not open $said after a start: check the owner and mode of that path, and the member's sandbox" ;;
+    124 | 137 | 143) verdict=untested ;;
     200) refute "the WorkingDirectory of its unit cannot be entered: correct the unit" ;;
     216 | 217) refute "the user or a group of its unit does not exist: correct the unit" ;;
     243) refute "a credential of its unit cannot be loaded: restore that file" ;;
