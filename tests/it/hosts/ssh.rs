@@ -131,3 +131,15 @@ fn a_backup_outlives_its_route_and_recovers_a_lost_cluster() {
     backup.until("taking a new snapshot");
     backup.until("saved and verified");
 }
+
+#[test]
+fn no_learner_is_added_at_a_dead_host_without_consent() {
+    let Some(lab) = Lab::start("plain") else { return };
+    lab.says(0, "context add prod --ssh cp1 --read-key", "saved prod");
+    let before = lab.etcdctl(1, "member list");
+    lab.lose(3);
+    let said =
+        lab.says(1, "replace cp3 --context prod --write", "the host of cp3 does not respond");
+    assert!(said.contains("etcdctl member remove"), "{said}");
+    assert_eq!(lab.etcdctl(1, "member list"), before);
+}

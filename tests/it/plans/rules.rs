@@ -261,3 +261,24 @@ fn an_interrupted_recovery_does_not_take_over_the_next_one() {
     staging.says(0, "recover --write --force", "n1 has the newest data");
     assert_eq!(staging.cluster.client(2).get("newer", false), Ok(Some("1".into())));
 }
+
+#[test]
+fn an_intact_member_is_not_replaced_while_another_has_diverged_without_an_alarm() {
+    let Some(mut staging) = start() else { return };
+    staging.cluster.client(0).put("balance", "right-value").unwrap();
+    staging.cluster.nodes[0].stop();
+    let file = staging.cluster.nodes[0].directory.join("member/snap/db");
+    let mut bytes = fs::read(&file).unwrap();
+    while let Some(at) = bytes.windows(11).position(|part| part == b"right-value") {
+        bytes[at..at + 5].copy_from_slice(b"wrong");
+    }
+    fs::write(file, bytes).unwrap();
+    staging.cluster.restart(0);
+    staging.says(
+        1,
+        "replace n3 --write --force",
+        "differs from that of n2 and n3: replace n1 first",
+    );
+    staging.says(0, "replace n1 --write", "all members have the same data");
+    assert_eq!(staging.cluster.client(0).get("balance", false), Ok(Some("right-value".into())));
+}

@@ -84,11 +84,23 @@ fn hosts_and_identities_of_every_release_are_found_and_read_whole() {
 #[test]
 fn interrupted_plans_of_every_release_are_read_whole() {
     for release in releases_with("plans") {
-        for name in ["replace", "rolling-restart", "upgrade", "recover"] {
+        for (name, last_done) in [
+            ("replace", "Remove"),
+            ("rolling-restart", "Turn"),
+            ("upgrade", "Turn"),
+            ("recover", "Copy"),
+        ] {
             let then = read_json(&release.join(format!("plans/{name}.json")))["content"].take();
             let plans: Vec<SavedPlan> = serde_json::from_value(then.clone()).unwrap();
             assert_eq!(plans.len(), 1);
-            assert!(contains(&serde_json::to_value(plans).unwrap(), &then), "{name}");
+            let last = plans[0].steps.iter().rfind(|step| step.ending.is_some()).unwrap();
+            assert!(format!("{:?}", last.id).starts_with(last_done), "{name}: {last:?}");
+            let mut now = serde_json::to_value(&plans).unwrap();
+            if then[0]["steps"][0]["id"].is_null() {
+                let by_position: Vec<_> = plans[0].steps.iter().map(|step| &step.ending).collect();
+                now[0]["steps"] = serde_json::to_value(by_position).unwrap();
+            }
+            assert!(contains(&now, &then), "{name}");
         }
     }
 }

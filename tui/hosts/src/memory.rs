@@ -15,7 +15,6 @@ use protocol::identity::ClusterIdentity;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-const FORMAT: u32 = 1;
 /// Longer names are cut, and told apart by a hash.
 const NAME_BYTES_MAX: usize = 80;
 
@@ -39,6 +38,7 @@ pub enum MemoryError {
 #[derive(Clone, Debug)]
 pub struct Memory {
     file: PathBuf,
+    format: u32,
 }
 
 impl Memory {
@@ -48,7 +48,15 @@ impl Memory {
         let name: String = title.chars().map(plain).take(NAME_BYTES_MAX).collect();
         let mut hash = flate2::Crc::new();
         hash.update(title.as_bytes());
-        Self { file: state_directory.join(what).join(format!("{name}-{:08x}.json", hash.sum())) }
+        Self {
+            file: state_directory.join(what).join(format!("{name}-{:08x}.json", hash.sum())),
+            format: 1,
+        }
+    }
+
+    /// For a content that has changed: this format is written, and all up to it are read.
+    pub fn with_format(self, format: u32) -> Self {
+        Self { format, ..self }
     }
 
     pub fn exists(&self) -> bool {
@@ -64,7 +72,7 @@ impl Memory {
         };
         let damaged = |cause| MemoryError::Damaged { file: self.file.clone(), cause };
         let File { format, content } = serde_json::from_slice(&bytes).map_err(damaged)?;
-        LaterFormat::check(&self.file, format, FORMAT)?;
+        LaterFormat::check(&self.file, format, self.format)?;
         serde_json::from_value(content).map_err(damaged)
     }
 
@@ -82,7 +90,7 @@ impl Memory {
         let directory = self.file.parent().unwrap_or(Path::new("."));
         fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         let mut new = tempfile::NamedTempFile::new_in(directory)?;
-        new.write_all(&serde_json::to_vec_pretty(&File { format: FORMAT, content })?)?;
+        new.write_all(&serde_json::to_vec_pretty(&File { format: self.format, content })?)?;
         new.as_file().sync_all()?;
         new.persist(&self.file)?;
         fs::File::open(directory)?.sync_all()

@@ -25,6 +25,10 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
             Some(site) => site,
             None => fleet.look_before_task(name).await?,
         };
+        // Its failure is not shown, so it must not use up the notice of another service manager.
+        if *task == Task::ReadMembers {
+            return run(&site, task, claim).await;
+        }
         has_same_manager(fleet, &site)?;
         if is_done(&site, task) {
             return Ok(Outcome::Done);

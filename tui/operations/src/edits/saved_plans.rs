@@ -8,6 +8,9 @@ use super::EditContext;
 use crate::cluster::saved_plan::{self, KEPT_FOR_MS, SavedPlan};
 use crate::time::unix_ms;
 
+/// Format 1 has the steps by position, and format 2 by id.
+const FORMAT: u32 = 2;
+
 #[derive(Debug, thiserror::Error)]
 pub enum PlanStoreError {
     #[error(
@@ -24,7 +27,7 @@ pub enum PlanStoreError {
 
 impl EditContext {
     fn plan_file(&self) -> Result<Memory, PlanStoreError> {
-        self.memory("plans").ok_or(PlanStoreError::NoDirectory)
+        Ok(self.memory("plans").ok_or(PlanStoreError::NoDirectory)?.with_format(FORMAT))
     }
 
     fn read_plans(&self) -> Result<Vec<SavedPlan>, PlanStoreError> {

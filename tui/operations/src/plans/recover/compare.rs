@@ -452,6 +452,21 @@ mod tests {
     }
 
     #[test]
+    fn among_equal_logs_an_examined_database_is_preferred_and_the_other_is_called_unknown() {
+        let member =
+            |name: &str| (name.to_owned(), Member { name: name.into(), ..Member::default() });
+        let recovery = Recovery { members: ["a", "b"].map(member).into(), ..Recovery::default() };
+        let log = hosts::LogEnd { tip: etcd_log::Tip::new(2, 9), commit: 9, checksum: None };
+        let reading =
+            |name: &str| Reading { name: name.into(), log: Ok(log.clone()), is_present: true };
+        let unexamined = vec![("a".into(), "etcdutl was killed".into())];
+        let found =
+            Found { logs: Logs(["a", "b"].map(reading).into()), unexamined, ..Found::default() };
+        assert_eq!(found.choose(&recovery).unwrap().0, "b");
+        assert!(found.findings()[0].ends_with("could not be examined"));
+    }
+
+    #[test]
     fn a_remembered_member_list_promises_nothing() {
         let tips = [90, 90, 90, 80].map(|index| Some((2, index)));
         assert!(said(tips, None, "", true).unwrap().ends_with("no acknowledged write is lost"));
