@@ -164,11 +164,7 @@ pub fn apply(unit: &str, output: &str, next: &mut NextStart) -> Option<()> {
     let argv = rest.split(" ; ignore_errors=").next()?;
     let wrapper = next.launch.owner.wrapper.clone();
     if wrapper.is_some() || !script.is_empty() {
-        let unit_files = written
-            .lines()
-            .filter_map(|line| line.strip_prefix("# "))
-            .filter(|path| path.starts_with('/') && path.contains("/systemd/"));
-        next.assume(unit_files);
+        next.assume(unit_files(written));
         if !script.is_empty() {
             next.assume([program]);
         }
@@ -200,6 +196,12 @@ pub fn apply(unit: &str, output: &str, next: &mut NextStart) -> Option<()> {
         launch.directory = directory.to_owned();
     }
     is_member(program, &launch.arguments).then_some(())
+}
+
+/// The files that `systemctl cat` has printed.
+fn unit_files(written: &str) -> impl Iterator<Item = &str> {
+    let comments = written.lines().filter_map(|line| line.strip_prefix("# "));
+    comments.filter(|path| path.starts_with('/') && path.contains("/systemd/"))
 }
 
 /// A command before the start may repair what makes a trial fail.
