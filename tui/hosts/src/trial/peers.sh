@@ -104,7 +104,8 @@ connect_once() {
     fi
     # shellcheck disable=SC3013 # dash and BusyBox have it.
     if [ -e "/proc/$pid/ns/net" ] && [ ! "/proc/$pid/ns/net" -ef /proc/self/ns/net ]; then set -- nsenter -t "$pid" -n "$@"; fi
-    said=$(printf 'GET /version HTTP/1.0\r\n\r\n' | timeout 10 "$@" 2>&1) && status=0 || status=$?
+    # Without a Host header etcd responds and closes at once. After a valid request it may wait for 5 s.
+    said=$(printf 'GET /version HTTP/1.1\r\nConnection: close\r\n\r\n' | timeout 10 "$@" 2>&1) && status=0 || status=$?
     case $said in *HTTP/1.[01]' '[0-9][0-9][0-9]*) result=accepted ;; *) result=unknown ;; esac
     chain=$(printf '%s\n' "$said" | certificates_in)
     [ "$result" != accepted ] || return 0
