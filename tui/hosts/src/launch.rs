@@ -175,7 +175,11 @@ impl Launch {
     }
 
     pub fn is_set(&self, flag: &str) -> bool {
-        self.get(flag).is_some_and(|value| value == "1" || value.eq_ignore_ascii_case("true"))
+        // Go reads the first three in a flag, and YAML 1.1 the last four in a file.
+        let is_true = |value: String| {
+            matches!(&*value.to_lowercase(), "1" | "t" | "true" | "y" | "yes" | "on")
+        };
+        self.get(flag).is_some_and(is_true)
     }
 
     pub fn urls(&self, flag: &str) -> Vec<String> {

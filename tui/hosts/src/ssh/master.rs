@@ -142,7 +142,9 @@ impl Master {
         }
         if let Some(via) = &self.destination.via {
             let via = Self::of(&Destination::named(via))?;
-            via.open().await?;
+            via.open().await.map_err(|why| {
+                Error::Route(format!("the way to {} is down: {why}", self.destination))
+            })?;
             let socket = via.socket.display();
             ssh.arg(format!(
                 "-oProxyCommand=ssh -F /dev/null -S {socket} -oProxyCommand=false -W '[%h]:%p' via"

@@ -17,6 +17,7 @@ pub fn checks(site: &Site, next: &NextStart, kind: &StartKind) -> Vec<String> {
         let why = "its configuration now has force-new-cluster, so it would leave the others: remove that";
         lines.push(call("refute", &[why]));
     }
+    lines.extend(shared_port(next));
     // The rest needs the open files of its process.
     if site.process.as_ref().is_some_and(|process| process.ids.is_some()) {
         lines.extend(keeps_data(next, kind));
@@ -57,6 +58,35 @@ fn socket(url: &str) -> Option<SocketAddr> {
 
 fn port(url: &str) -> Option<u16> {
     url.rsplit_once(':')?.1.parse().ok()
+}
+
+/// The URLs of one flag may share a port, but those of two flags may not.
+fn shared_port(next: &NextStart) -> Option<String> {
+    if next.launch.is_set("socket-reuse-port") {
+        return None;
+    }
+    let mut taken: Vec<(&str, SocketAddr)> = Vec::new();
+    for flag in
+        ["listen-peer-urls", "listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"]
+    {
+        for own in next.launch.urls(flag).iter().filter_map(|url| socket(url)) {
+            let overlaps = |other: &SocketAddr| {
+                let is_any = own.ip().is_unspecified() || other.ip().is_unspecified();
+                own.port() != 0 && own.port() == other.port() && (is_any || own.ip() == other.ip())
+            };
+            if let Some((first, _)) =
+                taken.iter().find(|(name, other)| *name != flag && overlaps(other))
+            {
+                let why = format!(
+                    "its {first} and its {flag} both have the port {}: give each its own",
+                    own.port()
+                );
+                return Some(call("refute", &[&why]));
+            }
+            taken.push((flag, own));
+        }
+    }
+    None
 }
 
 fn has_host_name(url: &str) -> bool {

@@ -152,3 +152,20 @@ fn the_scripts_are_those_in_the_golden_files() {
         assert!(std::fs::read_to_string(&path).unwrap() == text, "{path} differs:\n{text}");
     }
 }
+
+#[test]
+fn settings_that_a_trial_hides_are_read_as_etcd_reads_them() {
+    let clients = "listen-client-urls: http://10.0.0.1:2379,https://10.0.0.1:2379";
+    for (line, is_refuted) in [
+        ("force-new-cluster: yes", true),
+        ("force-new-cluster: On", true),
+        ("force-new-cluster: no", false),
+        ("listen-metrics-urls: http://0.0.0.0:2379", true),
+        ("listen-metrics-urls: http://127.0.0.1:2379", false),
+    ] {
+        let mut next = next(Launcher::TransientUnit);
+        next.launch.config = Some(format!("{clients}\n{line}\n"));
+        let lines = replaced::checks(&Site::default(), &next, &StartKind::Restart);
+        assert_eq!(!lines.is_empty(), is_refuted, "{line}");
+    }
+}
