@@ -131,3 +131,16 @@ fn no_second_cluster_is_founded_beside_members_that_joined_later() {
     staging.says(0, "replace n1 --write", "all members have the same data");
     assert_eq!(staging.cluster.client(0).get("newer", false), Ok(Some("1".into())));
 }
+
+#[test]
+fn a_stopped_member_whose_data_was_never_seen_is_not_given_up_unasked() {
+    if !tools::has_etcd37() {
+        return;
+    }
+    let mut staging = Staging::of(Machine::new(), Engine::Etcd37, 1, &[]);
+    let url = staging.cluster.endpoints().remove(0);
+    staging.machine.ok(&["context", "add", "staging", &url, "--start-command=true", "--write"]);
+    grow(&mut staging.cluster);
+    staging.cluster.nodes[1].kill();
+    staging.says(1, "recover --write --force", "start n2 by hand");
+}

@@ -262,9 +262,8 @@ fn an_interrupted_recovery_does_not_take_over_the_next_one() {
     assert_eq!(staging.cluster.client(2).get("newer", false), Ok(Some("1".into())));
 }
 
-#[test]
-fn an_intact_member_is_not_replaced_while_another_has_diverged_without_an_alarm() {
-    let Some(mut staging) = start() else { return };
+/// Changes the value of `balance` in the database of n1.
+fn diverge(staging: &mut Staging) {
     staging.cluster.client(0).put("balance", "right-value").unwrap();
     staging.cluster.nodes[0].stop();
     let file = staging.cluster.nodes[0].directory.join("member/snap/db");
@@ -274,6 +273,27 @@ fn an_intact_member_is_not_replaced_while_another_has_diverged_without_an_alarm(
     }
     fs::write(file, bytes).unwrap();
     staging.cluster.restart(0);
+}
+
+#[test]
+fn a_recovery_does_not_guess_among_survivors_that_differ() {
+    if !tools::has_etcd37() {
+        return;
+    }
+    let mut staging = Staging::of(Machine::new(), Engine::Etcd37, 4, &[]);
+    diverge(&mut staging);
+    for node in &mut staging.cluster.nodes[2..] {
+        node.kill();
+        fs::remove_dir_all(&node.directory).unwrap();
+    }
+    staging.says(1, "recover --write --force", "the data of n1 and n2 differs");
+    staging.says(0, "recover --dry-run --from n2", "a new cluster of n2");
+}
+
+#[test]
+fn an_intact_member_is_not_replaced_while_another_has_diverged_without_an_alarm() {
+    let Some(mut staging) = start() else { return };
+    diverge(&mut staging);
     staging.says(
         1,
         "replace n3 --write --force",

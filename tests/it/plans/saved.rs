@@ -40,32 +40,48 @@ fn an_interrupted_recovery_is_given_up_after_a_restore_by_hand() {
     assert_eq!(staging.cluster.client(0).get("newer", false), Ok(Some("1".into())));
 }
 
-#[test]
-fn a_replacement_without_hosts_resumes_to_a_voter_whatever_was_done_by_hand() {
-    if !tools::has_etcd37() {
-        return;
-    }
-    let mut staging = Staging::start(Machine::new(), Engine::Etcd37, &[]);
-    staging.machine.ok(&[
-        "context",
-        "add",
-        "staging",
-        &staging.cluster.endpoints().join(","),
-        "--write",
-    ]);
+/// A cluster whose hosts are not controlled, and whose n3 is lost.
+fn without_n3() -> Option<Staging> {
+    let mut staging =
+        tools::has_etcd37().then(|| Staging::start(Machine::new(), Engine::Etcd37, &[]))?;
+    let urls = staging.cluster.endpoints().join(",");
+    staging.machine.ok(&["context", "add", "staging", &urls, "--write"]);
     staging.cluster.nodes[2].kill();
     fs::remove_dir_all(&staging.cluster.nodes[2].directory).unwrap();
+    eventually("a write", || Ok(staging.cluster.client(0).put("key", "")?));
+    Some(staging)
+}
+
+/// Kills `replace` when it has added the learner, and returns the id of that.
+fn add_learner(staging: &Staging) -> u64 {
+    assert!(staging.crash("replace n3 --write", |line| line.starts_with("✓ add n3 as a learner")));
     let client = staging.cluster.client(0);
-    eventually("a write", || Ok(client.put("key", "")?));
-    let add_learner = || {
-        assert!(
-            staging.crash("replace n3 --write", |line| line.starts_with("✓ add n3 as a learner"))
-        );
-        client.catch_up();
-        client.members().unwrap().iter().find(|member| member.is_learner).unwrap().id
-    };
-    client.remove_member(add_learner()).unwrap();
-    let learner = add_learner();
+    client.catch_up();
+    client.members().unwrap().iter().find(|member| member.is_learner).unwrap().id
+}
+
+#[test]
+fn a_successor_that_was_added_by_hand_at_another_address_is_not_replaced_again() {
+    let Some(mut staging) = without_n3() else { return };
+    let client = staging.cluster.client(0);
+    client.remove_member(add_learner(&staging)).unwrap();
+    let cluster = &mut staging.cluster;
+    let moved = cluster.add_node();
+    cluster.nodes[moved].name = "n3".into();
+    eventually("a voter", || Ok(client.add_member(&cluster.nodes[moved].peer_url(), false)?));
+    let peers =
+        [0, 1, moved].map(|at| (cluster.nodes[at].name.clone(), cluster.nodes[at].peer_url()));
+    cluster.join(moved, &peers);
+    cluster.nodes[moved].wait_healthy();
+    assert!(!staging.crash("replace n3 --write", |line| line.contains("remove n3: removed")));
+}
+
+#[test]
+fn a_replacement_without_hosts_resumes_to_a_voter_whatever_was_done_by_hand() {
+    let Some(mut staging) = without_n3() else { return };
+    let client = staging.cluster.client(0);
+    client.remove_member(add_learner(&staging)).unwrap();
+    let learner = add_learner(&staging);
 
     let peers: Vec<_> =
         staging.cluster.nodes.iter().map(|node| (node.name.clone(), node.peer_url())).collect();

@@ -107,6 +107,9 @@ pub struct Replacement {
     /// Set if the new member does not get the name and the peer URLs of the old one.
     #[serde(default)]
     pub elsewhere: Option<Place>,
+    /// The ids of the other members when the plan began. None of them is the successor, whatever its name.
+    #[serde(default)]
+    pub others: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,6 +148,9 @@ pub struct Recovery {
     pub has_begun: bool,
     /// Whether `newest` was read after the last stop.
     pub is_frozen: bool,
+    /// Whether the new cluster is certain not to exist, because its request was never made. Plans of
+    /// releases before 0.4.0 do not know that.
+    pub is_before_founding: bool,
     /// The log entries that the source lacked at the comparison.
     pub lacks: u64,
     /// The members whose data was not seen at the comparison. Plans of release 0.2.0 have no list.

@@ -92,6 +92,12 @@ impl Witness {
         !self.responds() && self.host().is_some_and(is_idle)
     }
 
+    /// Whether it is stopped on a host that responds, where its data directory is not known.
+    pub fn has_unseen_data(&self) -> bool {
+        !self.runs()
+            && self.host().is_some_and(|site| site.has_shell() && !site.has_known_data_dir())
+    }
+
     /// The cluster whose data it has, as far as that is known.
     pub fn cluster(&self) -> Option<u64> {
         let stored = self.host().and_then(|site| site.data).map(|ids| ids.cluster);

@@ -250,7 +250,8 @@ impl Gate {
         }
         if key != KeyState::Held
             && !has_majority
-            && (locked == 0 || locked < evidence.voters().count())
+            && (locked == 0
+                || locked < evidence.voters().filter(|voter| !voter.member.name.is_empty()).count())
         {
             let text = "neither the cluster nor a majority of its hosts can be locked: make sure that no other operator works on it";
             self.findings.report(Rule::Lock, Status::Warning, text.to_owned());

@@ -126,7 +126,7 @@ impl Step for MoveAside {
             .is_some_and(|site| site.data.is_some());
         let done = Next::Done(match self.had_data {
             true => format!("what it had is in {}", self.place(context.seen)),
-            false => "it had no usable data".to_owned(),
+            false => "no data was left to move".to_owned(),
         });
         on_host::ask(context, event, &self.replacement.name, self.task(), "stopping it")
             .map_or_else(|next| next, |_| done)

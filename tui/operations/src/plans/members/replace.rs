@@ -9,7 +9,7 @@ use super::{
     Asked, Newcomer, Remove, cluster_id, free_place, listed, margin, name, parse_newcomer, rebuild,
     replace,
 };
-use crate::cluster::saved_plan::{Choices, Replacement, SavedPlan, StepId};
+use crate::cluster::saved_plan::{Choices, Place, Replacement, SavedPlan, StepId};
 use crate::cluster::{as_listed, on_host};
 use crate::level::Level;
 use crate::plans::on_host::work_directory;
@@ -27,9 +27,25 @@ fn responds(seen: &Situation<'_>, id: u64) -> bool {
     seen.cluster.rows().iter().any(|row| row.id == Some(id) && row.healthy())
 }
 
+/// The operator may have added the member under its old name on another host. That one is the successor then.
+fn with_successor_by_hand(seen: &Situation<'_>, mut goal: Replacement) -> Replacement {
+    let namesakes: Vec<_> =
+        seen.cluster.members.iter().filter(|member| member.name == goal.name).collect();
+    if let [new] = namesakes[..]
+        && listed(seen, goal.old.id).is_none()
+        && !goal.others.contains(&new.id)
+        && Newcomer::of(&goal).find(seen).is_none()
+    {
+        goal.elsewhere = Some(Place { name: new.name.clone(), peer_urls: new.peer_urls.clone() });
+        goal.is_by_hand = true;
+    }
+    goal
+}
+
 /// The goal of a saved plan, if it is about the member with this id and its facts still hold.
 fn resumable(seen: &Situation<'_>, saved: &SavedPlan, id: u64) -> Option<Replacement> {
     let Choices::Replace(goal) = &saved.choices else { return None };
+    let goal = &with_successor_by_hand(seen, goal.clone());
     let successor = Newcomer::of(goal).find(seen);
     let is_meant = goal.old.id == id
         || successor.is_some_and(|new| new.id == id)
@@ -68,6 +84,13 @@ fn new_goal(seen: &Situation<'_>, id: u64) -> Replacement {
         stays_learner: member.is_some_and(|member| member.learner && !member.name.is_empty()),
         is_by_hand: !site.is_some_and(is_controlled),
         elsewhere: None,
+        others: seen
+            .cluster
+            .members
+            .iter()
+            .map(|member| member.id)
+            .filter(|other| *other != id)
+            .collect(),
     }
 }
 

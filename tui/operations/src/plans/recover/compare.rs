@@ -7,7 +7,7 @@
 use hosts::{Member, Need, Outcome, Site, Task};
 
 use super::logs::Logs;
-use super::{Shared, is_controlled};
+use super::{Shared, is_controlled, survivors};
 use crate::cluster::quorum::Severity;
 use crate::cluster::saved_plan::Recovery;
 use crate::maintenance::member_list::{self, ListSource, Search};
@@ -28,6 +28,8 @@ pub struct Compare {
 #[derive(Debug, Default)]
 struct Found {
     evidence: Option<Evidence>,
+    are_hashes_compared: bool,
+    hashes: Option<String>,
     logs: Logs,
     /// The tasks that have no outcome yet; `None` until the logs are read.
     tasks: Option<Vec<(String, Task)>>,
@@ -182,6 +184,7 @@ impl Found {
             }
         };
         let mut findings: Vec<String> = self.logs.0.iter().map(finding).collect();
+        findings.extend(self.hashes.clone());
         if let Some(Evidence { source: ListSource::Data(name), .. }) = &self.evidence {
             findings.push(format!("The member list is from the data of {name}"));
         }
@@ -307,6 +310,8 @@ impl Found {
         );
         recovery.revision = if raises { self.revision } else { 0 };
         (recovery.source, recovery.lacks, recovery.losses) = (Some(source), lacks, losses);
+        recovery.is_before_founding =
+            is_controlled(seen, recovery.source.as_deref().unwrap_or_default());
         // What was prepared for an earlier choice is not used.
         (recovery.newest, recovery.work) = (self.logs.newest(), on_host::work_directory(seen.now));
         Ok(recovery.losses.join("; "))
@@ -326,6 +331,11 @@ impl Found {
         }
         if self.evidence.is_none() {
             self.prove(context, event(), recovery)?;
+        }
+        if let (Some(evidence), false) = (&self.evidence, self.are_hashes_compared) {
+            survivors::rule_out_unseen_data(evidence, recovery)?;
+            self.hashes = survivors::compare_hashes(context, event(), evidence, recovery)?;
+            self.are_hashes_compared = true;
         }
         if self.tasks.is_none() {
             self.logs.read(context, event(), recovery)?;

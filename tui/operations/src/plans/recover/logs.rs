@@ -195,6 +195,7 @@ impl Logs {
 
     /// Gives the recovery up if the logs show that it is outdated.
     pub fn confirm(&self, seen: &Situation<'_>, recovery: &mut Recovery) -> Result<(), Next> {
+        confirm_own_cluster(seen, recovery)?;
         let Some(news) = self.news(seen, recovery) else { return Ok(()) };
         let source = recovery.source.as_ref().and_then(|name| seen.cluster.site(name));
         if let Some(Err(why)) = source.map(hosts::Site::known) {
@@ -208,8 +209,29 @@ impl Logs {
                 advice::replace_remote("MEMBER", seen.title)
             );
         }
-        let Recovery { members, wanted, snapshot, .. } = std::mem::take(recovery);
-        *recovery = Recovery { members, wanted, snapshot, is_undoing, ..Recovery::default() };
+        give_up(recovery, is_undoing);
         Err(Next::Failed(why))
     }
+}
+
+fn give_up(recovery: &mut Recovery, is_undoing: bool) {
+    let Recovery { members, wanted, snapshot, .. } = std::mem::take(recovery);
+    *recovery = Recovery { members, wanted, snapshot, is_undoing, ..Recovery::default() };
+}
+
+/// Gives the recovery up if its source has a cluster that it has not made. The lock is free during a
+/// prompt and between two runs.
+pub fn confirm_own_cluster(seen: &Situation<'_>, recovery: &mut Recovery) -> Result<(), Next> {
+    let Some(source) = recovery.source.clone() else { return Ok(()) };
+    let stored = seen.cluster.site(&source).and_then(|site| site.data);
+    // A recovery gives the member a new id.
+    let has_old_id =
+        stored.is_some_and(|ids| recovery.members.iter().any(|(_, old)| old.id == ids.member));
+    if !is_founded(seen, recovery) || !recovery.is_before_founding && !has_old_id {
+        return Ok(());
+    }
+    give_up(recovery, false);
+    Err(Next::Failed(format!(
+        "a restore or another recovery has made a new cluster of {source}, so this one is given up: finish that one, or `replace` the members that it lacks"
+    )))
 }

@@ -14,6 +14,7 @@ mod new_cluster;
 mod rejoin;
 mod revive;
 mod stop_all;
+mod survivors;
 
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@
 use hosts::Task;
 use text::shell::quote;
 
-use super::logs::Logs;
+use super::logs::{Logs, confirm_own_cluster};
 use super::{NOT_COMPARED, Shared, is_controlled, is_founded};
 use crate::cluster::quorum::Severity;
 use crate::cluster::saved_plan::Recovery;
@@ -206,13 +206,9 @@ impl Step for OnSource {
         if self.phase != Phase::Prepare && !has_begun {
             return Next::Failed("all members must be stopped first".to_owned());
         }
-        // The lock is free during a prompt.
-        if self.phase == Phase::Copy && is_founded(seen, &self.shared.get()) {
-            let Recovery { members, wanted, snapshot, .. } = self.shared.get();
-            *self.shared.0.lock() = Recovery { members, wanted, snapshot, ..Recovery::default() };
-            return Next::Failed(format!(
-                "another recovery has made a new cluster of {source}, so this one is given up: finish that one, or `replace` the other members"
-            ));
+        // Also a plan of an earlier release has made no cluster before its copy.
+        if self.phase == Phase::Copy {
+            self.shared.0.lock().is_before_founding = true;
         }
         self.started.take_if(|_| event == Event::Started);
         if self.started.is_some() || !is_controlled(seen, &source) {
@@ -221,6 +217,11 @@ impl Step for OnSource {
         if event == Event::Started {
             self.logs = (self.phase == Phase::Start && !is_founded(seen, &self.shared.get()))
                 .then(Logs::default);
+            if self.phase != Phase::Prepare
+                && let Err(next) = confirm_own_cluster(seen, &mut self.shared.0.lock())
+            {
+                return next;
+            }
         }
         if let Some(logs) = &mut self.logs {
             let mut recovery = self.shared.0.lock();
@@ -230,6 +231,7 @@ impl Step for OnSource {
             {
                 return next;
             }
+            recovery.is_before_founding = false;
             (self.logs, event) = (None, Event::Started);
         }
         let data =

@@ -35,7 +35,7 @@ impl Rejoin {
             work,
             stays_learner,
             is_by_hand: !is_controlled(seen, &self.name),
-            elsewhere: None,
+            ..Replacement::default()
         };
         Sequence::new(rebuild(&replacement, false))
     }

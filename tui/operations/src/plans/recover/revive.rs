@@ -8,7 +8,7 @@ use protocol::NodeAction;
 
 use super::{Shared, has_new_data};
 use crate::cluster::quorum::{Consequence, Severity};
-use crate::maintenance::Maintenance;
+use crate::maintenance::{Maintenance, Witness};
 use crate::plans::on_host;
 use crate::plans::rules::Intent;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
@@ -162,6 +162,9 @@ impl Step for StartStopped {
             true => said("the quorum is back"),
             false if context.running_ms - self.since_ms < limit => {
                 Next::Wait("waiting for a quorum".to_owned())
+            }
+            false if seen.cluster.witnesses().listed().any(Witness::has_unseen_data) => {
+                said("a member whose data directory is not known is not started")
             }
             false if self.notes.is_empty() && !is_by_hand => {
                 said("no member with its data is stopped")

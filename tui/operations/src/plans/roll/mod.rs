@@ -68,6 +68,9 @@ impl Plan for Roll {
         versions.dedup();
         let voters = seen.cluster.voters();
         let level = if voters.spare() > 0 { Level::Good } else { Level::Warn };
+        if versions.is_empty() {
+            return vec![(level, format!("Now {}.", voters.summary()))];
+        }
         let versions = text::printable(&versions.join(" and "));
         vec![(level, format!("Now {}, with etcd {versions}.", voters.summary()))]
     }

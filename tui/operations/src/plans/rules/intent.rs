@@ -152,9 +152,7 @@ impl Intent {
     /// Whether a member is still to get a copy of the leader's data.
     pub fn copies_data(&self, evidence: &Evidence) -> bool {
         match self {
-            Self::Add { peer_urls, .. } => {
-                evidence.at(peer_urls).is_none_or(|old| !old.member.learner)
-            }
+            Self::Add { .. } => true,
             Self::Join(name) => {
                 evidence.named(name).is_none_or(|new| new.contact != Contact::Learner)
             }
@@ -226,7 +224,18 @@ impl Intent {
             | Self::Found(_) => return Vec::new(),
         };
         let working = || evidence.listed().filter(|it| it.contact >= Contact::Learner);
-        let Some(member) = working().find(|it| Some(&it.name) == name) else { return Vec::new() };
+        // A process that refuses this client may still vote.
+        let may_work = |member: &&Witness| match member.contact {
+            Contact::Serves | Contact::Learner => true,
+            Contact::Closed | Contact::Rejected(_) => {
+                member.runs() && !member.is_down() && evidence.has_quorum()
+            }
+            Contact::Silent | Contact::Leaderless => false,
+        };
+        let Some(member) = evidence.listed().filter(may_work).find(|it| Some(&it.name) == name)
+        else {
+            return Vec::new();
+        };
         let peers = super::names(working().filter(|it| it.name != member.name));
         let mut needs = vec![Need::TrialStart(start)];
         let has_tls = |it: &Witness| it.member.peer_urls.iter().any(|url| url.starts_with("https"));

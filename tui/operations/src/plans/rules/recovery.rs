@@ -155,6 +155,11 @@ fn assumptions(evidence: &Evidence, recovery: &Recovery) -> Vec<Risk> {
             None => format!(
                 "the host of {name} is not reached: this assumes that {name} is off and stays off"
             ),
+            Some(_) if it.has_unseen_data() => {
+                format!(
+                    "{name} is stopped, and was neither started nor compared because its data directory is not known. If it has its data, stop here and start it on its host, which may bring the quorum back. Otherwise this assumes that it stays off"
+                )
+            }
             Some(site) if could_return && site.data.is_some() => {
                 format!("this assumes that {name}, which has old data, stays off until it is added")
             }

@@ -257,6 +257,10 @@ impl Run {
     fn pass_second(&mut self) {
         // Now and then a response takes longer than a poll.
         while self.turn() && !self.world.is_over() && !self.random.random_ratio(1, 20) {}
+        self.pass_time();
+    }
+
+    fn pass_time(&mut self) {
         self.world.etcd.tick();
         self.world.expire_locks();
         self.world.check();
@@ -315,13 +319,17 @@ impl Run {
 
     fn verify(&mut self, command: &Command, seats: Option<Seats>) {
         let etcd = &self.world.etcd;
+        let is_known = |(at, _): &(usize, bool)| !self.world.denied.contains(at);
+        let known = |seats: Option<Seats>| {
+            seats.map(|all| Seats::from_iter(all.into_iter().filter(is_known)))
+        };
         let holds = etcd.quorums().pop().is_some_and(|leader| {
             let (log, voters) = (etcd.log(leader), etcd.electors(leader));
             let has_diverged = |at: &usize| etcd.running(*at).unwrap().has_diverged;
             log.alarms.is_empty()
                 && voters.iter().all(|at| has_diverged(at) == has_diverged(&leader))
                 && log.revision >= self.laptops[0].revision
-                && (seats.is_none() || seats == self.present_seats())
+                && (seats.is_none() || known(seats) == known(self.present_seats()))
                 && voters.iter().all(|at| !matches!(command, Command::Upgrade(version) if etcd.hosts[*at].version != *version))
         });
         self.world.require(holds, "exit code 0, but the cluster is not as promised");
@@ -397,6 +405,7 @@ impl Run {
         let hosts = &self.world.etcd.hosts;
         let is_impaired = (0..hosts.len()).any(|at| self.world.etcd.running(at).is_none());
         let has_cause = match *command {
+            Command::Recover { .. } if self.world.has_two_histories() => true,
             Command::Recover { has_snapshot } => !self.seats.iter().any(|(at, is_learner)| {
                 !is_learner
                     && self.laptops[0].sites.iter().any(|site| site.name == name(*at))
@@ -432,7 +441,7 @@ fn seeds(usual: u64) -> std::ops::Range<u64> {
 
 #[test]
 fn no_plan_makes_a_cluster_worse() {
-    let (seeds, mut failed, mut finished) = (seeds(200), Vec::new(), 0);
+    let (seeds, mut failed, mut finished) = (seeds(1_000), Vec::new(), 0);
     for seed in seeds.clone() {
         let mut run = Run::new(seed);
         finished += usize::from(matches!(run.play(), Exit::Done | Exit::LeftOut));
@@ -449,16 +458,21 @@ fn no_plan_makes_a_cluster_worse() {
 #[test]
 fn a_planted_bug_in_each_rule_is_caught() {
     for (rule, first_seed, violation) in [
-        (Rule::Evidence, 213, "a write that a survivor has is lost without consent"),
-        (Rule::Consent, 631, "the quorum is lost through our action"),
-        (Rule::Preflight, 19, "a failure that was foreseeable has cost a member"),
-        (Rule::Lock, 517, "the quorum is lost through our action"),
+        (Rule::Evidence, 258, "a write that a survivor has is lost without consent"),
+        (Rule::Consent, 1_141, "the quorum is lost through our action"),
+        (Rule::Preflight, 84, "a failure that was foreseeable has cost a member"),
+        (Rule::Lock, 0, "the quorum is lost through our action"),
         (Rule::Resume, 0, "exit code 0, but the cluster is not as promised"),
         (Rule::Verification, 0, "exit code 0, but the cluster is not as promised"),
     ] {
         let found = |planted, seed| {
             PLANTED.set(planted);
             let mut run = Run::new(seed);
+            // Two operators seldom act in the same second by chance.
+            if rule == Rule::Lock {
+                let restart = Command::Act(NodeAction::Restart, run.any_host());
+                run.second = Some(Operator::new(&mut run.world, restart, run.laptops[1].clone()));
+            }
             run.play();
             run.world.violation
         };
@@ -472,7 +486,44 @@ fn a_planted_bug_in_each_rule_is_caught() {
 
 #[test]
 fn a_recovery_is_given_up_after_another_operator_has_made_the_new_cluster() {
-    let mut run = Run::new(3104);
-    run.play();
-    assert_eq!(run.world.violation, None);
+    let is_given_up = |seed| {
+        let mut run = Run::new(seed);
+        run.play();
+        assert_eq!(run.world.violation, None);
+        run.world.trace.iter().any(|line| line.contains("another recovery has made"))
+    };
+    assert!((2_159..5_000).any(is_given_up));
+}
+
+#[test]
+fn a_recovery_that_meets_two_histories_refuses_and_keeps_both() {
+    let is_plain = |run: &Run| run.seats == [0, 1, 2].map(|at| (at, false)).into();
+    let mut run = (0..).map(Run::new).find(is_plain).unwrap();
+    let command = Command::Recover { has_snapshot: false };
+    run.faults_left = 0;
+    // n2 and n3 take writes without n1, and then die.
+    run.world.etcd.stop(0);
+    (0..4).for_each(|_| run.world.etcd.tick());
+    for at in [1, 2] {
+        run.world.etcd.stop(at);
+        run.world.etcd.hosts[at].is_dead = true;
+    }
+    run.first = Some(Operator::new(&mut run.world, command.clone(), run.laptops[0].clone()));
+    while run.world.superseded.is_empty() {
+        run.turn();
+        if run.world.superseded.is_empty() {
+            run.pass_time();
+        }
+        assert!(run.world.etcd.now < ENDS_WITHIN);
+    }
+    run.laptops[0] = run.first.take().unwrap().session.laptop();
+    run.heal();
+    assert_eq!(
+        run.execute(&command, None),
+        Exit::Failed(WayOn::BeginsAnew),
+        "{:#?}",
+        run.world.trace
+    );
+    assert!(run.world.trace.iter().any(|line| line.contains("save what the new cluster lacks")));
+    assert!(run.world.has_two_histories() && run.world.violation.is_none());
 }

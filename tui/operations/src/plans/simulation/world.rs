@@ -14,6 +14,7 @@ use super::etcd::{Data, Etcd, Log, host_of, member, name};
 use crate::cluster::on_host;
 use crate::cluster::risk::RiskKind;
 use crate::maintenance::lock::Scope;
+use crate::maintenance::member_list::name_of;
 
 /// One part of the lock: on a host, or in the cluster.
 #[derive(Debug)]
@@ -46,6 +47,8 @@ pub struct World {
     pub snapshot: Log,
     /// The hosts that a user has promised to keep off.
     pub kept_off: BTreeSet<usize>,
+    /// Those among them of which a user has said that they have no member.
+    pub denied: BTreeSet<usize>,
     /// The clusters in whose place another one was founded.
     pub superseded: BTreeSet<u64>,
     /// Whether one of them serves again, against a user's promise. Nothing is guaranteed then.
@@ -125,8 +128,8 @@ impl World {
         let voters =
             quorum.iter().flat_map(|at| &self.etcd.log(*at).members).filter(|it| !it.learner);
         let absent: Vec<String> = voters
-            .filter(|it| !serving.contains(&host_of(&it.name)))
-            .map(|it| it.name.clone())
+            .filter(|it| !serving.contains(&host_of(&it.peer_urls[0])))
+            .map(name_of)
             .collect();
         let is_foreseen = |risk: &RiskKind| matches!(risk, RiskKind::Outage { absent: known, .. } if absent.iter().all(|it| known.contains(it)));
         let is_excused = self.is_raced(warrant)
@@ -157,7 +160,8 @@ impl World {
             !is_overlooked || self.faults > 0,
             "a member that the data names is overlooked",
         );
-        self.kept_off.extend(others);
+        self.kept_off.extend(&others);
+        self.denied.extend(others);
     }
 
     /// The lease of the lock's key runs only under a leader, and each new leader renews it.
@@ -167,6 +171,22 @@ impl World {
             mark.until = self.etcd.now + 15;
         }
         self.marks.retain(|mark| mark.until >= self.etcd.now);
+    }
+
+    /// Whether a new cluster exists, and an old member has writes that it lacks. Only the operator can
+    /// choose between them.
+    pub fn has_two_histories(&self) -> bool {
+        let logs = self
+            .etcd
+            .hosts
+            .iter()
+            .filter(|host| !host.is_dead)
+            .flat_map(|host| &host.data)
+            .map(|data| &data.log);
+        let (old, new): (Vec<&Log>, Vec<&Log>) =
+            logs.partition(|log| self.superseded.contains(&log.cluster));
+        let is_kept = |write: &u64| new.iter().any(|log| log.writes.contains(write));
+        !new.is_empty() && !old.iter().flat_map(|log| &log.writes).all(is_kept)
     }
 
     pub fn is_raced(&self, warrant: &Warrant) -> bool {
