@@ -2,6 +2,10 @@
 //!
 //! Pure. As in etcd, a configuration file replaces all flags and variables, and a flag beats a variable.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use yaml_rust2::{Yaml, YamlLoader};
 
@@ -16,6 +20,7 @@ pub const FOUNDING: [&str; 6] = [
 ];
 /// Marks a member that runs only for one step of a plan.
 pub const ONE_OFF: &str = "ONE_OFF_OF_ETCD_TUI";
+const CONFIGS_KEPT: usize = 32;
 const CONFIG_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +51,17 @@ pub fn yaml(text: &str) -> Option<Yaml> {
         return None;
     }
     YamlLoader::load_from_str(text).ok()?.into_iter().next()
+}
+
+/// The same for a configuration file. Each view of a cluster reads dozens of settings of each member, so
+/// the last files are kept parsed.
+pub fn parsed_config(text: &str) -> Option<Arc<Yaml>> {
+    static PARSED: Mutex<BTreeMap<String, Option<Arc<Yaml>>>> = Mutex::new(BTreeMap::new());
+    let mut parsed = PARSED.lock();
+    if parsed.len() > CONFIGS_KEPT {
+        parsed.clear();
+    }
+    parsed.entry(text.to_owned()).or_insert_with(|| yaml(text).map(Arc::new)).clone()
 }
 
 fn scalar(value: &Yaml) -> Option<String> {
@@ -163,7 +179,7 @@ impl Launch {
         let value = match &self.config {
             None => self.given(flag),
             Some(text) => {
-                let config = yaml(text)?;
+                let config = parsed_config(text)?;
                 let nested = match flag.strip_prefix("peer-") {
                     Some(key) => &config["peer-transport-security"][key],
                     None => &config["client-transport-security"][flag],

@@ -6,7 +6,7 @@ use protocol::NodeAction::{self, Pause, Restart, Resume, Start, Wipe};
 
 use super::Operation;
 use crate::Site;
-use crate::launch::yaml;
+use crate::launch::parsed_config;
 
 impl Site {
     fn manager_refusal(&self, operation: Operation) -> Option<String> {
@@ -34,7 +34,8 @@ impl Site {
             return Some(why.to_owned());
         }
         // Its name and its data directory are then unknown, so it would look like a member without data.
-        let is_malformed = self.launch.config.as_deref().is_some_and(|text| yaml(text).is_none());
+        let is_malformed =
+            self.launch.config.as_deref().is_some_and(|text| parsed_config(text).is_none());
         if matches!(action, Start | Restart)
             && is_malformed
             && self.data.is_none()
