@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use prost::Message;
+use serde::{Deserialize, Deserializer};
 
 use crate::{Entry, EntryKind};
 
@@ -14,16 +15,21 @@ const UPDATE_NODE: i32 = 2;
 const ADD_LEARNER: i32 = 3;
 
 /// A member as etcd writes it in JSON, to its database and to its log.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MemberRow {
     pub name: String,
-    #[serde(rename = "peerURLs")]
+    #[serde(rename = "peerURLs", deserialize_with = "list_or_null")]
     pub peer_urls: Vec<String>,
-    #[serde(rename = "clientURLs")]
+    #[serde(rename = "clientURLs", deserialize_with = "list_or_null")]
     pub client_urls: Vec<String>,
     pub is_learner: bool,
     pub is_promote: bool,
+}
+
+/// Go writes a list that was never set as `null`, as in the entry of a promotion.
+fn list_or_null<'de, D: Deserializer<'de>>(json: D) -> Result<Vec<String>, D::Error> {
+    Ok(Option::deserialize(json)?.unwrap_or_default())
 }
 
 impl MemberRow {
