@@ -85,6 +85,10 @@ impl Memory {
         }
     }
 
+    pub fn remove(&self) -> io::Result<()> {
+        fs::remove_file(&self.file)
+    }
+
     pub fn save<T: Serialize>(&self, content: &T) -> io::Result<()> {
         self.load::<()>().map_err(io::Error::other)?;
         let directory = self.file.parent().unwrap_or(Path::new("."));

@@ -44,12 +44,23 @@ impl EditContext {
 
     /// Reads the file and writes it back.
     pub(super) fn test_saving(&self) -> Result<(), PlanStoreError> {
-        Ok(self.plan_file()?.save(&self.read_plans()?)?)
+        self.write_plans(&self.read_plans()?)
     }
 
     pub fn save_plan(&self, plan: SavedPlan) -> Result<(), PlanStoreError> {
         let mut plans = self.saved_plans();
         saved_plan::keep(&mut plans, plan);
-        Ok(self.plan_file()?.save(&plans)?)
+        self.write_plans(&plans)
+    }
+
+    fn write_plans(&self, plans: &[SavedPlan]) -> Result<(), PlanStoreError> {
+        let file = self.plan_file()?;
+        file.save(&plans)?;
+        if plans.is_empty() {
+            // An earlier release could not save its own plans beside this format. An empty list that
+            // stays does no other harm.
+            let _ = file.remove();
+        }
+        Ok(())
     }
 }
