@@ -229,6 +229,12 @@ impl Preflight {
     pub fn judge(&self, intents: &[&Intent], evidence: &Evidence) -> Judgement {
         let mut risks = Vec::new();
         if intents.iter().any(|intent| intent.copies_data(evidence)) {
+            if evidence.has_quorum()
+                && evidence.members.is_none()
+                && evidence.statuses().count() == 0
+            {
+                return Err(Rule::Preflight.awaits("the members refuse this client, so their hashes cannot be compared: check its login"));
+            }
             let is_removed = |id: u64| intents.contains(&&Intent::Remove(id));
             let leader = evidence.statuses().max_by_key(|status| (status.term, status.leader));
             let copy = |(voter, hash): &(Voter, Option<u32>)| {

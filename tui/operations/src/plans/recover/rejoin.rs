@@ -22,6 +22,24 @@ impl Rejoin {
         Self { shared, name, sequence: Sequence::new(Vec::new()) }
     }
 
+    /// etcd accepts one learner at a time. A run whose progress was not saved may have left out this
+    /// member, and begun to add a later one.
+    fn later_learner(&self, seen: &Situation<'_>) -> Option<String> {
+        let successor = |old: &Member| {
+            seen.cluster
+                .members
+                .iter()
+                .find(|new| new.peer_urls == old.peer_urls && new.id != old.id)
+        };
+        let members = self.shared.get().members;
+        let mut rest = members.iter().skip_while(|(name, _)| *name != self.name);
+        if successor(&rest.next()?.1).is_some() {
+            return None;
+        }
+        let (name, _) = rest.find(|(_, old)| successor(old).is_some_and(|new| new.learner))?;
+        Some(format!("{name} is being added first"))
+    }
+
     fn steps(&self, seen: &Situation<'_>) -> Sequence {
         let Recovery { members, cluster, work, .. } = self.shared.get();
         // In a plan of release 0.2.0 a voter may follow a learner, which would block it.
@@ -68,8 +86,12 @@ impl Step for Rejoin {
         let Recovery { source, has_begun, left_out, .. } = self.shared.get();
         let has_hosts = source.as_ref().is_some_and(|source| is_controlled(seen, source));
         let unfit = left_out.into_iter().find(|(name, _)| *name == self.name).map(|(_, why)| why);
-        let obstacle =
-            seen.cluster.site(&self.name).and_then(hosts::Site::rebuild_refusal).or(unfit);
+        let obstacle = seen
+            .cluster
+            .site(&self.name)
+            .and_then(hosts::Site::rebuild_refusal)
+            .or(unfit)
+            .or_else(|| self.later_learner(seen));
         match obstacle {
             _ if !self.shared.is_needed(seen) => self.shared.check(seen, Severity::Harmless, ""),
             _ if source.as_ref() == Some(&self.name) => {

@@ -495,6 +495,16 @@ fn a_recovery_is_given_up_after_another_operator_has_made_the_new_cluster() {
     assert!((2_159..5_000).any(is_given_up));
 }
 
+/// A refused login hides the hashes, and a recovery that was not saved has left a learner.
+#[test]
+fn rare_seeds_finish() {
+    for seed in [1_204, 1_257] {
+        let mut run = Run::new(seed);
+        run.play();
+        assert_eq!(run.world.violation, None, "seed {seed}");
+    }
+}
+
 #[test]
 fn a_recovery_that_meets_two_histories_refuses_and_keeps_both() {
     let is_plain = |run: &Run| run.seats == [0, 1, 2].map(|at| (at, false)).into();
