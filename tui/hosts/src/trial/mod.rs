@@ -47,7 +47,7 @@ pub async fn try_peers(site: &Site, names: &[String], sites: &[Site]) -> Result<
     verdict::outcome(peers::verdict(site, names, sites).await)
 }
 
-/// Runs a script on the host of `site`. Its input stays open for as long as somebody waits for it.
+/// Runs a script on the host of `site`. Its input stays open until this future is dropped.
 async fn run(site: &Site, lines: &[String]) -> Result<String, NotPassed> {
     let shell = Shell::at(site.ssh.as_ref())?;
     let script = format!(

@@ -1,6 +1,6 @@
 //! What operators do without this program: with etcdctl, etcdutl and a shell.
 //!
-//! Invariant: no plan and no laptop is told of it.
+//! Invariant: it changes neither the saved plans nor the remembered hosts.
 
 use client::members::Member;
 
