@@ -86,8 +86,10 @@ pub fn has_ended(seen: &Situation<'_>, name: &str, since: Now) -> Option<Next> {
     };
     (seen.now.since(since) > limit).then(|| {
         let cause = site.cause.as_deref().unwrap_or("see its log");
+        let repair =
+            if seen.cluster.sites.len() > 1 { "`replace` it" } else { "use `recover --snapshot`" };
         Next::Failed(format!(
-            "{name} does not keep running: {cause}; `replace` it if its data is damaged"
+            "{name} does not keep running: {cause}; {repair} if its data is damaged"
         ))
     })
 }

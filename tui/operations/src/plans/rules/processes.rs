@@ -53,7 +53,7 @@ fn revives_no_rival(evidence: &Evidence, target: &Witness) -> Result<(), Objecti
     let counts = |it: &&Witness| it.is_listed || it.serves();
     match evidence.witnesses.iter().filter(counts).find(|it| it.cluster().is_some_and(|id| id != own)) {
         Some(rival) if !is_serving => Err(Rule::Evidence.refuses(format!(
-            "{} and {} have the data of two different clusters, and both could serve: stop the wrong one, and move its data away",
+            "{} and {} have the data of two different clusters: make sure that the wrong one is stopped, and move its data away",
             target.name, rival.name
         ))),
         _ => Ok(()),
