@@ -45,7 +45,7 @@ use crate::commands::wait::Wait;
 use crate::commands::{app, bench, drill, snapshot};
 use crate::etcd_flags::proxies::Proxy;
 use crate::etcd_flags::{self, Kind, Section};
-use crate::{help, settings, version};
+use crate::{command_line, help, output, settings, version};
 
 /// Local raft clusters that speak etcd's v3 API, and a terminal UI for any etcd
 #[derive(Debug, Parser)]
@@ -232,8 +232,15 @@ pub fn definition() -> Definition {
 
 /// The arguments of this process; wrong ones end it with a message.
 pub fn parse() -> Cli {
-    let matches = without_unused_variables(definition())
-        .try_get_matches()
+    let definition = definition();
+    let words = command_line::read(&definition);
+    if command_line::watch_has_command(&definition, words) {
+        exit(&help::refusal(
+            "`watch` does not run a command: pipe its output into one, or use etcdctl".to_owned(),
+        ));
+    }
+    let matches = without_unused_variables(definition)
+        .try_get_matches_from(words)
         .unwrap_or_else(|error| exit(&help::improved(error)));
     let mut innermost = &matches;
     while let Some((_, inner)) = innermost.subcommand() {
@@ -247,7 +254,7 @@ pub fn parse() -> Cli {
 /// `backup` and `open` connect only with a flag. Without it, a malformed `ETCDCTL_*` must not fail them.
 fn without_unused_variables(definition: Definition) -> Definition {
     let words: Vec<String> =
-        std::env::args_os().map(|it| it.to_string_lossy().into_owned()).collect();
+        command_line::words().map(|it| it.to_string_lossy().into_owned()).collect();
     let (command, flags): (_, &[&str]) = match words.get(1).map(String::as_str) {
         Some(name @ "backup") => (name, &["--to"]),
         Some(name @ "open") => (name, &help::NAMING_FLAGS),
@@ -270,7 +277,15 @@ pub fn only_settings(arguments: &[OsString]) -> Option<settings::Flags> {
 
 /// For a monitoring plugin, 2 would say that the cluster is down.
 fn exit(error: &clap::Error) -> ! {
-    if error.use_stderr() && std::env::args_os().nth(1).is_some_and(|command| command == "check") {
+    let text = error.to_string();
+    let masked = output::without_secrets(&text);
+    let error = if masked == text || !error.use_stderr() {
+        error
+    } else {
+        &help::refusal(masked.trim_start_matches("error: ").trim_end().to_owned())
+    };
+    if error.use_stderr() && command_line::words().nth(1).is_some_and(|command| command == "check")
+    {
         // Without standard error, the exit code is all that can be said.
         let _ = error.print();
         std::process::exit(operations::checks::Verdict::Unknown.exit_code().into());

@@ -13,6 +13,7 @@
 mod advice_tests;
 mod cli;
 mod client_arguments;
+mod command_line;
 mod commands;
 mod config_dir;
 mod contexts;

@@ -32,11 +32,30 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
+/// Masks private keys of age, and passwords in URLs. Users give them in place of a file or an address.
+pub fn without_secrets(text: &str) -> String {
+    let mask = |word: &str| {
+        if let Some(start) = word.to_ascii_uppercase().find("AGE-SECRET-KEY-") {
+            let rest = word[start..]
+                .trim_start_matches(|next: char| next.is_ascii_alphanumeric() || next == '-');
+            return format!("{}AGE-SECRET-KEY-…{rest}", &word[..start]);
+        }
+        if let Some((scheme, rest)) = word.split_once("://")
+            && let Some((login, host)) = rest.rsplit_once('@')
+            && let Some((user, _)) = login.split_once(':')
+        {
+            return format!("{scheme}://{user}:…@{host}");
+        }
+        word.to_owned()
+    };
+    text.split_inclusive(char::is_whitespace).map(mask).collect()
+}
+
 /// Prints a line to standard error.
 pub fn print_error(line: &str) {
     tui::release_terminal();
     // One write, so that the lines of several processes do not mix.
-    let line = visible(line) + "\n";
+    let line = without_secrets(&visible(line)) + "\n";
     eprint!("{line}");
 }
 
@@ -95,7 +114,7 @@ pub fn sentence(error: &anyhow::Error) -> String {
             text = if text.is_empty() { cause } else { format!("{text}: {cause}") };
         }
     }
-    text
+    without_secrets(&text)
 }
 
 /// Prints the document of `--json`.

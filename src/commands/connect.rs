@@ -85,7 +85,7 @@ async fn connection(arguments: Connect) -> anyhow::Result<Connection> {
             None => Connection { write, color: options.color, ..found.into_connection() },
         });
     };
-    let (client, route) = (target.client_for(urls), &target.route);
+    let (client, route) = (options.with_user_name(target.client_for(urls)).await?, &target.route);
     let Some(name) = save else {
         return Connection::open(None, client, &options.apply(route.context(), write)).await;
     };

@@ -73,6 +73,22 @@ pub struct ContextOptions {
 }
 
 impl ContextOptions {
+    /// With a source for the password, all of `--user A:B` is the name, unless B is that password.
+    pub async fn with_user_name(
+        &self,
+        mut client: ClientArguments,
+    ) -> anyhow::Result<ClientArguments> {
+        if client.password.as_deref().is_none_or(str::is_empty)
+            && let Some((_, rest)) = client.user.as_deref().and_then(|user| user.split_once(':'))
+        {
+            let password = self.password_from.read_for_session().await.context(
+                "--user has a colon, and only the password tells whether that is part of the name",
+            )?;
+            client.user_is_name = password.is_some_and(|password| password != rest);
+        }
+        Ok(client)
+    }
+
     pub fn apply(&self, context: SavedContext, write: bool) -> SavedContext {
         let (password_from, color) = (self.password_from.clone(), self.color);
         SavedContext { password_from, color, write, ..context }
@@ -87,6 +103,7 @@ pub async fn run(arguments: Context) -> anyhow::Result<ExitCode> {
         Command::Test { context } => return test(&context, arguments.json).await,
         Command::Add(add) => {
             let client = add.route.client(add.client.clone(), add.urls.clone());
+            let client = add.options.with_user_name(client).await?;
             let context = add.options.apply(SavedContext::of_arguments(&client).await?, add.write);
             (_, messages) = save(&add.context, context, &add.route, client).await?;
             messages.push(format!(

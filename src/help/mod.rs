@@ -86,7 +86,7 @@ fn reason(table: &[(&[&'static str], &'static str)]) -> Option<(&'static str, &'
     let is_typed = |path: &&&str| {
         (1..)
             .zip(path.split(' '))
-            .all(|(at, word)| std::env::args_os().nth(at).is_some_and(|it| it == word))
+            .all(|(at, word)| crate::command_line::words().nth(at).is_some_and(|it| it == word))
     };
     table.iter().find_map(|(paths, why)| Some((*paths.iter().find(is_typed)?, *why)))
 }
@@ -99,7 +99,7 @@ pub fn why_only_local() -> String {
     }
 }
 
-fn refusal(text: String) -> Error {
+pub fn refusal(text: String) -> Error {
     Error::raw(ErrorKind::UnknownArgument, text + "\n")
 }
 
@@ -117,7 +117,16 @@ pub fn check_local_name(matches: &ArgMatches) -> Result<(), Error> {
 pub fn improved(mut error: Error) -> Error {
     let word = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     let (command, flag) = (word(ContextKind::InvalidSubcommand), word(ContextKind::InvalidArg));
-    let is_first = std::env::args_os().nth(1).is_some_and(|it| it == *command);
+    // These may be a password, or a value that lacks its quotes.
+    if flag.starts_with("--password-from ") {
+        error.insert(ContextKind::InvalidValue, ContextValue::String("…".to_owned()));
+    }
+    let is_put = crate::command_line::words().nth(1).is_some_and(|word| word == "put");
+    let is_like_flag = flag.starts_with("--") && !flag.starts_with("---");
+    if is_put && error.kind() == ErrorKind::UnknownArgument && !is_like_flag {
+        return refusal("`put` takes a key and one value: quote a value with spaces, and write -- before one that begins with a hyphen".to_owned());
+    }
+    let is_first = crate::command_line::words().nth(1).is_some_and(|it| *it == *command);
     if let Some((_, meant)) =
         GUESSES.iter().find(|(words, _)| is_first && words.contains(&&*command))
     {
@@ -126,7 +135,7 @@ pub fn improved(mut error: Error) -> Error {
     }
     // `fault` takes an unknown flag for its amount, which may begin with a hyphen.
     let is_remote = reason(ONLY_LOCAL).is_some()
-        && std::env::args_os().any(|word| NAMING_FLAGS[1..].iter().any(|it| word == *it));
+        && crate::command_line::words().any(|word| NAMING_FLAGS[1..].iter().any(|it| word == *it));
     if is_first && ["lease", "user", "role", "auth", "move-leader"].contains(&&*command) {
         return refusal(format!(
             "there is no command `{command}`: use the terminal UI (`connect`, `attach`) or etcdctl"
