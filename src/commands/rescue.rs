@@ -104,6 +104,11 @@ pub async fn recover(arguments: &Recover) -> anyhow::Result<ExitCode> {
         .as_ref()
         .map(|it| super::snapshot::Plain::of(&arguments.moment.source(it)))
         .transpose()?;
+    if let Some(origin) = plain.as_ref().and_then(|plain| plain.origin())
+        && let Some(warning) = super::backup_to::origin_warning(origin, &found).await
+    {
+        crate::output::print_error(&format!("warning: --snapshot: {warning}"));
+    }
     let (snapshot, member) = (plain.as_ref().map(|it| it.path.clone()), arguments.from.clone());
     let source =
         (snapshot.is_some() || member.is_some()).then_some(Argument::Source { snapshot, member });

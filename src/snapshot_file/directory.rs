@@ -6,9 +6,10 @@ use std::fs::File;
 use std::io::{self, BufWriter};
 use std::path::Path;
 
+use node::backup::examination::MemberFiles;
 use node::backup::file::{self, Hash};
 use node::backup::rebuild::{self, Rebuilt};
-use node::backup::salvage::salvage;
+use node::backup::salvage::{Evidence, salvage};
 use node::backup::{self, Progress};
 use node::doctor::{self, Engine};
 
@@ -60,10 +61,11 @@ impl Reading<'_> {
         let copy =
             doctor::is_locked(&database)?.then(|| stable_copy(&database, self.room)).transpose()?;
         let database = copy.as_ref().map_or(database, path_of);
+        let files = MemberFiles { wal, snap: member.join("snap") };
         if self.source.salvage {
-            return self.salvage(&database, Some(&wal), Vec::new());
+            return self.salvage(&database, Evidence::Log(&files), Vec::new());
         }
-        let rebuilt = rebuild::rebuild(&database, Some(&wal), self.progress)?;
+        let rebuilt = rebuild::rebuild(&database, Some(&files), self.progress)?;
         let gap = rebuilt.tail.gap.as_ref().map(|gap| {
             format!("writes after revision {} may be missing: {gap}", rebuilt.revision())
         });
@@ -71,26 +73,33 @@ impl Reading<'_> {
     }
 
     pub fn salvage_file(&self, database: &Path) -> Result<SnapshotFile, Error> {
-        let is_wrong = !matches!(Hash::of(database), Ok(Hash::Ignore))
-            && file::verify(database, self.progress).is_err();
-        let doubt = is_wrong.then(|| {
-            "its SHA-256 is wrong or cut off, and values have no checksums of their own".to_owned()
-        });
-        self.salvage(database, None, Vec::from_iter(doubt))
+        if matches!(Hash::of(database), Ok(Hash::Ignore)) {
+            self.salvage(database, Evidence::Nothing, Vec::new())
+        } else if file::verify(database, self.progress).is_ok() {
+            self.salvage(database, Evidence::Hash, Vec::new())
+        } else {
+            let loss = "its SHA-256 is wrong or cut off, and values have no checksums of their own";
+            self.salvage(database, Evidence::Nothing, vec![loss.to_owned()])
+        }
     }
 
     fn salvage(
         &self,
         database: &Path,
-        wal: Option<&Path>,
+        evidence: Evidence<'_>,
         mut losses: Vec<String>,
     ) -> Result<SnapshotFile, Error> {
-        let (rebuilt, lost) = salvage(database, wal, self.progress)?;
+        let (rebuilt, lost) = salvage(database, evidence, self.progress)?;
         losses.extend(lost.iter().map(ToString::to_string));
         self.write(rebuilt, losses)
     }
 
-    pub fn write(&self, mut rebuilt: Rebuilt, losses: Vec<String>) -> Result<SnapshotFile, Error> {
+    pub fn write(
+        &self,
+        mut rebuilt: Rebuilt,
+        mut losses: Vec<String>,
+    ) -> Result<SnapshotFile, Error> {
+        losses.extend(rebuilt.findings.flaws.iter().map(ToString::to_string));
         let file = tempfile::tempfile_in(self.room).map_err(unwritable(self.room))?;
         let mut out = Sparing { file, room: self.room };
         rebuilt.write(&mut BufWriter::with_capacity(1 << 20, &mut out), self.progress)?;
@@ -103,6 +112,7 @@ impl Reading<'_> {
             revision: Some(rebuilt.revision()),
             log,
             losses,
+            unconfirmed: rebuilt.findings.unconfirmed.iter().map(ToString::to_string).collect(),
             ..SnapshotFile::of_copy(out.file)
         })
     }

@@ -120,6 +120,8 @@ pub struct SnapshotFile {
     /// What the log of a directory has added and left out.
     pub log: tui::LogTail,
     pub losses: Vec<String>,
+    /// The parts in which damage would not have shown.
+    pub unconfirmed: Vec<String>,
     /// Whether it is from a directory of our member.
     is_ours: bool,
     /// The timeline and the time of a state from a backup store.
@@ -229,6 +231,7 @@ impl SnapshotFile {
             .iter()
             .cloned()
             .chain(notes)
+            .chain(self.unconfirmed.clone())
             .map(|note| format!("{}: {note}", source.named.display()))
             .collect()
     }

@@ -9,8 +9,8 @@
 //! the hard state, so the last few segments can be read without the others.
 //!
 //! # Invariant
-//! [`Reader`] accepts any input without panicking and holds one record at a time. A [`Summary`]
-//! describes the records before the first damage, and nothing after it.
+//! [`Reader`] accepts any input without panicking and holds one record at a time, or the rest of a damaged
+//! segment. A [`Summary`] describes the records before the first damage; [`remains`] finds those after it.
 
 pub mod crc32c;
 mod member_entry;
@@ -18,6 +18,7 @@ mod membership;
 mod rank;
 mod reader;
 mod record;
+mod remains;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ pub use membership::Membership;
 pub use rank::{Ranked, TermStart, Tip, rank};
 pub use reader::{Reader, SegmentName};
 pub use record::{Entry, EntryKind, HardState, SnapshotMarker, frame};
+pub use remains::{Remnant, remains};
 pub use summary::{Damage, End, Patch, Summary};
 
 /// Why a segment was not read. What is wrong with its content is [`Damage`].

@@ -8,7 +8,9 @@ use prost::Message;
 
 use crate::crc32c;
 use crate::record::{self, Frame, Metadata, Record, WORD};
-use crate::{Damage, End, Entry, Error, HardState, SnapshotMarker, Summary, TermStart};
+use crate::{
+    Damage, End, Entry, Error, HardState, Remnant, SnapshotMarker, Summary, TermStart, remains,
+};
 
 /// Terms and snapshot markers that are kept; of more, the older half is forgotten.
 const KEPT_MAX: usize = 1 << 14;
@@ -71,19 +73,37 @@ impl Reader {
         let failed = |source| Error::Io { segment: name.to_owned(), source };
         self.begin(name, parsed);
         if self.log.damage.is_some() {
-            return record::rest_is_zero(&mut input).map(drop).map_err(failed);
+            return io::copy(&mut input, &mut io::sink()).map(drop).map_err(failed);
         }
-        let (offset, damage) = self.records(name, &mut input, &mut on_entry).map_err(failed)?;
-        let clean = record::rest_is_zero(&mut input).map_err(failed)?;
+        let mut rest = Vec::new();
+        let (offset, damage) =
+            self.records(name, &mut input, &mut on_entry, &mut rest).map_err(failed)?;
+        record::read_rest(&mut input, &mut rest).map_err(failed)?;
         let end = End { segment: name.to_owned(), offset };
         self.log.damage = match damage {
             // etcd gives a segment its name only after it has synced the first records.
             None | Some(Damage::TornTail(_)) if offset == 0 => Some(Damage::Cut(end.clone())),
-            None if !clean => Some(Damage::TornTail(end.clone())),
+            None if rest.is_empty() => None,
+            None | Some(Damage::TornTail(_)) => Some(self.tail_or_hole(end.clone(), rest)),
             damage => damage,
         };
         self.log.end = Some(end);
         Ok(())
+    }
+
+    /// An interrupted write leaves zeros too, but no later record says that it was committed.
+    fn tail_or_hole(&self, end: End, rest: Vec<u8>) -> Damage {
+        let mut commit = 0;
+        remains(&rest.into(), &mut |remnant| {
+            if let Remnant::State(state) = remnant {
+                commit = commit.max(state.commit);
+            }
+        });
+        if commit > self.log.last_index {
+            Damage::Hole { end, commit }
+        } else {
+            Damage::TornTail(end)
+        }
     }
 
     fn begin(&mut self, name: &str, parsed: SegmentName) {
@@ -100,18 +120,23 @@ impl Reader {
         }
     }
 
-    /// The offset at which the valid records end, and why if that is not the regular end.
+    /// The offset at which the valid records end, and why if that is not the regular end. `rest` gets
+    /// the bytes that were read beyond them.
     fn records(
         &mut self,
         name: &str,
         input: &mut impl Read,
         on_entry: &mut dyn FnMut(Entry),
+        rest: &mut Vec<u8>,
     ) -> io::Result<(u64, Option<Damage>)> {
         let mut offset = 0;
         let damage: fn(End) -> Damage = loop {
             let (padded, length) = match record::read_frame(input)? {
                 Frame::End => return Ok((offset, None)),
-                Frame::Cut => break Damage::TornTail,
+                Frame::Cut(bytes) => {
+                    *rest = bytes;
+                    break Damage::TornTail;
+                }
                 Frame::TooLong => break Damage::Malformed,
                 Frame::Whole { padded, length } => (padded, length),
             };
@@ -120,6 +145,7 @@ impl Reader {
                 Ok(()) => offset += (WORD + padded.len()) as u64,
                 Err(Refused::OtherMember) => break Damage::OtherMember,
                 Err(_) if record::has_unwritten_sector(&padded, offset + WORD as u64) => {
+                    *rest = padded.into();
                     break Damage::TornTail;
                 }
                 Err(Refused::Checksum) => break Damage::Checksum,

@@ -87,8 +87,8 @@ pub struct SnapshotMarker {
 pub(crate) enum Frame {
     /// The end of the file, or a length of zero.
     End,
-    /// The file ends inside the frame.
-    Cut,
+    /// The file ends inside the frame, after these bytes of its message.
+    Cut(Vec<u8>),
     TooLong,
     /// A message of `length` bytes and its padding.
     Whole {
@@ -97,27 +97,32 @@ pub(crate) enum Frame {
     },
 }
 
+/// The length of a message without and with its padding.
+pub(crate) fn lengths(word: u64) -> (u64, u64) {
+    // The top bit says that the top byte holds the number of padding bytes.
+    let length = word & (u64::MAX >> 8);
+    (length, length + if word >> 63 == 1 { (word >> 56) & 7 } else { 0 })
+}
+
 pub(crate) fn read_frame(input: &mut impl Read) -> io::Result<Frame> {
     let mut head = Vec::with_capacity(WORD);
     input.by_ref().take(WORD as u64).read_to_end(&mut head)?;
     let word = match <[u8; WORD]>::try_from(head.as_slice()) {
         Ok(word) => u64::from_le_bytes(word),
         Err(_) if head.is_empty() => 0,
-        Err(_) => return Ok(Frame::Cut),
+        Err(_) => return Ok(Frame::Cut(Vec::new())),
     };
     if word == 0 {
         return Ok(Frame::End);
     }
-    // The top bit says that the top byte holds the number of padding bytes.
-    let length = word & (u64::MAX >> 8);
-    let size = length + if word >> 63 == 1 { (word >> 56) & 7 } else { 0 };
+    let (length, size) = lengths(word);
     if length > RECORD_BYTES_MAX {
         return Ok(Frame::TooLong);
     }
     let mut padded = Vec::with_capacity(size.min(1 << 16) as usize);
     input.by_ref().take(size).read_to_end(&mut padded)?;
     if (padded.len() as u64) < size {
-        return Ok(Frame::Cut);
+        return Ok(Frame::Cut(padded));
     }
     Ok(Frame::Whole { padded: padded.into(), length: length as usize })
 }
@@ -138,19 +143,32 @@ pub(crate) fn has_unwritten_sector(bytes: &[u8], offset: u64) -> bool {
     parts.any(|part| !part.is_empty() && part.iter().all(|byte| *byte == 0))
 }
 
-/// Reads `input` to its end, and says whether it held only zeros.
-pub(crate) fn rest_is_zero(input: &mut impl io::BufRead) -> io::Result<bool> {
+pub(crate) fn without_trailing_zeros(mut bytes: &[u8]) -> &[u8] {
     static ZEROS: [u8; 4096] = [0; 4096];
-    let mut zero = true;
+    for step in [ZEROS.len(), 1] {
+        while let Some(shorter) = bytes.strip_suffix(&ZEROS[..step]) {
+            bytes = shorter;
+        }
+    }
+    bytes
+}
+
+/// Reads `input` to its end, and appends it to `rest` without most of the zeros at its end.
+pub(crate) fn read_rest(input: &mut impl io::BufRead, rest: &mut Vec<u8>) -> io::Result<()> {
+    let mut length = rest.len();
     loop {
         let bytes = match input.fill_buf() {
-            Ok([]) => return Ok(zero),
+            Ok([]) => return Ok(()),
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(error),
         };
-        zero = zero && bytes.chunks(ZEROS.len()).all(|chunk| *chunk == ZEROS[..chunk.len()]);
+        if rest.len() < RECORD_BYTES_MAX as usize && !without_trailing_zeros(bytes).is_empty() {
+            rest.resize(length.min(RECORD_BYTES_MAX as usize), 0);
+            rest.extend(bytes);
+        }
         let read = bytes.len();
+        length += read;
         input.consume(read);
     }
 }

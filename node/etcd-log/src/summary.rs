@@ -28,6 +28,9 @@ pub enum Damage {
     /// A write that was interrupted. etcd drops it when it starts.
     #[error("the log ends with an incomplete write at {0}")]
     TornTail(End),
+    /// etcd takes it for the end of the log, and forgets the entries after it.
+    #[error("the log has a hole at {end}, and committed entries up to {commit} follow it")]
+    Hole { end: End, commit: u64 },
     /// A segment before the last one ends early, or a segment is empty.
     #[error("the log breaks off at {0}")]
     Cut(End),

@@ -151,3 +151,20 @@ fn copies_rank_by_term_then_index_and_overwritten_entries_count_as_lacking() {
     assert_eq!(ranked, [(2, 0, true), (1, 1, true), (0, 3, true), (3, 4, false)]);
     assert_eq!(rank(&[]), []);
 }
+
+#[test]
+fn zeros_before_committed_entries_are_a_hole_and_the_entries_are_found() {
+    for first in (1024..6000).step_by(8) {
+        let mut log = Log::new();
+        log.entries(2, 1..=10).commit(2, 10).segments[0].1[first..first + 1024].fill(0);
+        assert!(!log.read().is_usable(), "{first}");
+        let mut indexes = Vec::new();
+        remains(&log.segments[0].1.clone().into(), &mut |remnant| {
+            if let Remnant::Entry(entry) = remnant {
+                assert_eq!(entry.data, vec![b'x'; 1100]);
+                indexes.push(entry.index);
+            }
+        });
+        assert!((7..10).contains(&indexes.len()) && indexes.ends_with(&[10]), "{indexes:?}");
+    }
+}

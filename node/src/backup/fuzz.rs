@@ -40,7 +40,8 @@ pub fn database(input: &[u8]) -> bool {
         bump_revision: 1,
         progress: Progress::default(),
     };
-    let _ = super::salvage::salvage(file.path(), None, &options.progress);
+    let _ =
+        super::salvage::salvage(file.path(), super::salvage::Evidence::Nothing, &options.progress);
     let summarized = status(&options.file, &options.progress).is_ok();
     restore::examine(&options, Members::default()).is_ok() && summarized
 }

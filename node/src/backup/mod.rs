@@ -10,6 +10,7 @@
 //! | [`mod@status`] | summarizes a file, as `snapshot status` prints it |
 //! | [`mod@restore`] | creates the data directory of a member of a new cluster from a file |
 //! | [`tail`], `request` | apply the committed entries of etcd's log that its database lacks |
+//! | [`examination`], `overlap` | check etcd's database, log and snapshots against each other |
 //! | [`rebuild`], [`salvage`] | make a file from etcd's data directory, and from a damaged one |
 //! | [`rows`] | reads and replaces the versions of keys in a file |
 //! | [`offline`] | exports or defragments the data directory of a stopped member |
@@ -25,11 +26,13 @@
 //!   every cluster sets it again within seconds of its start.
 
 mod buckets;
+pub mod examination;
 pub mod export;
 pub mod file;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 pub mod offline;
+mod overlap;
 pub mod progress;
 pub mod rebuild;
 mod request;
@@ -84,6 +87,8 @@ pub enum Error {
         "a record of revision {0} in the database file has revisions that contradict each other"
     )]
     Contradiction(i64),
+    #[error(transparent)]
+    Flaw(examination::Flaw),
     #[error("the database is missing or empty")]
     NoDatabase,
     #[error("neither the database nor the log has a readable key")]
@@ -115,6 +120,7 @@ impl Error {
                 error,
                 Self::Entry { .. }
                     | Self::Contradiction(_)
+                    | Self::Flaw(_)
                     | Self::NoDatabase
                     | Self::WrongHash { .. }
                     | Self::CutOff(_)

@@ -11,6 +11,7 @@ pub struct Progress(Arc<Counters>);
 #[derive(Debug, Default)]
 struct Counters {
     read: AtomicU64,
+    expected: AtomicU64,
     cancelled: AtomicBool,
 }
 
@@ -18,6 +19,16 @@ impl Progress {
     /// Bytes read so far. A part that is read twice counts twice.
     pub fn bytes(&self) -> u64 {
         self.0.read.load(Ordering::Relaxed)
+    }
+
+    /// Announces that so many more bytes will be read.
+    pub fn expect(&self, bytes: u64) {
+        self.0.expected.store(self.bytes().saturating_add(bytes), Ordering::Relaxed);
+    }
+
+    /// `None` until bytes were announced.
+    pub fn percent(&self) -> Option<u64> {
+        (self.bytes() * 100).checked_div(self.0.expected.load(Ordering::Relaxed))
     }
 
     pub fn is_cancelled(&self) -> bool {
@@ -31,7 +42,7 @@ impl Progress {
 }
 
 /// A file whose reads are counted.
-pub(super) struct Counted<F> {
+pub struct Counted<F> {
     pub file: F,
     pub progress: Progress,
 }

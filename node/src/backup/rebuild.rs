@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use ring::digest::{Context, SHA256};
 
+use super::examination::{Findings, MemberFiles, examine};
 use super::export::Hashed;
 use super::file::{Backup, Hash};
 use super::tail::{self, Tail};
@@ -17,6 +18,7 @@ use crate::state::mvcc::Record;
 /// The contents of a snapshot that is not written yet.
 pub struct Rebuilt {
     pub tail: Tail,
+    pub findings: Findings,
     pub(super) state: State,
     /// A database with the records before `records`.
     pub(super) base: Option<PathBuf>,
@@ -41,7 +43,11 @@ pub fn database_of(member: &Path) -> PathBuf {
 }
 
 /// Reads an intact database and its log.
-pub fn rebuild(database: &Path, wal: Option<&Path>, progress: &Progress) -> Result<Rebuilt, Error> {
+pub fn rebuild(
+    database: &Path,
+    member: Option<&MemberFiles>,
+    progress: &Progress,
+) -> Result<Rebuilt, Error> {
     match database.metadata() {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             return Err(Error::io("open", database)(error));
@@ -51,11 +57,12 @@ pub fn rebuild(database: &Path, wal: Option<&Path>, progress: &Progress) -> Resu
     }
     let open = || Backup::open(database, Hash::Ignore, progress);
     let (mut state, _) = open()?.load()?;
-    let (tail, records) = wal
-        .map(|wal| tail::catch_up(Some(open()?), &mut state, wal))
+    let (tail, records) = member
+        .map(|member| tail::catch_up(Some(open()?), &mut state, &member.wal))
         .transpose()?
         .unwrap_or_default();
-    Ok(Rebuilt { tail, state, base: Some(database.to_owned()), records })
+    let findings = examine(Some(database), member, progress)?;
+    Ok(Rebuilt { tail, findings, state, base: Some(database.to_owned()), records })
 }
 
 impl Rebuilt {

@@ -26,6 +26,13 @@ pub struct Row {
     pub pair: KeyValue,
 }
 
+impl Row {
+    /// It only raises the revision, as with `etcdutl snapshot restore --bump-revision`.
+    pub fn without_key(revision: i64) -> Self {
+        Self { revision, sub: 0, is_deletion: false, pair: KeyValue::default() }
+    }
+}
+
 pub type Sink<'a, E> = &'a mut dyn FnMut(Row) -> Result<(), E>;
 
 /// Passes the rows of a snapshot to `sink` in order, and returns the revision of the last.
@@ -46,6 +53,26 @@ pub fn read<E: From<Error>>(path: &Path, progress: &Progress, sink: Sink<'_, E>)
         }
     }
     Ok(last)
+}
+
+/// Writes a snapshot that has only the versions of some keys, and the revision of the whole.
+pub fn excerpt<E: From<Error>>(
+    path: &Path,
+    is_wanted: &mut dyn FnMut(&KeyValue) -> Result<bool, E>,
+    to: &File,
+    progress: &Progress,
+) -> Result<(), E> {
+    Tables::read(path)?.write(to, |sink| {
+        let mut written = 1;
+        let last = read::<E>(path, progress, &mut |row| {
+            if !is_wanted(&row.pair)? {
+                return Ok(());
+            }
+            written = row.revision;
+            sink(row)
+        })?;
+        if written < last { sink(Row::without_key(last)) } else { Ok(()) }
+    })
 }
 
 /// Everything in a snapshot except its rows.

@@ -31,10 +31,8 @@ pub fn status(path: &Path, progress: &Progress) -> Result<Status, Error> {
 
 /// Makes the checks of etcdutl and those of a restore, in three passes.
 pub fn verify(path: &Path, progress: &Progress) -> Result<Status, Error> {
-    let mut backup = Backup::open(path, Hash::Check, progress)?;
-    let status = summarize(&mut backup)?;
-    backup.reader().check_free_pages()?;
-    Backup::open(path, Hash::Ignore, progress)?.load()?;
+    let status = summarize(&mut Backup::open(path, Hash::Check, progress)?)?;
+    super::examination::check_database(path, progress)?;
     Ok(status)
 }
 

@@ -72,6 +72,21 @@ pub(crate) fn segments(directory: &Path) -> Result<Vec<Segment>, Error> {
     Ok(segments)
 }
 
+/// Passes the entries before the first damage to `take`.
+pub(super) fn read_entries(
+    directory: &Path,
+    segments: &[Segment],
+    take: &mut dyn FnMut(Entry),
+) -> Result<Summary, Error> {
+    let mut reader = Reader::default();
+    for Segment { name, .. } in segments {
+        let path = directory.join(name);
+        let file = File::open(&path).map_err(Error::io("open", &path))?;
+        reader.read_segment(name, file, &mut *take)?;
+    }
+    Ok(reader.finish())
+}
+
 /// A log with its entries after some index.
 pub(crate) struct Log {
     pub summary: Summary,
@@ -80,13 +95,10 @@ pub(crate) struct Log {
 
 impl Log {
     pub fn read(directory: &Path, segments: &[Segment], after: u64) -> Result<Self, Error> {
-        let (mut reader, mut entries) = (Reader::default(), Vec::new());
-        for Segment { name, .. } in segments {
-            let path = directory.join(name);
-            let file = File::open(&path).map_err(Error::io("open", &path))?;
-            reader.read_segment(name, file, |entry| keep(&mut entries, after, entry))?;
-        }
-        Ok(Self { summary: reader.finish(), entries })
+        let mut entries = Vec::new();
+        let summary =
+            read_entries(directory, segments, &mut |entry| keep(&mut entries, after, entry))?;
+        Ok(Self { summary, entries })
     }
 
     /// Whether the cluster began without data.

@@ -3,7 +3,7 @@
 //!
 //! Invariant: a damaged log and a damaged database do not hide each other.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use etcd_log::crc32c;
 use etcd_log::{Damage, SnapshotMarker, Summary};
@@ -11,6 +11,7 @@ use prost::Message;
 
 use super::{Problem, Report, Weight, is_locked};
 use crate::backup::Progress;
+use crate::backup::examination::{self, MemberFiles};
 use crate::backup::file::{Backup, Hash};
 use crate::backup::tail::{self, Gap, Log, Segment};
 use crate::state::apply::State;
@@ -63,6 +64,12 @@ pub(super) fn examine(member: &Path, wal: &Path, report: &mut Report) -> Result<
         }
         None => report.problems.push(Problem::Rebuilt),
     }
+    let progress = &Progress::default();
+    let files = MemberFiles { wal: wal.to_owned(), snap: snap.clone() };
+    let findings = examination::examine(database.as_deref(), Some(&files), progress)?;
+    report.problems.extend(findings.flaws.into_iter().map(Problem::Flaw));
+    report.unconfirmed = findings.unconfirmed;
+    let database = database.map(|path| Backup::open(&path, Hash::Ignore, progress)).transpose()?;
     let gap = tail::catch_up(database, &mut state, wal)?.0.gap;
     if let Some(log) = log.as_ref().filter(|log| log.summary.is_usable()) {
         report.problems.extend(mismatch(&snap, log, &state, applied));
@@ -97,7 +104,15 @@ fn log(wal: &Path, segments: &[Segment], report: &mut Report) -> Result<Option<F
                 report.problems.push(Problem::OldSegment { damage, first_good });
                 log = rest;
             }
-            None => report.problems.push(Problem::EtcdLog(damage)),
+            None => report.problems.push(match damage {
+                Damage::Cut(end)
+                    if end.offset == 0
+                        && segments[1..].last().is_some_and(|last| last.name == end.segment) =>
+                {
+                    Problem::EmptySegment(end.segment)
+                }
+                damage => Problem::EtcdLog(damage),
+            }),
         }
     }
     let summary = &log.summary;
@@ -131,14 +146,14 @@ fn after_damage(
 }
 
 /// The database with which etcd starts. One from the leader replaces `db` if that is older.
-fn database(snap: &Path, snapshot: u64) -> Result<Option<(Backup, State)>, Problem> {
+fn database(snap: &Path, snapshot: u64) -> Result<Option<(PathBuf, State)>, Problem> {
     let load = |name: &str| {
         let path = snap.join(name);
         if !path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0) {
             return Ok::<_, Problem>(None);
         }
-        let open = || Backup::open(&path, Hash::Ignore, &Progress::default());
-        Ok(Some((open()?, open()?.load()?.0)))
+        let (state, _) = Backup::open(&path, Hash::Ignore, &Progress::default())?.load()?;
+        Ok(Some((path, state)))
     };
     let own = load("db")?;
     if own.as_ref().map_or(0, |(_, state)| state.applied.index) >= snapshot {
@@ -149,7 +164,7 @@ fn database(snap: &Path, snapshot: u64) -> Result<Option<(Backup, State)>, Probl
 
 /// How a whole log and a whole database fail to fit each other.
 fn mismatch(snap: &Path, log: &Found, state: &State, applied: u64) -> Option<Problem> {
-    let Summary { snapshots, hard_state, last_index, .. } = &log.summary;
+    let Summary { snapshots, hard_state, .. } = &log.summary;
     let needs_file = needs_snap_files(state);
     let mut committed = snapshots.iter().rev().filter(|it| it.index <= hard_state.commit);
     let snapshot = committed.find(|it| !needs_file || has_file(snap, it)).map_or(0, |it| it.index);
@@ -160,7 +175,7 @@ fn mismatch(snap: &Path, log: &Found, state: &State, applied: u64) -> Option<Pro
     } else if applied < snapshot {
         Some(Problem::DatabaseBehind { applied, snapshot })
     } else {
-        (applied > *last_index).then_some(Problem::DatabaseAhead { applied, last: *last_index })
+        None
     }
 }
 

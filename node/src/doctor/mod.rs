@@ -18,7 +18,7 @@ pub use problem::{Problem, Weight};
 use proto::etcdserverpb::AlarmType;
 use text::order::Order as _;
 
-use crate::backup::tail;
+use crate::backup::{examination::Unconfirmed, tail};
 use crate::bootstrap::foreign;
 use crate::state::apply::State;
 use crate::state::membership::Member;
@@ -49,6 +49,7 @@ pub struct Report {
     /// The revision with the committed entries of the log.
     pub revision: Option<i64>,
     pub problems: Vec<Problem>,
+    pub unconfirmed: Vec<Unconfirmed>,
 }
 
 impl Report {

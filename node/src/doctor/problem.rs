@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use etcd_log::Damage;
 
-use crate::backup::{self, tail::Gap};
+use crate::backup::{self, examination::Flaw, tail::Gap};
 use crate::bootstrap;
 use crate::consensus::wal::WalError;
 use crate::storage::data_dir::DataDirError;
@@ -74,11 +74,12 @@ pub enum Problem {
          etcd starts: {SALVAGE}"
     )]
     DatabaseBehind { applied: u64, snapshot: u64 },
+    #[error("{0}: {SALVAGE}")]
+    Flaw(Flaw),
     #[error(
-        "the database has applied entry {applied}, but the log ends with entry {last}, so the member \
-         has forgotten entries: {SALVAGE}"
+        "the last segment of the log, {0}, is empty, so etcd starts without the entries that it may have had: {SALVAGE}"
     )]
-    DatabaseAhead { applied: u64, last: u64 },
+    EmptySegment(String),
     #[error("{0}: {SALVAGE}")]
     Tail(Gap),
     #[error("the applied state is missing or unusable; the member rebuilds it when it starts")]
@@ -126,7 +127,9 @@ impl Problem {
             Self::TornTail => ("torn-tail", Note, yes),
             Self::LaterFormat(_) => ("later-format", Unknown, None),
             // Some versions of etcd cut the log at a damaged length, and start without the rest.
-            Self::EtcdLog(etcd_log::Damage::Malformed(_)) => ("log", Damage, None),
+            Self::EtcdLog(etcd_log::Damage::Malformed(_) | etcd_log::Damage::Hole { .. }) => {
+                ("log", Damage, None)
+            }
             Self::EtcdLog(_) | Self::Log(_) => ("log", Damage, no),
             Self::Tail(_) => ("log", Damage, None),
             Self::OldSegment { .. } => ("old-segment", Blocks, no),
@@ -138,7 +141,10 @@ impl Problem {
             Self::Database(_) | Self::NoDatabase => ("database", Damage, no),
             Self::RestoredKeysLost => ("database", Damage, yes),
             Self::DatabaseBehind { .. } => ("database-behind", Damage, no),
-            Self::DatabaseAhead { .. } => ("database-ahead", Damage, None),
+            Self::Flaw(Flaw::DatabaseAhead { .. }) => ("database-ahead", Damage, None),
+            Self::Flaw(Flaw::SnapshotAhead { .. }) | Self::EmptySegment(_) => ("log", Damage, None),
+            Self::Flaw(Flaw::FreePages(_)) => ("database", Damage, None),
+            Self::Flaw(Flaw::Different { .. } | Flaw::EndsEarly(_)) => ("database", Damage, yes),
             Self::Rebuilt => ("rebuilt", Note, yes),
             Self::Snapshot(_) => ("snapshot", Note, yes),
             Self::Empty => ("empty", Note, yes),

@@ -106,6 +106,7 @@ impl Examined {
             "status": self.status(),
             "starts": report.starts(),
             "problems": problems.collect::<Value>(),
+            "unconfirmed": report.unconfirmed.iter().map(ToString::to_string).collect::<Value>(),
             "best": self.is_best,
             "lacks": self.lacks.map(|(entries, _)| entries),
             "lacks_is_exact": self.lacks.map(|(_, exact)| exact),

@@ -85,6 +85,7 @@ fn row(one: &Examined) -> Vec<String> {
 fn problems(one: &Examined) -> String {
     let problems = &one.report.problems;
     let mut lines: Vec<String> = problems.iter().map(|it| format!("  {it}\n")).collect();
+    lines.extend(one.report.unconfirmed.iter().map(|part| format!("  {part}\n")));
     if !lines.is_empty() {
         let start = if one.report.starts() == Some(false) { " does not start" } else { "" };
         lines.insert(0, format!("{}{start}:\n", one.path));

@@ -73,7 +73,7 @@ fn status(arguments: &Status) -> anyhow::Result<()> {
     if file.hash()? == Hash::Check {
         backup::file::verify(&file.path, &Progress::default())?;
     }
-    Ok(())
+    Ok(backup::examination::check_database(&file.path, &Progress::default())?)
 }
 
 /// A new data directory.
@@ -269,10 +269,10 @@ fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
         snapshot.revision.unwrap_or(status.revision),
         status.total_size,
     );
-    let SnapshotFile { losses, log, .. } = snapshot;
+    let SnapshotFile { losses, log, unconfirmed, .. } = snapshot;
     let document = json!({
         "file": file, "revision": revision, "size": size, "keys": status.total_keys,
-        "losses": losses, "uncommitted": log.uncommitted,
+        "losses": losses, "unconfirmed": unconfirmed, "uncommitted": log.uncommitted,
     });
     output::print_either(
         arguments.json,
@@ -287,10 +287,15 @@ fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
 pub struct Plain {
     pub path: PathBuf,
     _link: Option<tempfile::TempPath>,
-    _file: SnapshotFile,
+    file: SnapshotFile,
 }
 
 impl Plain {
+    /// The cluster of a state from a backup store.
+    pub fn origin(&self) -> Option<&backup_store::Origin> {
+        self.file.origin.as_ref()
+    }
+
     pub fn of(source: &Source) -> anyhow::Result<Self> {
         let room = crate::state_dir::open()?.path().join("extracted");
         playground::dirs::create_dir(&room)?;
@@ -298,7 +303,7 @@ impl Plain {
         // The supervisor has another working directory.
         let named = source.named.canonicalize().unwrap_or_else(|_| source.named.clone());
         if !file.is_unpacked() {
-            return Ok(Self { path: named, _link: None, _file: file });
+            return Ok(Self { path: named, _link: None, file });
         }
         let mut hasher = DefaultHasher::new();
         hasher.write(named.as_os_str().as_encoded_bytes());
@@ -313,6 +318,6 @@ impl Plain {
         // The link of a process that was killed.
         let _ = std::fs::remove_file(&path);
         std::os::unix::fs::symlink(&file.path, &path)?;
-        Ok(Self { _link: Some(tempfile::TempPath::try_from_path(&path)?), path, _file: file })
+        Ok(Self { _link: Some(tempfile::TempPath::try_from_path(&path)?), path, file })
     }
 }

@@ -1,5 +1,6 @@
 //! `doctor`, and `open` on data directories: both agree with the member that was killed there.
 
+mod random_damage;
 mod salvage;
 
 use std::collections::BTreeMap;

@@ -14,14 +14,14 @@ use crate::support::tools::Engine;
 
 const PAGE: usize = 4096;
 
-struct Lone {
-    machine: Machine,
-    cluster: Cluster,
-    directory: PathBuf,
+pub struct Lone {
+    pub machine: Machine,
+    pub cluster: Cluster,
+    pub directory: PathBuf,
 }
 
 impl Lone {
-    fn start(engine: Engine) -> Self {
+    pub fn start(engine: Engine) -> Self {
         let cluster = Cluster::start(
             engine,
             1,
@@ -30,11 +30,11 @@ impl Lone {
         Self { machine: Machine::new(), directory: cluster.nodes[0].directory.clone(), cluster }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.machine.home.path().join(name)
     }
 
-    fn write(&self, numbers: std::ops::Range<u32>) {
+    pub fn write(&self, numbers: std::ops::Range<u32>) {
         let client = self.cluster.client(0);
         for number in numbers {
             client
@@ -43,7 +43,7 @@ impl Lone {
         }
     }
 
-    fn keys(&self) -> Vec<KeyValue> {
+    pub fn keys(&self) -> Vec<KeyValue> {
         self.cluster
             .client(0)
             .range(RangeRequest { key: "a".into(), range_end: "z".into(), ..Default::default() })
@@ -52,7 +52,7 @@ impl Lone {
     }
 
     /// Starts etcd on a snapshot.
-    fn restore(&mut self, engine: Engine, file: &Path) {
+    pub fn restore(&mut self, engine: Engine, file: &Path) {
         fs::remove_dir_all(&self.directory).unwrap();
         let etcdutl = engine.program().unwrap().with_file_name("etcdutl");
         let restored = Command::new(etcdutl)

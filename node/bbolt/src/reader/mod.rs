@@ -19,6 +19,8 @@ const DEPTH_MAX: usize = 64;
 /// Maximum number of buckets; etcd has ten.
 const BUCKETS_MAX: usize = 1024;
 
+const SECTOR: usize = 512;
+
 const MISPLACED: &str = "a search would not find its keys";
 
 /// An open bbolt file.
@@ -49,6 +51,8 @@ struct Leaf {
     flags: u32,
     key: Vec<u8>,
     value: Vec<u8>,
+    /// Whether the value reaches into a sector that has only zeros.
+    ends_in_zeros: bool,
 }
 
 impl<F: Read + Seek> Reader<F> {
@@ -247,7 +251,11 @@ impl DatabasePage {
             return Err(self.bad("a key has an invalid size"));
         }
         let value = self.slice(element, position.saturating_add(key_size), value_size)?.to_vec();
-        Ok(Leaf { flags, key, value })
+        let end = element + position as usize + key.len() + value.len();
+        let sector = &self.bytes[(end - 1) / SECTOR * SECTOR..];
+        // Many values end with one zero, among them all of Kubernetes.
+        let ends_in_zeros = end % SECTOR != 1 && sector.iter().take(SECTOR).all(|byte| *byte == 0);
+        Ok(Leaf { flags, key, value, ends_in_zeros })
     }
 
     /// The lowest key that the child may have.

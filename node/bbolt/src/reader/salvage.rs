@@ -16,8 +16,11 @@ type Entry = (Vec<u8>, Vec<u8>);
 /// A file that may be damaged anywhere.
 pub struct Salvaged<F> {
     reader: Reader<F>,
-    /// Whether the buckets are those of the transaction before the last.
+    /// Whether the buckets may be those of another transaction than the last.
     pub is_older: bool,
+    pub has_both_metas: bool,
+    /// The keys that were read, and whose values end in a sector of zeros.
+    pub ending_in_zeros: Vec<Vec<u8>>,
 }
 
 impl<F: Read + Seek> Salvaged<F> {
@@ -38,25 +41,62 @@ impl<F: Read + Seek> Salvaged<F> {
             end: size / page_size,
             transaction: 0,
         };
-        for (age, meta) in metas.into_iter().flatten().enumerate() {
-            let mut reader = Reader::without_buckets(file, Meta { root: meta.root, ..whole });
-            if reader.read_buckets().is_ok() {
-                return Ok(Self { reader, is_older: age > 0 });
-            }
-            file = reader.file;
+        let mut salvaged = Self {
+            reader: Reader::without_buckets(file, whole),
+            is_older: false,
+            has_both_metas: !metas.contains(&None),
+            ending_in_zeros: Vec::new(),
+        };
+        let age = metas.into_iter().flatten().position(|meta| salvaged.use_root(meta.root));
+        salvaged.is_older = age != Some(0);
+        Ok(salvaged)
+    }
+
+    /// Begins again, with the buckets of this page. Returns whether it has any.
+    fn use_root(&mut self, root: u64) -> bool {
+        let reader = &mut self.reader;
+        reader.meta.root = root;
+        reader.used.fill(0);
+        reader.buckets.clear();
+        if reader.read_buckets().is_err() {
+            reader.buckets.clear();
         }
-        Ok(Self { reader: Reader::without_buckets(file, whole), is_older: false })
+        !reader.buckets.is_empty()
+    }
+
+    /// If no meta page leads to a root page, takes the one for which `rank` is highest.
+    pub fn search_root(&mut self, rank: impl Fn(&mut Self) -> u64) {
+        if !self.reader.buckets.is_empty() {
+            return;
+        }
+        let pages = 2..self.reader.meta.end;
+        let is_root = |number: &u64| {
+            self.reader.page(*number).is_ok_and(|page| {
+                page.header.flags == FLAG_LEAF
+                    && page.leaf(0).is_ok_and(|leaf| leaf.flags & ELEMENT_BUCKET != 0)
+            })
+        };
+        let roots: Vec<u64> = pages.filter(is_root).collect();
+        let best =
+            roots.into_iter().max_by_key(|root| if self.use_root(*root) { rank(self) } else { 0 });
+        self.use_root(best.unwrap_or(0));
     }
 
     /// The entries of a bucket in key order, with an error for each damaged place.
     pub fn entries(&mut self, bucket: &[u8]) -> impl Iterator<Item = Result<Entry, Error>> {
-        let reader = &mut self.reader;
+        let Self { reader, ending_in_zeros, .. } = self;
         let lost =
             reader.buckets.is_empty().then_some(Err(Error::NoMeta("no root page is intact")));
         let root = reader.buckets.iter().find(|(name, _)| name == bucket);
         let mut walk = root.map(|(_, root)| LeafCursor::new(root.clone()));
         let leaves = std::iter::from_fn(move || walk.as_mut()?.next(reader).transpose());
-        lost.into_iter().chain(leaves.map(|leaf| leaf.map(|it| (it.key, it.value))))
+        lost.into_iter().chain(leaves.map(|leaf| {
+            let leaf = leaf?;
+            if leaf.ends_in_zeros {
+                ending_in_zeros.push(leaf.key.clone());
+            }
+            Ok((leaf.key, leaf.value))
+        }))
     }
 
     /// The entries of all leaf pages that were not read yet, whichever bucket they belong to.

@@ -10,13 +10,12 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use etcd_log::Entry;
 use proto::command::command::Kind;
-use proto::etcdserverpb::{PutRequest, request_op};
 
 use super::pages::{Hole, Pages};
 use super::{ASSUMED_TTL, load};
-use crate::backup::Error;
 use crate::backup::request::{self, Request};
 use crate::backup::tail::{self, Log};
+use crate::backup::{Error, overlap};
 use crate::state::mvcc::{Record, RecordKind, Revision};
 
 /// So many intact revisions lie between an anchor and its hole, to test the replay.
@@ -37,25 +36,14 @@ impl Mentions {
         let mut all = Self::default();
         for (at, entry) in entries.iter().enumerate() {
             let Some(Request::Command(command)) = request::decode(entry) else { continue };
-            let mut add = |put: PutRequest| {
+            if let Some(Kind::LeaseRevoke(revoke)) = &command.kind {
+                all.revoked.extend(revoke.ids.iter().map(|id| (at, *id)));
+            }
+            for put in command.kind.map(overlap::puts).unwrap_or_default() {
                 all.puts
                     .entry((put.key, put.value))
                     .and_modify(|it| *it = None)
                     .or_insert(Some(at));
-            };
-            match command.kind {
-                Some(Kind::Put(put)) => add(put),
-                Some(Kind::Txn(txn)) => {
-                    for operation in txn.success.into_iter().chain(txn.failure) {
-                        if let Some(request_op::Request::RequestPut(put)) = operation.request {
-                            add(put);
-                        }
-                    }
-                }
-                Some(Kind::LeaseRevoke(revoke)) => {
-                    all.revoked.extend(revoke.ids.iter().map(|id| (at, *id)))
-                }
-                _ => {}
             }
         }
         all
@@ -97,10 +85,15 @@ pub fn fill(pages: &mut Pages, log: &Log) -> Result<(), Error> {
     for (revision, position) in anchors.into_iter().take(ATTEMPTS_MAX) {
         let (mut state, mut replayed, first) =
             (pages.tables()?, Vec::new(), Revision::new(revision + 1, 0));
-        // At the anchor, writes were accepted, and the leases that were revoked since existed.
+        // At the anchor, writes were accepted, and the leases that were revoked or used since existed.
         state.alarms = Default::default();
         for (_, id) in mentions.revoked.iter().filter(|(at, _)| *at > position) {
             let _exists = state.leases.grant(*id, ASSUMED_TTL);
+        }
+        for (_, record) in pages.records.range(first..) {
+            if let RecordKind::Put(pair) = &record.kind {
+                let _exists = state.leases.grant(pair.fields().lease, ASSUMED_TTL);
+            }
         }
         load(&mut state, pages.records.range(..first).map(|(_, record)| record));
         let is_read = entries[position + 1..]
@@ -115,7 +108,34 @@ pub fn fill(pages: &mut Pages, log: &Log) -> Result<(), Error> {
             break;
         }
     }
+    if pages.holes.last().is_some_and(|hole| hole.before.is_none()) {
+        skip_applied(pages, &log.entries);
+    }
     Ok(())
+}
+
+/// Stray pages may be newer than the index of the database. Entries that were applied to them must not
+/// be applied again: they would bring old values back.
+fn skip_applied(pages: &mut Pages, entries: &[Entry]) {
+    let mentions = Mentions::of(entries);
+    let newest = pages.records.keys().next_back().map_or(0, |revision| revision.main);
+    let is_mentioned = |record: &Record| match &record.kind {
+        RecordKind::Put(pair) => {
+            let pair = pair.to_proto();
+            mentions.puts.contains_key(&(pair.key, pair.value))
+        }
+        RecordKind::Tombstone(_) => false,
+    };
+    match mentions.anchor(pages, newest - OVERLAP, newest) {
+        Some((revision, position)) if entries[position].index > pages.applied => {
+            pages.records.retain(|at, _| at.main <= revision);
+            pages.applied = entries[position].index;
+        }
+        None if pages.applied == 0 && pages.records.values().any(is_mentioned) => {
+            pages.applied = entries.last().map_or(0, |entry| entry.index);
+        }
+        Some(_) | None => {}
+    }
 }
 
 /// The value of a record next to a hole may be damaged too. Stray pages after the end of the replay

@@ -1,18 +1,23 @@
 //! Makes a snapshot from a damaged database of etcd and its log.
 //!
 //! 1. A log that has the whole history is replayed alone, because it has checksums and the database none.
-//! 2. Otherwise [`pages`] reads the records that are left. Where some may be missing, there is a *hole*.
+//! 2. Otherwise [`pages`] reads the records that are left. Where some may be missing or differ from the
+//!    log, there is a *hole*.
 //! 3. [`holes`] fills those that the log still covers.
 //! 4. The entries that the database lacks are applied, even after a gap, and even if not committed.
 //!
-//! Invariant: whatever is known to be lost is named in a [`Loss`]. All records and entries are in memory.
+//! Invariant: a damaged database gives a result without a [`Loss`] only if the log confirms every key.
+//! All records and entries are in memory.
 
 mod holes;
+mod log;
 mod pages;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::examination::{Findings, MemberFiles, Unconfirmed};
+use super::overlap::{Compared, Overlap};
 use super::rebuild::Rebuilt;
 use super::tail::{self, Gap, Log, Tail};
 use super::{Error, Progress};
@@ -42,21 +47,40 @@ pub enum Loss {
     Auth,
     #[error("{0} leases are lost, and were granted again for {ASSUMED_TTL} s")]
     Leases(usize),
+    #[error("the damage that was found in the database is repaired, but older keys may have more")]
+    Unproved,
+    #[error(transparent)]
+    Doubt(Unconfirmed),
 }
 
-/// `wal` is `None` for a snapshot file.
+/// What vouches for a database.
+#[derive(Clone, Copy)]
+pub enum Evidence<'a> {
+    Log(&'a MemberFiles),
+    /// It is a snapshot with a correct SHA-256.
+    Hash,
+    Nothing,
+}
+
 pub fn salvage(
     database: &Path,
-    wal: Option<&Path>,
+    evidence: Evidence<'_>,
     progress: &Progress,
 ) -> Result<(Rebuilt, Vec<Loss>), Error> {
-    let log = wal.map(read_log).transpose()?;
-    let log = log.unwrap_or_else(|| Log { summary: Default::default(), entries: Vec::new() });
-    let mut pages = Pages::read(database, progress)?;
-    let mut losses = Vec::new();
-    let (mut state, mut records) = match whole_history(&log, &pages) {
+    let log = match evidence {
+        Evidence::Log(member) => log::read(&member.wal)?,
+        Evidence::Hash | Evidence::Nothing => {
+            Log { summary: Default::default(), entries: Vec::new() }
+        }
+    };
+    let mut pages = Pages::read(database, evidence, progress)?;
+    let (mut losses, applied) = (Vec::new(), pages.applied);
+    let whole = whole_history(&log, &pages);
+    let is_proved = whole.is_some() || matches!(evidence, Evidence::Hash);
+    let (mut state, mut records) = match whole {
         Some(whole) => whole,
         None => {
+            pages.doubt(&compare(&log, pages.records.values(), &pages.tables()?));
             holes::fill(&mut pages, &log)?;
             losses = pages.losses();
             let records: Vec<Record> = std::mem::take(&mut pages.records).into_values().collect();
@@ -68,37 +92,45 @@ pub fn salvage(
     };
     let before = state.kv.revision();
     apply_rest(&mut state, &log, &mut records, &mut losses);
-    let gap = match wal {
-        Some(wal) if log.summary.end.is_none() => Some(Gap::NoLog(wal.to_owned())),
-        _ if !log.summary.is_usable() => log.summary.damage.clone().map(Gap::Damaged),
-        _ => (state.applied.index < log.summary.hard_state.commit)
-            .then_some(Gap::NotContinued(state.applied.index)),
-    };
-    losses.extend(gap.map(|gap| Loss::End(state.kv.revision(), gap)));
+    if let Evidence::Log(member) = evidence {
+        losses.extend(lost_end(member, &log, &state, applied));
+    }
     if records.is_empty() && !losses.is_empty() {
         return Err(Error::NothingLeft);
     }
+    let mut findings = Findings::default();
+    if !is_proved && let Some(keys) = compare(&log, records.iter(), &state).unconfirmed() {
+        if pages.is_damaged && losses.is_empty() {
+            losses.push(Loss::Unproved);
+        }
+        findings.unconfirmed.push(keys);
+    }
     let tail = Tail { revisions: state.kv.revision().abs_diff(before), ..Tail::default() };
-    Ok((Rebuilt { tail, state, base: None, records }, losses))
+    Ok((Rebuilt { tail, findings, state, base: None, records }, losses))
 }
 
-/// The entries of all segments, also of those after a damaged one. The summary is that of the last run.
-fn read_log(directory: &Path) -> Result<Log, Error> {
-    let all = tail::segments(directory)?;
-    let (mut segments, mut log) = (&all[..], Log::read(directory, &all, 0)?);
-    loop {
-        let ended = segments
-            .iter()
-            .position(|it| log.summary.end.as_ref().is_some_and(|end| end.segment == it.name));
-        segments = ended.map_or(&[], |at| &segments[at + 1..]);
-        if segments.is_empty() {
-            return Ok(log);
-        }
-        let Log { mut summary, entries } = Log::read(directory, segments, 0)?;
-        entries.into_iter().for_each(|entry| tail::keep(&mut log.entries, 0, entry));
-        summary.snapshots.append(&mut log.summary.snapshots);
-        log.summary = summary;
-    }
+fn compare<'a>(log: &Log, records: impl Iterator<Item = &'a Record>, tables: &State) -> Compared {
+    let mut overlap = Overlap::default();
+    log.entries.iter().for_each(|entry| overlap.add_entry(entry));
+    records.for_each(|record| overlap.add_record(record));
+    overlap.compare(tables)
+}
+
+/// Why the member may have had later writes. `applied` is the index of its database.
+fn lost_end(member: &MemberFiles, log: &Log, state: &State, applied: u64) -> Option<Loss> {
+    let (summary, revision) = (&log.summary, state.kv.revision());
+    let gap = if summary.end.is_none() {
+        Gap::NoLog(member.wal.clone())
+    } else if let Some(damage) = &summary.damage {
+        Gap::Damaged(damage.clone())
+    } else if state.applied.index < summary.hard_state.commit {
+        Gap::NotContinued(state.applied.index)
+    } else if let Some(flaw) = member.lost_end(summary, applied) {
+        Gap::Unreadable(Error::Flaw(flaw))
+    } else {
+        return member.doubtful_end(summary).map(Loss::Doubt);
+    };
+    Some(Loss::End(revision, gap))
 }
 
 /// The result of the log alone, if it reaches as far as the database and tells the same history.

@@ -8,8 +8,9 @@ use std::fs::File;
 use std::io::{BufReader, ErrorKind};
 use std::path::Path;
 
-use super::Loss;
+use super::{Evidence, Loss};
 use crate::backup::buckets::{self, Rows};
+use crate::backup::overlap::Compared;
 use crate::backup::progress::Counted;
 use crate::backup::{Error, Progress};
 use crate::state::apply::State;
@@ -31,6 +32,10 @@ pub struct Pages {
     pub applied: u64,
     tables: BTreeMap<&'static str, Rows>,
     has_lost_auth: bool,
+    /// Records with zeros where a disk leaves them. They are damaged unless the log confirms them.
+    suspects: Vec<Revision>,
+    /// Whether damage was found, even if it is repaired.
+    pub is_damaged: bool,
 }
 
 fn record((key, value): (Vec<u8>, Vec<u8>)) -> Result<Option<Record>, Error> {
@@ -49,7 +54,7 @@ fn is_valid(bucket: &str, row: &(Vec<u8>, Vec<u8>)) -> bool {
 }
 
 impl Pages {
-    pub fn read(path: &Path, progress: &Progress) -> Result<Self, Error> {
+    pub fn read(path: &Path, evidence: Evidence<'_>, progress: &Progress) -> Result<Self, Error> {
         let file = match path.metadata() {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
             Ok(file) if file.is_file() => File::open(path),
@@ -64,19 +69,34 @@ impl Pages {
         let file =
             Counted { file: file.map_err(Error::io("open", path))?, progress: progress.clone() };
         let (mut file, mut pages) = (bbolt::Salvaged::open(BufReader::new(file))?, Self::default());
+        file.search_root(|file| {
+            buckets::applied_index(&file.entries(buckets::META.as_bytes()).flatten().collect())
+        });
+        pages.is_damaged = !file.has_both_metas;
         let tables = buckets::state(&mut |bucket| {
             let mut rows = Rows::new();
             for row in file.entries(bucket.as_bytes()) {
                 let row = row.ok().filter(|row| is_valid(bucket, row));
                 pages.has_lost_auth |= row.is_none() && bucket.starts_with(buckets::AUTH);
+                pages.is_damaged |= row.is_none();
                 rows.extend(row);
             }
             Ok(pages.tables.entry(bucket).or_insert(rows).clone())
         })?;
         pages.applied = tables.applied.index;
-        let is_end_in_doubt = file.is_older;
+        let is_end_in_doubt = file.is_older
+            || match evidence {
+                Evidence::Log(_) => pages.is_damaged && pages.applied == 0,
+                // The lost meta page may be that of the last transaction.
+                Evidence::Hash | Evidence::Nothing => !file.has_both_metas,
+            };
         let rows = file.entries(buckets::KEY.as_bytes()).map(|row| record(row?));
         pages.take(rows, tables.kv.compacted(), is_end_in_doubt);
+        if !matches!(evidence, Evidence::Hash) {
+            let zeroed =
+                file.ending_in_zeros.iter().flat_map(|key| buckets::parse_revision_key(key));
+            pages.suspects.extend(zeroed.map(|(revision, _)| revision));
+        }
         for stray in file.strays().filter_map(|row| record(row).ok()?) {
             let hole =
                 pages.holes[..pages.holes.partition_point(|it| it.after < stray.revision)].last();
@@ -106,10 +126,36 @@ impl Pages {
             if std::mem::take(&mut is_broken) || !follows {
                 self.holes.push(Hole { after, before: Some(at) });
             }
-            (after, is_broken) = (at, has_empty_sector(&record));
+            if has_empty_sector(&record) {
+                self.suspects.push(at);
+            }
+            after = at;
             self.records.insert(at, record);
         }
         self.holes.extend((is_broken || is_end_in_doubt).then_some(Hole { after, before: None }));
+    }
+
+    /// Adds a hole after each record that cannot be trusted.
+    pub fn doubt(&mut self, compared: &Compared) {
+        let is_unconfirmed =
+            |suspect: &&Revision| compared.confirmed.binary_search(suspect).is_err();
+        let mut places: Vec<Revision> =
+            self.suspects.iter().filter(is_unconfirmed).copied().collect();
+        places.extend(&compared.different);
+        if compared.ends_early.is_some() {
+            places.extend(self.records.keys().next_back());
+        }
+        for after in places {
+            let position = self.holes.partition_point(|hole| hole.after <= after);
+            let is_in_hole = self.holes[..position]
+                .last()
+                .is_some_and(|hole| hole.before.is_none_or(|before| after < before));
+            if !is_in_hole {
+                let before = self.records.range(after..).nth(1).map(|(revision, _)| *revision);
+                self.holes.insert(position, Hole { after, before });
+            }
+        }
+        self.is_damaged |= !self.holes.is_empty();
     }
 
     /// The state without its keys.
