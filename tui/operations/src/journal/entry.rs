@@ -22,6 +22,8 @@ pub struct JournalEntry {
     pub command: String,
     /// How many keys it changes; 0 for what changes no keys.
     pub keys: u64,
+    /// Whether it writes a single key, as scripts do in loops.
+    pub is_single_put: bool,
     /// The revision of the cluster before.
     pub revision: i64,
     /// The entry that it undoes.
@@ -92,9 +94,30 @@ pub struct EditOutcome {
     pub stopped: bool,
     /// Why it ended early.
     pub failure: Option<String>,
+    /// Those of `changed` that Kubernetes derives from other objects, so that nothing is lost.
+    pub derived: u64,
+    /// Objects that Kubernetes has deleted after they were written.
+    pub deleted_again: KeySample,
+    /// Why that is not known.
+    pub unwatched: Option<String>,
 }
 
 impl EditOutcome {
+    /// Why written objects of Kubernetes are, or may be, gone.
+    pub fn aftermath(&self) -> Option<String> {
+        match (&self.unwatched, self.deleted_again.count) {
+            (Some(why), _) => {
+                Some(format!("it is not known whether Kubernetes has kept the objects: {why}"))
+            }
+            (None, 0) => None,
+            (None, count) => Some(format!(
+                "Kubernetes has deleted {} again: {}",
+                text::count(count as usize, "object"),
+                self.deleted_again
+            )),
+        }
+    }
+
     /// Whether every key was changed.
     pub fn is_clean(&self) -> bool {
         self.done == self.total && self.failure.is_none()

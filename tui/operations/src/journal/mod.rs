@@ -4,6 +4,7 @@
 //! <state directory>/journal/
 //!   <cluster id>.jsonl         entries of all clusters with this id; the last line of an entry counts
 //!   <entry id>.saved           what the edit replaced
+//!   <cluster id>.undo          held during an undo
 //!   lock                       held while a file is written
 //!   format                     the number of the format of all these files; 1 if it is missing
 //! ```
@@ -11,6 +12,7 @@
 //! Invariant: in a journal of a later format, nothing is read, written or removed.
 
 mod entry;
+mod prune;
 
 pub use entry::{EditOutcome, JournalEntry, KeySample};
 use protocol::LaterFormat;
@@ -19,18 +21,16 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use text::order::Order as _;
 
 const FORMAT: u32 = 1;
-/// A longer file of entries loses the older half of them.
-const JOURNAL_BYTES_MOST: u64 = 4 * 1024 * 1024;
-/// The oldest saved files are removed above this size and number. The last one always stays.
-const SAVED_BYTES_MOST: u64 = 4 * 1024 * 1024 * 1024;
-const SAVED_MOST: usize = 2_000;
 
 #[derive(Clone, Debug)]
 pub struct Journal {
     directory: PathBuf,
+}
+
+fn open_private(path: &Path) -> io::Result<File> {
+    OpenOptions::new().create(true).append(true).mode(0o600).open(path)
 }
 
 impl Journal {
@@ -68,26 +68,13 @@ impl Journal {
         Ok(true)
     }
 
-    /// Creates the directory, and removes the oldest saved files if there are too many.
+    /// Creates the directory.
     pub fn prepare(&self) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
         if !self.check_format()? {
             let mut options = OpenOptions::new();
             options.create(true).write(true).truncate(false).mode(0o600);
             options.open(self.format_file())?.write_all(format!("{FORMAT}\n").as_bytes())?;
-        }
-        let mut files: Vec<(PathBuf, u64)> = fs::read_dir(&self.directory)?
-            .filter_map(|entry| entry.ok())
-            .filter(|entry| entry.path().extension().is_some_and(|it| it == "saved"))
-            .filter_map(|entry| Some((entry.path(), entry.metadata().ok()?.len())))
-            .collect();
-        files.order();
-        let mut size = 0;
-        for (index, (path, length)) in files.into_iter().rev().enumerate() {
-            size += length;
-            if index > 0 && (size > SAVED_BYTES_MOST || index >= SAVED_MOST) {
-                fs::remove_file(path)?;
-            }
         }
         Ok(())
     }
@@ -96,39 +83,25 @@ impl Journal {
     pub fn write(&self, cluster: u64, entry: &JournalEntry) -> io::Result<()> {
         self.check_format()?;
         let lock = self.directory.join("lock");
-        let lock = OpenOptions::new().create(true).append(true).mode(0o600).open(lock)?;
+        let lock = open_private(&lock)?;
         lock.lock()?;
         let path = self.entries_file(cluster);
-        let mut file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path)?;
+        let mut file = open_private(&path)?;
         // The line break comes first, because the last line may have been cut off.
         let mut line = vec![b'\n'];
         serde_json::to_writer(&mut line, entry)?;
         file.write_all(&line)?;
         file.sync_data()?;
-        if file.metadata()?.len() > JOURNAL_BYTES_MOST {
-            self.forget_older_half(cluster)?;
+        if self.is_pruning_due(entry, line.len() as u64, file.metadata()?.len()) {
+            // The entry is written. What cannot be removed now is removed next time.
+            let _ = self.prune(cluster);
         }
         Ok(())
     }
 
-    fn forget_older_half(&self, cluster: u64) -> io::Result<()> {
-        let entries = self.entries(cluster)?;
-        let (old, kept) = entries.split_at(entries.len() / 2);
-        let path = self.entries_file(cluster);
-        let draft = path.with_extension("tmp");
-        let mut text = Vec::new();
-        for entry in kept {
-            text.push(b'\n');
-            serde_json::to_writer(&mut text, entry)?;
-        }
-        let mut file = File::create(&draft)?;
-        file.write_all(&text)?;
-        file.sync_all()?;
-        fs::rename(&draft, &path)?;
-        for entry in old.iter().filter(|entry| entry.saved) {
-            fs::remove_file(self.saved_file(&entry.id))?;
-        }
-        Ok(())
+    pub fn undo_lock(&self, cluster: u64) -> io::Result<File> {
+        self.prepare()?;
+        open_private(&self.entries_file(cluster).with_extension("undo"))
     }
 
     /// The entries of a cluster, oldest first. Lines that cannot be read are left out.
@@ -198,7 +171,7 @@ mod tests {
         let (_directory, journal) = journal();
         assert_eq!(fs::read_to_string(journal.format_file()).expect("a format"), "1\n");
         fs::write(journal.format_file(), "2\n").expect("written");
-        for number in 0..=SAVED_MOST {
+        for number in 0..3 {
             fs::write(journal.saved_file(&number.to_string()), "").expect("written");
         }
         let results =
@@ -207,7 +180,31 @@ mod tests {
             let error = result.expect_err("refused");
             assert!(error.get_ref().is_some_and(|it| it.is::<LaterFormat>()), "{error}");
         }
-        assert_eq!(fs::read_dir(&journal.directory).expect("read").count(), SAVED_MOST + 2);
+        assert_eq!(fs::read_dir(&journal.directory).expect("read").count(), 4);
+    }
+
+    #[test]
+    fn a_loop_of_puts_evicts_neither_a_deletion_nor_another_cluster() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let (_directory, journal) = journal();
+        let put = |id: &str, cluster: &str| JournalEntry {
+            is_single_put: true,
+            cluster: cluster.into(),
+            ..entry(id, None)
+        };
+        let mut all = vec![
+            put("other", "prod"),
+            JournalEntry { is_single_put: false, ..put("deletion", "test") },
+        ];
+        all.extend((0..prune::ENTRIES_MOST + 5).map(|number| put(&number.to_string(), "test")));
+        let lines: Vec<_> = all.iter().map(|entry| serde_json::to_string(entry).unwrap()).collect();
+        fs::write(journal.entries_file(7), lines.join("\n")).unwrap();
+        all[..8].iter().for_each(|entry| fs::write(journal.saved_file(&entry.id), "").unwrap());
+        journal.prune(7).unwrap();
+        let saved = journal.entries(7).unwrap().into_iter().filter(|entry| entry.saved);
+        assert_eq!(saved.map(|entry| entry.id).collect::<Vec<_>>(), ["other", "deletion", "5"]);
+        assert!(!journal.saved_file("4").exists());
+        assert_eq!(journal.entries_file(7).metadata().unwrap().permissions().mode() & 0o077, 0);
     }
 
     #[test]
@@ -224,11 +221,15 @@ mod tests {
     #[test]
     fn a_long_journal_loses_old_entries_with_what_they_saved() {
         let (_directory, journal) = journal();
-        let text = "x".repeat(JOURNAL_BYTES_MOST as usize / 10);
+
         for number in 0..30 {
             let id = format!("{number:02}");
-            fs::write(journal.saved_file(&id), "").expect("written");
-            journal.write(7, &JournalEntry { text: text.clone(), ..entry(&id, None) }).expect("ok");
+            // A sparse file.
+            File::create(journal.saved_file(&id))
+                .unwrap()
+                .set_len(prune::SAVED_BYTES_MOST / 10)
+                .unwrap();
+            journal.write(7, &entry(&id, None)).expect("ok");
         }
         let entries = journal.entries(7).expect("read");
         assert!((4..12).contains(&entries.len()) && entries.iter().all(|entry| entry.saved));
