@@ -35,6 +35,11 @@ hosts *FILTER:
     .ci/install install_hosts
     CI=true RUST_TEST_THREADS=$(nproc) ETCD_TUI_SUITES=hosts cargo test --workspace --locked --test it -- {{FILTER}}
 
+# A deleted namespace comes back under a real API server and controller manager.
+kubernetes:
+    .ci/install install_kubernetes
+    CI=true ETCD_TUI_SUITES=kubernetes cargo test --workspace --locked --test it
+
 # The consensus simulation with one seed.
 sim SEED:
     SIM_SEED={{SEED}} cargo test -p etcd-tui-node --lib simulation::a_cluster_keeps_its_guarantees_under_faults

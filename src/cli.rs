@@ -11,7 +11,7 @@ use crate::commands::diff::Diff;
 use crate::commands::free_space::FreeSpace;
 use crate::commands::node_action::Members;
 use crate::commands::report::Report;
-use crate::commands::{edits, rescue};
+use crate::commands::{edits, put_back, rescue};
 use clap::parser::ValueSource;
 use clap::{
     Arg, ArgMatches, Args as _, Command as Definition, CommandFactory, FromArgMatches, Parser,
@@ -135,7 +135,7 @@ pub enum Command {
     /// Compare keys with another cluster, a snapshot or a revision
     Diff(Diff),
     /// Restore the keys of a prefix from a snapshot or a revision
-    PutBack(edits::PutBack),
+    PutBack(put_back::PutBack),
     /// Undo a change of keys that was made from this machine
     Undo(edits::Undo),
     /// Show what takes the space of a database or a snapshot file

@@ -158,7 +158,7 @@ async fn with_state_dir(command: Command) -> anyhow::Result<ExitCode> {
         Command::Export(arguments) => edits::export(&arguments).await,
         Command::Import(arguments) => edits::import(&arguments).await,
         Command::Diff(arguments) => diff::run(&arguments).await,
-        Command::PutBack(arguments) => edits::put_back(&arguments).await,
+        Command::PutBack(arguments) => commands::put_back::run(&arguments).await,
         Command::Undo(arguments) => edits::undo(&arguments).await,
         Command::Logs(arguments) => logs::run(home, &arguments).await,
         Command::Ls(arguments) => ls::run(home, &arguments).await,

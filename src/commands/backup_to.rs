@@ -2,6 +2,7 @@
 //!
 //! Invariant: a store that cannot be read is never reported as good.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(25 * 3600);
 
 #[derive(Debug, Args)]
 pub struct StoreFlags {
-    /// Backup store to add a snapshot to; S3 uses the AWS_* variables
+    /// Backup store to add a snapshot to; S3 uses the AWS_* variables, a profile or a role
     #[arg(long, value_name = "DIR|s3://BUCKET/PREFIX")]
     pub to: Option<PathBuf>,
     /// Keep running and record every change, so that any second can be restored with --at
@@ -35,12 +36,22 @@ pub struct StoreFlags {
     /// Time between snapshots
     #[arg(long, value_name = "DURATION", requires = "follow", default_value = "6h", value_parser = period)]
     snapshot_every: Duration,
+    /// Serve Prometheus metrics at /metrics; a port alone is one of 127.0.0.1
+    #[arg(long, value_name = "[IP:]PORT", requires = "follow", value_parser = address)]
+    listen_metrics: Option<SocketAddr>,
     /// Encrypt to this public age key; may be repeated
     #[arg(long, value_name = "RECIPIENT", requires = "to")]
     encrypt_to: Vec<String>,
     /// Continue the store of another cluster; --keep then prunes that cluster's snapshots too
     #[arg(long, requires = "to")]
     force: bool,
+}
+
+fn address(text: &str) -> anyhow::Result<SocketAddr> {
+    match text.strip_prefix("localhost:").unwrap_or(text).parse() {
+        Ok(port) => Ok((Ipv4Addr::LOCALHOST, port).into()),
+        Err(_) => text.parse().ok().context("write a port, or an address like 0.0.0.0:9379"),
+    }
 }
 
 fn period(text: &str) -> anyhow::Result<Duration> {
@@ -83,6 +94,7 @@ pub async fn run(
         keep: flags.keep,
         snapshot_every: flags.snapshot_every,
         cluster: found.known_as().identity,
+        metrics: flags.listen_metrics,
         force: flags.force,
         endpoints: found.endpoints.clone(),
         credentials: found.credentials.clone(),
@@ -148,9 +160,12 @@ pub async fn finding(
     is_confirmed: bool,
 ) -> Finding {
     let (status, text) = match Store::open(place, None).and_then(|it| it.latest()) {
-        Err(error @ (Error::Io { .. } | Error::LaterFormat(_))) => {
-            (Verdict::Unknown, error.to_string())
-        }
+        Err(
+            error @ (Error::Io { .. }
+            | Error::S3(_)
+            | Error::Credentials(_)
+            | Error::LaterFormat(_)),
+        ) => (Verdict::Unknown, error.to_string()),
         Err(error) => (Verdict::Warning, error.to_string()),
         Ok(latest) => {
             let age = Duration::from_millis(unix_ms().saturating_sub(latest.unix_ms));
@@ -169,6 +184,8 @@ pub async fn finding(
                     Verdict::Warning,
                     format!("{problem}; `snapshot status` shows what is still covered"),
                 )
+            } else if !latest.warnings.is_empty() && age <= age_max {
+                (Verdict::Warning, latest.warnings.join("; "))
             } else if let Some(cluster) = responding
                 && let Some(finding) = origin_finding(&latest.origin, cluster, is_confirmed).await
             {
@@ -180,5 +197,9 @@ pub async fn finding(
             }
         }
     };
-    Finding { check: "backup", status, text: format!("{}: {text}", place.display()) }
+    Finding {
+        check: "backup",
+        status,
+        text: output::without_secrets(&format!("{}: {text}", place.display())),
+    }
 }

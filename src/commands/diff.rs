@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use client::FailureKind;
+use client::key_range::KeyRange;
 use operations::edits::{Compared, Comparison, Difference, DifferentKey, EditContext};
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -62,7 +63,10 @@ async fn compare_with_other(arguments: &Diff) -> anyhow::Result<ExitCode> {
     let context = here.edits(here.pool().await?)?;
     match (&arguments.snapshot, &arguments.with) {
         (Some(file), _) => {
-            open::with_file(arguments.reading.source_for(file, arguments.revision), async |there| {
+            let prefix =
+                arguments.with_prefix.clone().or(arguments.prefix.clone()).unwrap_or_default();
+            let source = arguments.reading.source_for(file, arguments.revision);
+            open::with_file(source.only(KeyRange::of_prefix(&prefix.0)), async |there| {
                 compare(arguments, context, Some(there)).await
             })
             .await

@@ -1,4 +1,4 @@
-//! `export`, `import`, `put-back` and `undo`: the edits of the terminal UI, with the same journal.
+//! `export`, `import` and `undo`: the edits of the terminal UI, with the same journal.
 //!
 //! Invariant: an edit is planned as a whole, and what it replaces is saved, before a key is written.
 
@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use clap::Args;
 use client::key_range::KeyRange;
 use operations::edits::{
-    EditContext, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate, Extent,
+    Choices, EditContext, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate,
 };
 use operations::journal::{Journal, JournalEntry};
 use operations::time;
@@ -24,8 +24,8 @@ use super::open;
 use super::target::{Found, Permission, Prefix, Target};
 use crate::output::{self, Meter};
 
-const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 done without some keys, which \
-    others have written or this user may not read; 130 interrupted.";
+pub const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 done without some keys, which \
+    others have written or deleted again, or this user may not read; 130 interrupted.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -69,31 +69,21 @@ pub struct Import {
     pub flags: EditFlags,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = EXIT_CODES)]
-#[command(mut_arg("at", |it| it.requires("snapshot").conflicts_with("revision")))]
-pub struct PutBack {
-    /// Prefix of the keys; '' for all
-    pub prefix: Prefix,
-    /// Take them from a snapshot file, data directory or backup store
-    #[arg(long, value_name = "FILE", required_unless_present = "revision")]
-    pub snapshot: Option<PathBuf>,
-    #[command(flatten)]
-    pub reading: open::Reading,
-    /// Take them from this revision, of the cluster or of the snapshot
-    #[arg(long, alias = "rev", value_parser = text::parse::positive::<i64>)]
-    pub revision: Option<i64>,
-    /// Only bring back keys that are missing; keys that exist keep their values
-    #[arg(long, conflicts_with = "exact")]
-    pub missing: bool,
-    /// Also delete the keys that were created since
+/// The flags of the edits that write old versions again.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct Restoring {
+    /// Keep keys whose lease has expired for ever [default: they get a new lease, and expire again]
     #[arg(long)]
-    pub exact: bool,
-    /// Take them from the backup store of another cluster without a prompt
-    #[arg(long, requires = "snapshot")]
+    pub permanent: bool,
+    /// Write objects that Kubernetes may delete again, and take the backup of another cluster without a prompt
+    #[arg(long)]
     pub force: bool,
-    #[command(flatten)]
-    pub flags: EditFlags,
+}
+
+impl Restoring {
+    pub fn choices(self) -> Choices {
+        Choices { drops_expired_leases: self.permanent, ignores_controllers: self.force }
+    }
 }
 
 #[derive(Debug, Args)]
@@ -105,6 +95,8 @@ pub struct Undo {
     /// List the entries of the journal, and change nothing
     #[arg(long, conflicts_with = "entry")]
     pub list: bool,
+    #[command(flatten)]
+    pub restoring: Restoring,
     #[command(flatten)]
     pub flags: EditFlags,
 }
@@ -119,13 +111,25 @@ pub async fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
         carry_out(context, &found.title, request, false, arguments.json, false).await
     };
     match &arguments.snapshot {
-        Some(file) => open::with_file(arguments.reading.source(file), export).await,
+        Some(file) => {
+            open::with_file(
+                arguments.reading.source(file).only(KeyRange::of_prefix(&prefix.0)),
+                export,
+            )
+            .await
+        }
         None => export(arguments.target.find(None).await?).await,
     }
 }
 
 pub async fn import(Import { file, flags }: &Import) -> anyhow::Result<ExitCode> {
-    flags.edit(format!("import {}", file.display()), EditSource::Import(file.clone())).await
+    flags
+        .edit(
+            format!("import {}", file.display()),
+            EditSource::Import(file.clone()),
+            Choices::default(),
+        )
+        .await
 }
 
 /// Imports the first keys of a new cluster, and prints nothing. The entry of the journal is in the
@@ -159,64 +163,6 @@ pub async fn seed(home: &Home, view: &ClusterView, file: &Path) -> anyhow::Resul
     }
 }
 
-pub async fn put_back(arguments: &PutBack) -> anyhow::Result<ExitCode> {
-    let PutBack { prefix, snapshot, flags, .. } = arguments;
-    let (ranges, revision) =
-        (vec![KeyRange::of_prefix(&prefix.0)], arguments.revision.unwrap_or(0));
-    let extent = match (arguments.missing, arguments.exact) {
-        (true, _) => Extent::Missing,
-        (_, true) => Extent::Exact,
-        _ => Extent::Changed,
-    };
-    let Some(file) = snapshot else {
-        let source = EditSource::PutBack { ranges, revision, into: None, extent };
-        return flags.edit(format!("put back {prefix} as of revision {revision}"), source).await;
-    };
-    let cluster = flags.find().await?;
-    // Before a large file is loaded.
-    cluster.pool().await?;
-    let source =
-        EditSource::PutBack { ranges, revision, into: Some(cluster.title.clone()), extent };
-    let request =
-        EditRequest { title: format!("put back {prefix} from {}", file.display()), source };
-    let source = arguments.reading.source_for(file, arguments.revision);
-    open::with_file_and_origin(source, async |shown, origin| {
-        if let Some(origin) = origin
-            && let Some(warning) = super::backup_to::origin_warning(&origin, &cluster).await
-        {
-            arguments
-                .confirm_store(&format!("{}: {warning}", file.display()), &cluster.title)
-                .await?;
-        }
-        let context =
-            EditContext { others: Some(cluster.as_other()), ..shown.edits(shown.pool().await?)? };
-        carry_out(context, &cluster.title, request, flags.permission.dry_run, flags.json, false)
-            .await
-    })
-    .await
-}
-
-impl PutBack {
-    /// A script is only warned: it has named both, and may fill one cluster from the backup of another.
-    async fn confirm_store(&self, warning: &str, cluster: &str) -> anyhow::Result<()> {
-        if self.force || self.flags.permission.dry_run || !output::can_ask() {
-            output::print_error(&format!("warning: {warning}"));
-            return Ok(());
-        }
-        let name = tui::typed_name(cluster);
-        let is_confirmed = tokio::select! {
-            is_confirmed = output::confirms(warning, &name) => is_confirmed,
-            () = stop_signal() => return Err(Interrupted("nothing was changed".to_owned()).into()),
-        };
-        if !is_confirmed {
-            return Err(
-                UsageError(format!("nothing was changed, because {name} was not typed")).into()
-            );
-        }
-        Ok(())
-    }
-}
-
 fn entry_json(entry: &JournalEntry) -> serde_json::Value {
     let is_same = match entry.sameness {
         Some(Sameness::Same) => Some(true),
@@ -244,9 +190,11 @@ async fn confirm_origin(preview: &EditPreview, cluster: &str) -> anyhow::Result<
     .into())
 }
 
-pub async fn undo(Undo { entry, list, flags }: &Undo) -> anyhow::Result<ExitCode> {
+pub async fn undo(Undo { entry, list, restoring, flags }: &Undo) -> anyhow::Result<ExitCode> {
     if !list {
-        return flags.edit("undo".to_owned(), EditSource::Undo(entry.clone())).await;
+        return flags
+            .edit("undo".to_owned(), EditSource::Undo(entry.clone()), restoring.choices())
+            .await;
     }
     let found = flags.target.find(None).await?;
     let entries = found.edits(found.pool().await?)?.entries().await?;
@@ -277,15 +225,21 @@ pub async fn undo(Undo { entry, list, flags }: &Undo) -> anyhow::Result<ExitCode
 }
 
 impl EditFlags {
-    async fn find(&self) -> anyhow::Result<Found> {
+    pub async fn find(&self) -> anyhow::Result<Found> {
         let found = self.target.find(None).await?;
         found.permits(self.permission)?;
         Ok(found)
     }
 
-    async fn edit(&self, title: String, source: EditSource) -> anyhow::Result<ExitCode> {
+    pub async fn edit(
+        &self,
+        title: String,
+        source: EditSource,
+        choices: Choices,
+    ) -> anyhow::Result<ExitCode> {
         let found = self.find().await?;
-        let context = found.edits(found.pool().await?)?;
+        let mut context = found.edits(found.pool().await?)?;
+        context.means.choices = choices;
         carry_out(
             context,
             &found.title,
@@ -337,10 +291,16 @@ pub async fn execute(
                     }
         };
         match update {
+            Some(EditUpdate::Progress { done, total })
+                if done == total
+                    && matches!(preview, Some(EditPreview { is_watched: true, .. })) =>
+            {
+                meter.print(EditPreview::WATCHING)
+            }
             Some(EditUpdate::Progress { done, total }) => {
                 meter.print(&progress(preview.is_some(), done, total))
             }
-            Some(EditUpdate::Planned(it)) if !dry_run && it.total() > 0 => {
+            Some(EditUpdate::Planned(it)) if !dry_run && it.has_effect() => {
                 meter = Meter::default();
                 tokio::select! {
                                     confirmed = confirm(&it) => if let Err(refusal) = confirmed { break Err(refusal) },
@@ -368,7 +328,7 @@ pub fn print(
 }
 
 /// Makes an edit, and prints its result.
-async fn carry_out(
+pub async fn carry_out(
     context: EditContext,
     cluster: &str,
     request: EditRequest,
@@ -397,14 +357,17 @@ async fn carry_out(
     }
     let (preview, outcome) = executed.of_change()?;
     print(cluster, (&preview, outcome.as_ref()), dry_run, as_json)?;
-    if is_last_undo && preview.total() == 0 {
+    if is_last_undo && !preview.has_effect() {
         output::print_error("to get past this change, name an earlier one: --list shows their IDs");
     }
     exit_code(&preview, outcome.unwrap_or_default())
 }
 
 pub fn exit_code(preview: &EditPreview, outcome: EditOutcome) -> anyhow::Result<ExitCode> {
-    let is_partial = preview.partial || preview.refused.count + outcome.changed.count > 0;
+    let is_partial = preview.partial
+        || preview.refused.count + preview.orphans.count > 0
+        || outcome.changed.count > outcome.derived
+        || outcome.aftermath().is_some();
     match outcome.failure {
         Some(failure) if outcome.done + outcome.unknown == 0 => {
             anyhow::bail!(
@@ -455,12 +418,7 @@ pub fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String
         lines.push("there were no such keys: check the prefix".to_owned());
     }
     lines.extend(preview.excerpt.then(|| EditPreview::EXCERPT.to_owned()));
-    if preview.leases_gone > 0 {
-        lines.push(format!(
-            "restored without a lease, because theirs has expired: {}",
-            text::keys(preview.leases_gone)
-        ));
-    }
+    lines.extend(preview.caveats());
     let changed = outcome.map(|outcome| &outcome.changed);
     for left in [Some(&preview.refused), changed].into_iter().flatten().filter(|it| it.count > 0) {
         lines.push(format!("written by others since, and left alone: {left}"));
@@ -476,5 +434,6 @@ pub fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String
         format!("no response, so it may or may not have been done: {}", text::keys(outcome.unknown))
     }));
     lines.push(format!("done for {} of {}", text::number(outcome.done), text::keys(outcome.total)));
+    lines.extend(outcome.aftermath());
     lines
 }

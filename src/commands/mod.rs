@@ -44,6 +44,7 @@ pub mod open;
 mod plan;
 pub mod proxy;
 pub mod ps;
+pub mod put_back;
 pub mod report;
 pub mod rescue;
 pub mod run;

@@ -18,7 +18,8 @@ use std::io;
 
 use std::path::{Path, PathBuf};
 
-use backup_store::{At, Store};
+use backup_store::{At, Selection, Store};
+use client::key_range::KeyRange;
 use node::backup::{self, Progress, file::Hash};
 
 pub use archive::free_bytes;
@@ -74,13 +75,24 @@ pub struct Source {
     pub salvage: bool,
     pub at: At,
     pub identity: Option<PathBuf>,
-    /// Whether a state from a backup store keeps its earlier revisions.
+    /// Whether a state from a backup store is for the terminal UI, with its earlier revisions and the time axis.
     pub with_history: bool,
+    /// The keys that are needed; `None` for all.
+    pub selection: Option<Selection>,
+    /// Without a time, a backup store gives the last state before this namespace was deleted.
+    pub deleted_namespace: Option<String>,
 }
 
 impl Source {
     pub fn of(named: &Path) -> Self {
         Self { named: named.to_owned(), ..Self::default() }
+    }
+
+    /// The same for a command that needs only these keys.
+    pub fn only(self, range: KeyRange) -> Self {
+        let selection =
+            if range.prefix() == Some(&[]) { None } else { Some(Selection::Range(range)) };
+        Self { selection, ..self }
     }
 
     pub fn store(&self) -> Result<Option<Store>, Error> {
@@ -128,6 +140,9 @@ pub struct SnapshotFile {
     pub in_store: Option<(u64, u64)>,
     /// The cluster of such a state.
     pub origin: Option<backup_store::Origin>,
+    pub axis: Vec<protocol::time_axis::Point>,
+    /// Why a state from a backup store may not be the one that the user means.
+    pub warnings: Vec<String>,
     remarks: Vec<String>,
 }
 
@@ -146,6 +161,8 @@ impl SnapshotFile {
         if let Some(store) = source.store()? {
             let it = store.restore(backup_store::Request {
                 at,
+                selection: source.selection.as_ref(),
+                deleted_namespace: source.deleted_namespace.as_deref(),
                 with_history,
                 salvage,
                 room,
@@ -156,14 +173,23 @@ impl SnapshotFile {
             return Ok(Self {
                 revision,
                 in_store,
+                axis: if with_history {
+                    store.axis((it.timeline, it.revision))?
+                } else {
+                    Vec::new()
+                },
                 origin: Some(it.origin),
                 log,
                 losses: it.losses,
                 remarks: it.notes,
+                warnings: it.warnings,
                 ..Self::of_copy(it.file)
             });
         }
-        let latest = Self::open_latest(source, room, progress)?;
+        let mut latest = Self::open_latest(source, room, progress)?;
+        if let Some(selection) = &source.selection {
+            latest = latest.into_stable(room)?.into_excerpt(selection, room, progress)?;
+        }
         let (latest, revision) = match at {
             At::Latest => return Ok(latest),
             At::Time(_) => return Err(Error::NoTimes),
@@ -178,6 +204,25 @@ impl SnapshotFile {
             remarks: Vec::from_iter(remark),
             ..latest
         })
+    }
+
+    fn into_excerpt(
+        self,
+        selection: &Selection,
+        room: &Path,
+        progress: &Progress,
+    ) -> Result<Self, Error> {
+        let (hash, bytes) = (self.hash()?, self.path.metadata().map_err(Error::Read)?.len());
+        progress.expect(bytes * (1 + u64::from(hash == Hash::Check)));
+        backup::file::Backup::open(&self.path, hash, progress)?;
+        let file =
+            backup_store::excerpt(&self.path, selection, room, progress).map_err(|error| {
+                match error {
+                    backup_store::Error::Database(error) => Error::Database(error),
+                    error => error.into(),
+                }
+            })?;
+        Ok(Self { path: path_of(&file), unpacked: Some(file), ..self })
     }
 
     fn open_latest(source: &Source, room: &Path, progress: &Progress) -> Result<Self, Error> {
@@ -230,6 +275,7 @@ impl SnapshotFile {
         self.remarks
             .iter()
             .cloned()
+            .chain(self.warnings.iter().map(|warning| format!("warning: {warning}")))
             .chain(notes)
             .chain(self.unconfirmed.clone())
             .map(|note| format!("{}: {note}", source.named.display()))

@@ -75,7 +75,7 @@ pub enum UiExit {
     /// To come back from a snapshot file to the cluster beside it.
     CloseFile,
     /// To look at another time of a backup store.
-    ShowTime { at: String, compare: bool },
+    ShowTime { at: String, next: tui::AfterRestore },
     /// For another cluster, or the list of all.
     Visit(Place),
 }
@@ -215,7 +215,7 @@ pub async fn open(session: tui::Session, frame: Option<&Frame>) -> anyhow::Resul
         None => Ok(match tui::run(session).await? {
             tui::Outcome::OpenFile(file) => UiExit::OpenFile(file),
             tui::Outcome::CloseFile => UiExit::CloseFile,
-            tui::Outcome::ShowTime { at, compare } => UiExit::ShowTime { at, compare },
+            tui::Outcome::ShowTime { at, next } => UiExit::ShowTime { at, next },
             tui::Outcome::Visit(place) => UiExit::Visit(place),
             // A remote cluster cannot be stopped from here.
             tui::Outcome::Detached | tui::Outcome::LeftRunning | tui::Outcome::StopAll { .. } => {

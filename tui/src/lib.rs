@@ -36,7 +36,7 @@ pub use effects::snapshot::{
 pub use messages::clusters::{
     ClusterList, ContextFields, ContextSummary, LocalCluster, LocalState, Place,
 };
-pub use messages::effect::Outcome;
+pub use messages::effect::{AfterRestore, Outcome};
 pub use messages::snapshot::{OpenStep, SaveStep, SavedSnapshot};
 pub use messages::supervisor::{
     SupervisorCommand, SupervisorLink, SupervisorPort, SupervisorUpdate, link,

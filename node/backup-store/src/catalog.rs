@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _, Write};
 use std::path::Path;
 
+use node::backup::progress::{Counted, Progress};
 use ring::digest::{Context, SHA256};
 
 use crate::encryption::Keys;
@@ -34,6 +35,8 @@ pub struct Catalog {
     pub changes: Vec<ChangesName>,
     /// Of the JSON files.
     pub problems: Vec<String>,
+    /// Whether it was copied while the backup went on, and lacks the newest files of the original.
+    pub is_earlier_copy: bool,
 }
 
 /// Returns the size and the SHA-256.
@@ -56,6 +59,22 @@ pub fn noting<T>(problems: &mut Vec<String>, outcome: Result<T>) -> Result<Optio
         }
         outcome => outcome.map(Some),
     }
+}
+
+/// A copy has the files that were listed when it began, and a later `store.json`. Makes that fit them,
+/// and returns whether it named newer ones.
+fn shorten(root: &mut Root, sizes: &BTreeMap<String, u64>, changes: &[ChangesName]) -> bool {
+    let (named, was_following) =
+        ((root.last_snapshot, root.last_changes), root.snapshot_every_ms.is_some());
+    let files = sizes.keys().filter(|name| !was_following || name.ends_with(".json"));
+    if let Some(last) = files.filter_map(|name| Snapshot::number_in(name)).max() {
+        root.last_snapshot = root.last_snapshot.min(last);
+        root.first_snapshot = root.first_snapshot.min(last);
+    }
+    if was_following {
+        root.last_changes = root.last_changes.min(changes.last().map_or(0, |file| file.last));
+    }
+    named != (root.last_snapshot, root.last_changes)
 }
 
 impl Store {
@@ -81,8 +100,12 @@ impl Store {
         // A listing during a merge can miss both the old files and the new one.
         sizes.extend(self.storage.list()?);
         let mut changes: Vec<_> = sizes.keys().filter_map(|it| ChangesName::parse(it)).collect();
-        changes.sort_by_key(|it| (it.first, Reverse(it.last)));
+        // A late upload of a former writer has the number of another file. The one that reaches further
+        // leaves no gap.
+        changes.sort_by_key(|it| (it.first, Reverse((it.last, it.timeline, it.revision))));
         changes.dedup_by(|later, kept| later.last <= kept.last);
+        let is_copy = ![0, self.storage.place_id()].contains(&root.written_in);
+        let is_earlier_copy = is_copy && shorten(&mut root, &sizes, &changes);
         root.last_changes =
             changes.iter().map(|it| it.last).fold(root.last_changes.min(NUMBER_MAX), u64::max);
         let described = sizes.keys().filter(|it| it.ends_with(".json"));
@@ -109,11 +132,13 @@ impl Store {
             });
             snapshots.extend(noting(&mut problems, read)?);
         }
-        root.last_changes = snapshots
-            .iter()
-            .map(|it| it.first_changes.saturating_sub(1))
-            .fold(root.last_changes, u64::max);
-        Ok(Catalog { root, sizes, snapshots, changes, problems })
+        if !is_earlier_copy {
+            root.last_changes = snapshots
+                .iter()
+                .map(|it| it.first_changes.saturating_sub(1))
+                .fold(root.last_changes, u64::max);
+        }
+        Ok(Catalog { root, sizes, snapshots, changes, problems, is_earlier_copy })
     }
 
     /// The writer may merge or prune files during `read`. If it did, a result that is not `clean` is retried.
@@ -170,10 +195,30 @@ impl Store {
         }
     }
 
+    pub(crate) fn plain_block(
+        &self,
+        file: &ChangesName,
+        block: &Block,
+        bytes: Vec<u8>,
+    ) -> Result<Vec<u8>> {
+        if !block.is_encrypted {
+            return Ok(bytes);
+        }
+        let mut plain = Vec::new();
+        self.keys.decrypt(&file.to_string(), &mut &bytes[..], &mut plain)?;
+        Ok(plain)
+    }
+
     /// Verifies the stored bytes while it copies them.
-    pub(crate) fn copy_snapshot(&self, snapshot: &Snapshot, to: &mut dyn Write) -> Result<()> {
+    pub(crate) fn copy_snapshot(
+        &self,
+        snapshot: &Snapshot,
+        to: &mut dyn Write,
+        progress: &Progress,
+    ) -> Result<()> {
         let name = snapshot.name();
-        match copy_hashed(&mut self.storage.get(&name)?, to).map_err(Error::io("copy", &name))? {
+        let mut stored = Counted { file: self.storage.get(&name)?, progress: progress.clone() };
+        match copy_hashed(&mut stored, to).map_err(Error::io("copy", &name))? {
             (_, hash) if hash == snapshot.sha256 => Ok(()),
             (bytes, _) => Err(Error::of_file(&name)(if bytes < snapshot.bytes {
                 Flaw::Truncated
@@ -183,17 +228,26 @@ impl Store {
         }
     }
 
+    pub(crate) fn verify_snapshot(&self, snapshot: &Snapshot) -> Result<()> {
+        self.copy_snapshot(snapshot, &mut io::sink(), &Progress::default())
+    }
+
     /// The verified and decrypted snapshot.
-    pub(crate) fn plain_snapshot(&self, snapshot: &Snapshot, room: &Path) -> Result<File> {
+    pub(crate) fn plain_snapshot(
+        &self,
+        snapshot: &Snapshot,
+        room: &Path,
+        progress: &Progress,
+    ) -> Result<File> {
         let name = snapshot.name();
         let mut stored = match self.storage.directory() {
             Some(directory) => {
-                self.copy_snapshot(snapshot, &mut io::sink())?;
+                self.copy_snapshot(snapshot, &mut io::sink(), progress)?;
                 File::open(directory.join(&name)).map_err(Error::io("read", &name))?
             }
             None => {
                 let mut copy = storage::temporary(room, snapshot.bytes)?;
-                self.copy_snapshot(snapshot, &mut copy)?;
+                self.copy_snapshot(snapshot, &mut copy, progress)?;
                 copy.rewind().map(|()| copy).map_err(Error::io("copy", &name))?
             }
         };
@@ -206,13 +260,23 @@ impl Store {
 }
 
 impl Catalog {
+    pub fn copy_warning(&self) -> Option<String> {
+        let revision = self.end_of(self.snapshots.last()?.timeline);
+        if !self.is_earlier_copy {
+            return None;
+        }
+        Some(format!(
+            "this copy of a store ends at revision {revision}, and the original has later files"
+        ))
+    }
+
     /// The files of changes after a snapshot in its timeline, with an error in the place of missing ones.
     pub fn chain<'a>(
         &'a self,
         snapshot: &'a Snapshot,
     ) -> impl Iterator<Item = Result<ChangesName>> + 'a {
         let later = self.snapshots.iter().find(|it| it.timeline > snapshot.timeline);
-        let end = later.map_or(self.root.last_changes + 1, |it| it.first_changes);
+        let end = later.map_or(u64::MAX, |it| it.first_changes).min(self.root.last_changes + 1);
         let start = self.changes.partition_point(|it| it.last < snapshot.first_changes);
         let (mut files, mut next) =
             (self.changes[start..].iter().peekable(), snapshot.first_changes);

@@ -3,7 +3,7 @@
 //! Invariant: the time between two probes is covered only if they are close and of one watch, or have the same
 //! revision. Changes that were fetched after an outage can be restored only by revision.
 
-use std::collections::HashMap;
+use std::collections::HashSet;
 
 use serde::Serialize;
 
@@ -75,9 +75,9 @@ impl Stretch {
                 index
                     .blocks
                     .iter()
-                    .filter(|it| it.revision > snapshot.revision && it.revision <= end.revision),
+                    .filter(|it| it.revision > reached && it.revision <= end.revision),
             );
-            reached = index.end.revision;
+            reached = reached.max(index.end.revision);
             if reached >= end.revision && index.end.unix_ms >= end.unix_ms {
                 break;
             }
@@ -86,43 +86,39 @@ impl Stretch {
         Ok(it)
     }
 
-    /// Adds its times. `gap` is the reason if they do not continue the last span.
-    pub fn extend(&self, timeline: u64, gap: &str, spans: &mut Vec<Span>) {
-        for (at, probe) in self.probes.iter().copied().enumerate() {
-            let continues = |last: &Probe| match at {
-                0 => *last == probe,
-                _ => {
-                    last.revision == probe.revision
-                        || !probe.is_first
-                            && last.unix_ms.abs_diff(probe.unix_ms) <= PROBES_APART_MAX_MS
-                }
-            };
-            match spans.last_mut().filter(|it| it.timeline == timeline && continues(&it.until)) {
-                Some(span) => span.until = probe,
-                None => {
-                    let why = if at == 0 {
-                        gap
-                    } else {
-                        "the changes were fetched later, so only their revisions are known"
-                    };
-                    spans.push(Span {
-                        timeline,
-                        from: probe,
-                        until: probe,
-                        gap_before: why.to_owned(),
-                        gap_has_revisions: at > 0,
-                    });
-                }
-            }
+    /// The covered times. The first begins at the snapshot.
+    pub fn spans(&self, snapshot: &Snapshot) -> Vec<Span> {
+        let continues = |last: &Probe, probe: &Probe| {
+            last.revision == probe.revision
+                || !probe.is_first && last.unix_ms.abs_diff(probe.unix_ms) <= PROBES_APART_MAX_MS
+        };
+        let span = |(position, probes): (usize, &[Probe])| Span {
+            timeline: snapshot.timeline,
+            from: probes[0],
+            until: probes[probes.len() - 1],
+            gap_before: match position {
+                0 => snapshot.reason.clone(),
+                _ => "the changes were fetched later, so only their revisions are known".to_owned(),
+            },
+            gap_has_revisions: position > 0,
+        };
+        self.probes.chunk_by(continues).enumerate().map(span).collect()
+    }
+
+    /// Drops the changes if the next snapshot disproves them. Returns the problem that ends it early.
+    pub fn keep_reliable(&mut self, catalog: &Catalog, snapshot: &Snapshot) -> Option<String> {
+        let different =
+            catalog.next_in_timeline(snapshot).filter(|next| next.proof == Proof::Different);
+        if different.is_some() {
+            (self.probes, self.blocks) = (vec![snapshot.probe()], Vec::new());
         }
+        self.damage.as_ref().map(ToString::to_string).or(different.map(difference))
     }
 }
 
 #[derive(Default)]
 pub struct Coverage {
     pub spans: Vec<Span>,
-    /// With their timelines.
-    pub blocks: Vec<(u64, Block)>,
     pub problems: Vec<String>,
 }
 
@@ -131,41 +127,47 @@ pub fn difference(snapshot: &Snapshot) -> String {
 }
 
 impl Store {
-    /// Reads all indexes, and with `verify` every byte.
-    pub(crate) fn coverage(&self, catalog: &Catalog, verify: bool) -> Result<Coverage> {
+    /// Reads the indexes after these snapshots, and with `verify` every byte of the store.
+    pub(crate) fn coverage(
+        &self,
+        catalog: &Catalog,
+        snapshots: &[&Snapshot],
+        verify: bool,
+    ) -> Result<Coverage> {
         let mut all = Coverage { problems: catalog.problems.clone(), ..Coverage::default() };
-        let read = |file: &ChangesName| {
-            if verify { self.blocks(file, &mut |_, _| Ok(())) } else { self.index(file) }
-        };
-        let mut indexes = HashMap::new();
+        let (mut verified, mut stretches) = (HashSet::new(), Vec::new());
         // The newest first, before the writer merges them.
-        for file in catalog.changes.iter().rev() {
-            indexes.extend(noting(&mut all.problems, read(file))?.map(|it| (file.first, it)));
+        for snapshot in snapshots.iter().rev() {
+            let mut stretch = Stretch::read(catalog, snapshot, &mut |file| {
+                let is_due = verify && !verified.contains(&file.first);
+                let index =
+                    if is_due { self.blocks(file, &mut |_, _| Ok(())) } else { self.index(file) }?;
+                verified.insert(file.first);
+                Ok(index)
+            })?;
+            let problem = stretch.keep_reliable(catalog, snapshot);
+            stretches.push((snapshot, stretch.spans(snapshot), problem));
         }
         let mut gap = None;
-        for snapshot in &catalog.snapshots {
-            let mut stretch = Stretch::read(catalog, snapshot, &mut |file| {
-                indexes.get(&file.first).cloned().map_or_else(|| read(file), Ok)
-            })?;
-            let checked =
-                if verify { self.copy_snapshot(snapshot, &mut std::io::sink()) } else { Ok(()) };
-            if noting(&mut all.problems, checked)?.is_none() {
+        for (snapshot, mut spans, problem) in stretches.into_iter().rev() {
+            if verify && noting(&mut all.problems, self.verify_snapshot(snapshot))?.is_none() {
                 gap = all.problems.last().cloned();
                 continue;
             }
-            let different =
-                catalog.next_in_timeline(snapshot).filter(|it| it.proof == Proof::Different);
-            if different.is_some() {
-                (stretch.probes, stretch.blocks) = (vec![snapshot.probe()], Vec::new());
+            if let Some(last) = all.spans.last_mut()
+                && (last.timeline, last.until) == (snapshot.timeline, snapshot.probe())
+            {
+                last.until = spans.remove(0).until;
+            } else if let Some(gap) = gap {
+                spans[0].gap_before = gap;
             }
-            stretch.extend(
-                snapshot.timeline,
-                gap.as_ref().unwrap_or(&snapshot.reason),
-                &mut all.spans,
-            );
-            all.blocks.extend(stretch.blocks.iter().map(|it| (snapshot.timeline, *it)));
-            gap = stretch.damage.map(|it| it.to_string()).or(different.map(difference));
-            all.problems.extend(gap.clone().filter(|it| !all.problems.contains(it)));
+            all.spans.extend(spans);
+            gap = problem;
+            all.problems.extend(gap.clone().filter(|problem| !all.problems.contains(problem)));
+        }
+        for file in catalog.changes.iter().filter(|file| verify && !verified.contains(&file.first))
+        {
+            noting(&mut all.problems, self.blocks(file, &mut |_, _| Ok(())))?;
         }
         Ok(all)
     }

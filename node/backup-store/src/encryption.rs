@@ -70,12 +70,16 @@ impl Keys {
     }
 
     pub fn for_reading(file: &Path) -> Result<Self> {
-        let mut text = Vec::new();
-        std::fs::File::open(file)
-            .and_then(|it| it.take(1 << 20).read_to_end(&mut text))
+        if file.to_string_lossy().to_ascii_uppercase().contains("AGE-SECRET-KEY-") {
+            return Err(Error::Refused(
+                "--identity and ETCD_TUI_IDENTITY name a file: save the private key in one"
+                    .to_owned(),
+            ));
+        }
+        let text = std::fs::File::open(file)
+            .and_then(|file| text::encoding::read_within(file, 1 << 20))
             .map_err(Error::io("read", file.display()))?;
-        let text = String::from_utf8_lossy(&text);
-        let lines: Vec<&str> = text.trim_start_matches('\u{feff}').lines().map(str::trim).collect();
+        let lines: Vec<&str> = text.split(['\r', '\n']).map(str::trim).collect();
         let identities = age::IdentityFile::from_buffer(lines.join("\n").as_bytes())
             .ok()
             .and_then(|it| it.into_identities().ok());

@@ -9,6 +9,7 @@ use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use prost::Message;
 use proto::mvccpb::KeyValue;
 use protocol::identity::ClusterIdentity;
+use protocol::time_axis::Point;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 pub const FORMAT: u64 = 1;
@@ -39,6 +40,12 @@ pub struct Root {
     pub first_snapshot: u64,
     pub last_snapshot: u64,
     pub last_changes: u64,
+    /// Identifies the directory or prefix, so that a copy is recognised. 0 in release 0.3.0.
+    pub written_in: u64,
+    /// That of a continuous backup, until it has stopped in an orderly way.
+    pub snapshot_every_ms: Option<u64>,
+    /// Why the last attempt to take a snapshot has failed.
+    pub snapshot_failure: Option<String>,
 }
 
 /// Whether a snapshot equals the previous one plus the changes.
@@ -77,6 +84,12 @@ pub struct Snapshot {
     /// It is left out of what commands print.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sample: Option<Sample>,
+    /// A coarse time axis since the previous snapshot. It is not printed either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub axis: Option<Vec<Point>>,
+    /// By how much the clock was set forward or back, if that began the timeline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_step_ms: Option<i64>,
 }
 
 /// The first keys of a cluster at a revision.
@@ -105,6 +118,10 @@ pub fn add_to_fingerprint(crc: &mut flate2::Crc, pair: &KeyValue, is_secret: boo
 }
 
 impl Snapshot {
+    pub fn for_printing(&self) -> Self {
+        Self { sample: None, axis: None, ..self.clone() }
+    }
+
     pub fn description_name(number: u64) -> String {
         format!("snapshot-{number:06}.json")
     }
@@ -200,6 +217,8 @@ pub struct Position {
     /// The bytes in use; 0 if unknown.
     #[prost(uint64, tag = "9")]
     pub database_bytes: u64,
+    #[prost(sint64, optional, tag = "10")]
+    pub clock_step_ms: Option<i64>,
 }
 
 /// Whole revisions, compressed and encrypted together.

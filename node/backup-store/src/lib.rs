@@ -13,7 +13,10 @@
 mod at;
 mod axis;
 mod catalog;
+mod clock;
 mod coverage;
+mod deletions;
+mod emptied;
 mod encryption;
 mod follow;
 mod format;
@@ -34,7 +37,7 @@ pub use encryption::Recipient;
 pub use follow::{Event, Options, back_up};
 pub use format::Snapshot;
 pub use origin::Origin;
-pub use replay::rewind;
+pub use replay::{Selection, excerpt, rewind};
 pub use restore::{Request, Restored};
 pub use status::{Latest, Status};
 pub use storage::{is_store, is_store_file, path_of};
@@ -65,6 +68,10 @@ pub enum Error {
     #[error("{0} is encrypted to another key than those of --identity")]
     WrongIdentity(String),
     #[error("{0}")]
+    Credentials(String),
+    #[error("cannot use S3 at {0}")]
+    S3(Box<storage::Rejection>),
+    #[error("{0}")]
     Refused(String),
     #[error(transparent)]
     Database(#[from] node::backup::Error),
@@ -84,6 +91,11 @@ impl Error {
             format::Flaw::Read(cause) => Self::io("read", name)(cause),
             flaw => Self::Damaged(name.to_owned(), flaw.to_string()),
         }
+    }
+
+    /// Whether the way to the files is at fault, so that a later attempt may succeed.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, Self::Io { .. } | Self::S3(_))
     }
 
     /// Whether the files are at fault, and not the way to them.

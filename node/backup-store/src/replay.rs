@@ -9,6 +9,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use client::key_range::KeyRange;
 use node::backup::Progress;
 use node::backup::rows::{self, Row, Sink, Tables};
 use node::backup::salvage::ASSUMED_TTL;
@@ -24,6 +25,47 @@ use crate::{Error, Result};
 const ENDED_TTL: i64 = 60;
 /// The TTL of a lease is recorded a little after its first key.
 const FILES_AHEAD: usize = 3;
+const ROOM_CHECKED_EVERY: u64 = 4 << 20;
+
+/// The keys that a command needs.
+#[derive(Clone, Debug)]
+pub enum Selection {
+    Range(KeyRange),
+    /// A Kubernetes namespace and its objects.
+    Namespace(String),
+}
+
+impl Selection {
+    fn contains(&self, key: &[u8]) -> bool {
+        match self {
+            Self::Range(range) => range.contains(key),
+            Self::Namespace(name) => client::kubernetes::is_in_namespace(key, name),
+        }
+    }
+}
+
+/// Makes a snapshot of some keys of a plain one, with their history.
+pub fn excerpt(
+    snapshot: &Path,
+    selection: &Selection,
+    room: &Path,
+    progress: &Progress,
+) -> Result<File> {
+    let file = storage::temporary(room, 0)?;
+    let mut unchecked = 0;
+    let mut keep = |pair: &KeyValue| {
+        let is_wanted = selection.contains(&pair.key);
+        if is_wanted {
+            unchecked += pair.encoded_len() as u64;
+        }
+        if unchecked > ROOM_CHECKED_EVERY {
+            storage::check_room(room, std::mem::take(&mut unchecked))?;
+        }
+        Ok::<_, Error>(is_wanted)
+    };
+    rows::excerpt(snapshot, &mut keep, &file, progress)?;
+    Ok(file)
+}
 
 /// A snapshot, and a local copy of the changes after it.
 pub struct Replay<'a> {
@@ -31,6 +73,7 @@ pub struct Replay<'a> {
     pub base_revision: i64,
     /// The last revision that is applied.
     pub revision: i64,
+    selection: Option<&'a Selection>,
     spool: File,
     blocks: Vec<Spooled>,
     leases: BTreeMap<i64, i64>,
@@ -75,17 +118,11 @@ impl Store {
         let (mut blocks, mut offset) = (Vec::new(), 0);
         // The newest first, before the writer merges them.
         for (file, before) in files.into_iter().rev().take_while(|_| !progress.is_cancelled()) {
-            let index = self.blocks(&file, &mut |block, mut bytes| {
+            let index = self.blocks(&file, &mut |block, bytes| {
                 if block.revision <= snapshot.revision {
                     return Ok(());
                 }
-                if block.is_encrypted {
-                    self.keys.decrypt(
-                        &file.to_string(),
-                        &mut &std::mem::take(&mut bytes)[..],
-                        &mut bytes,
-                    )?;
-                }
+                let bytes = self.plain_block(&file, block, bytes)?;
                 spool
                     .write_all_at(&bytes, offset)
                     .map_err(Error::io("write to", room.display()))?;
@@ -95,12 +132,13 @@ impl Store {
             });
             leases.extend(index.map_err(|it| cut_short(it, before))?.leases);
         }
-        blocks.sort_by_key(|it| it.revision);
-        let base = self.plain_snapshot(snapshot, room)?;
+        blocks.sort_by_key(|block| (block.file.first, block.revision));
+        let base = self.plain_snapshot(snapshot, room, progress)?;
         Ok(Replay {
             base,
             base_revision: snapshot.revision,
             revision,
+            selection: None,
             spool,
             blocks,
             leases,
@@ -109,7 +147,14 @@ impl Store {
     }
 }
 
-impl Replay<'_> {
+impl<'a> Replay<'a> {
+    /// Leaves all other keys out.
+    pub fn select(&mut self, selection: &'a Selection, room: &Path) -> Result<()> {
+        self.base = excerpt(&path_of(&self.base), selection, room, self.progress)?;
+        self.selection = Some(selection);
+        Ok(())
+    }
+
     /// Passes the changes after the revision `last` to `take`.
     pub fn changes(&self, mut last: i64, take: &mut dyn FnMut(Change) -> Result<()>) -> Result<()> {
         let after = last;
@@ -124,6 +169,8 @@ impl Replay<'_> {
             }
             let (name, mut bytes) = (block.file.to_string(), vec![0; block.bytes]);
             self.spool.read_exact_at(&mut bytes, block.offset).map_err(Error::io("read", &name))?;
+            // The file of a former writer may overlap with the next one.
+            let after = last;
             for change in format::changes(&bytes).map_err(Error::of_file(&name))? {
                 let change = change.map_err(Error::of_file(&name))?;
                 match change.pair.mod_revision {
@@ -154,6 +201,9 @@ impl Replay<'_> {
         self.changes(self.base_revision, &mut |Change { is_deletion, pair, .. }| {
             (sub, revision) =
                 (if revision == pair.mod_revision { sub + 1 } else { 0 }, pair.mod_revision);
+            if self.selection.is_some_and(|selection| !selection.contains(&pair.key)) {
+                return Ok(());
+            }
             let pair =
                 if is_deletion { KeyValue { key: pair.key, ..KeyValue::default() } } else { pair };
             sink(Row { revision, sub, is_deletion, pair })
@@ -226,13 +276,19 @@ impl Replay<'_> {
         let mut kept = kept.into_iter();
         // etcdutl takes the revision from the last row, which may be a deletion.
         tables.write(&file, |sink| {
+            let mut last = 1;
             self.rows(&mut |row| {
+                last = row.revision;
                 if kept.next() == Some(true) || row.revision == self.revision {
                     sink(row)
                 } else {
                     Ok(())
                 }
-            })
+            })?;
+            if last < self.revision {
+                sink(Row::without_key(self.revision))?;
+            }
+            Ok(())
         })?;
         Ok((
             file,
@@ -268,6 +324,7 @@ pub fn rewind(
         base,
         base_revision: last,
         revision,
+        selection: None,
         spool,
         blocks: Vec::new(),
         leases: BTreeMap::new(),

@@ -7,15 +7,19 @@ use std::path::Path;
 
 use node::backup::Progress;
 
-use crate::at::{At, time_text, zone_text};
+use crate::at::{At, now_ms, time_text, zone_text};
 use crate::catalog::{Catalog, Store};
 use crate::coverage::{self, Stretch};
 use crate::format::{Probe, Proof, Snapshot};
-use crate::{Error, Result};
+use crate::{Error, Result, Selection, clock};
 
 #[derive(Clone, Copy)]
 pub struct Request<'a> {
     pub at: At,
+    /// With it, [`At::Latest`] means the last state before this Kubernetes namespace was deleted.
+    pub deleted_namespace: Option<&'a str>,
+    /// `None` for all keys.
+    pub selection: Option<&'a Selection>,
     pub with_history: bool,
     pub salvage: bool,
     /// A directory for temporary files.
@@ -30,6 +34,7 @@ pub struct Restored {
     pub revision: i64,
     pub unix_ms: u64,
     pub notes: Vec<String>,
+    pub warnings: Vec<String>,
     pub losses: Vec<String>,
 }
 
@@ -39,6 +44,23 @@ struct Target<'a> {
     least: i64,
     most: i64,
     unix_ms: Option<u64>,
+}
+
+/// Why the state may not be the one that the user means.
+fn warnings(catalog: &Catalog, at: At, base: &Snapshot) -> impl Iterator<Item = String> {
+    let last = catalog.snapshots.last().unwrap_or(base);
+    let mut all = match at {
+        At::Latest => vec![catalog.copy_warning()],
+        At::Time(_) => vec![
+            clock::step_warning(&catalog.snapshots, base.timeline),
+            clock::future_warning(last.unix_ms, now_ms()),
+        ],
+        At::Revision(..) => Vec::new(),
+    };
+    if base.timeline == last.timeline {
+        all.push(catalog.emptied_warning());
+    }
+    all.into_iter().flatten()
 }
 
 impl Store {
@@ -56,7 +78,11 @@ impl Store {
                         "{loss}: choose another time with --at, or accept that with --salvage"
                     ))),
                 };
-                let mut target = match request.at {
+                let (at, prelude) = match (request.at, request.deleted_namespace) {
+                    (At::Latest, Some(name)) => self.before_deletion(catalog, name, request)?,
+                    (at, _) => (at, None),
+                };
+                let mut target = match at {
                     At::Latest => self.latest_target(catalog, &mut accept)?,
                     At::Time(unix_ms) => self.target_at(catalog, unix_ms)?,
                     At::Revision(revision, timeline) => {
@@ -86,7 +112,13 @@ impl Store {
                             ))?;
                             target.snapshot = earlier;
                         }
-                        (restored, _) => return restored.map(|it| Restored { losses, ..it }),
+                        (restored, _) => {
+                            let mut restored = Restored { losses, ..restored? };
+                            restored
+                                .warnings
+                                .extend(prelude.into_iter().chain(warnings(catalog, at, snapshot)));
+                            return Ok(restored);
+                        }
                     }
                 }
             },
@@ -114,32 +146,73 @@ impl Store {
     }
 
     fn target_at<'a>(&self, catalog: &'a Catalog, unix_ms: u64) -> Result<Target<'a>> {
-        if let Some(snapshot) = catalog.snapshots.iter().rfind(|it| it.unix_ms <= unix_ms) {
-            let (stretch, mut spans) =
-                (Stretch::read(catalog, snapshot, &mut |file| self.index(file))?, Vec::new());
-            stretch.extend(snapshot.timeline, "", &mut spans);
-            if let Some(span) = spans.iter().find(|it| it.contains(unix_ms)) {
-                let least = stretch
-                    .probes
-                    .iter()
-                    .rfind(|it| it.unix_ms <= unix_ms)
-                    .unwrap_or(&span.from)
-                    .revision;
-                let most = stretch
-                    .probes
-                    .iter()
-                    .find(|it| it.unix_ms > unix_ms)
-                    .unwrap_or(&span.until)
-                    .revision;
-                return Ok(Target {
-                    snapshot,
-                    least,
-                    most: most.max(least),
-                    unix_ms: Some(unix_ms),
-                });
+        let mut found: Option<Target<'a>> = None;
+        let mut is_newest = true;
+        for timeline in catalog.snapshots.chunk_by(|a, b| a.timeline == b.timeline).rev() {
+            let Some(snapshot) = timeline.iter().rfind(|snapshot| snapshot.unix_ms <= unix_ms)
+            else {
+                continue;
+            };
+            let is_its_second =
+                found.is_none() && unix_ms <= snapshot.unix_ms.next_multiple_of(1_000);
+            if !(std::mem::take(&mut is_newest)
+                || is_its_second
+                || self.lasts_until(catalog, snapshot, unix_ms)?)
+            {
+                continue;
+            }
+            match (self.target_after(catalog, snapshot, unix_ms)?, &found) {
+                (Some(earlier), Some(later)) => {
+                    let [first, second] = [&earlier, later].map(|target| {
+                        format!("--at {}@{}", target.least, target.snapshot.timeline)
+                    });
+                    return Err(Error::Refused(format!(
+                        "{} occurred twice, because the clock was set back: choose {first} for the first time, or {second} for the second",
+                        time_text(unix_ms)
+                    )));
+                }
+                (target, None) => found = target,
+                (None, Some(_)) => {}
             }
         }
-        self.refuse(catalog, &time_text(unix_ms), unix_ms, |it| it.unix_ms)
+        match found {
+            Some(target) => Ok(target),
+            None => self.refuse(catalog, &time_text(unix_ms), unix_ms, |probe| probe.unix_ms),
+        }
+    }
+
+    /// Whether the timeline of a snapshot may reach a time.
+    fn lasts_until(&self, catalog: &Catalog, snapshot: &Snapshot, unix_ms: u64) -> Result<bool> {
+        let last = catalog.changes.iter().rfind(|file| file.timeline == snapshot.timeline);
+        match last.map(|file| self.index(file)) {
+            None => Ok(false),
+            Some(Err(error)) if error.is_damage() => Ok(true),
+            Some(index) => Ok(index?.end.unix_ms > unix_ms),
+        }
+    }
+
+    fn target_after<'a>(
+        &self,
+        catalog: &Catalog,
+        snapshot: &'a Snapshot,
+        unix_ms: u64,
+    ) -> Result<Option<Target<'a>>> {
+        let stretch = Stretch::read(catalog, snapshot, &mut |file| self.index(file))?;
+        Ok(stretch.spans(snapshot).iter().find(|span| span.contains(unix_ms)).map(|span| {
+            let least = stretch
+                .probes
+                .iter()
+                .rfind(|probe| probe.unix_ms <= unix_ms)
+                .unwrap_or(&span.from)
+                .revision;
+            let most = stretch
+                .probes
+                .iter()
+                .find(|probe| probe.unix_ms > unix_ms)
+                .unwrap_or(&span.until)
+                .revision;
+            Target { snapshot, least, most: most.max(least), unix_ms: Some(unix_ms) }
+        }))
     }
 
     fn target_of<'a>(
@@ -195,7 +268,14 @@ impl Store {
         wanted: u64,
         place: fn(&Probe) -> u64,
     ) -> Result<T> {
-        let coverage = self.coverage(catalog, false)?;
+        // The neighbours of what is wanted. Times and revisions may go back between two snapshots.
+        let mut near: Vec<&Snapshot> = Vec::new();
+        let is_before = |snapshot: &Snapshot| place(&snapshot.probe()) <= wanted;
+        for run in catalog.snapshots.chunk_by(|a, b| place(&a.probe()) <= place(&b.probe())) {
+            let after = run.partition_point(is_before);
+            near.extend(&run[after.saturating_sub(1)..run.len().min(after + 1)]);
+        }
+        let coverage = self.coverage(catalog, &near, false)?;
         let why = coverage::refusal(&coverage.spans, wanted, place);
         let problems: String = coverage
             .problems
@@ -214,6 +294,11 @@ impl Store {
         request: Request<'_>,
     ) -> Result<Restored> {
         let snapshot = target.snapshot;
+        request.progress.expect(snapshot.bytes.saturating_mul(if request.selection.is_some() {
+            2
+        } else {
+            3
+        }));
         let mut replay =
             self.replay(catalog, snapshot, target.most, request.room, request.progress)?;
         let (mut revision, mut seen_ms) = (target.least, snapshot.unix_ms);
@@ -224,6 +309,9 @@ impl Store {
             Ok(())
         })?;
         replay.revision = revision;
+        if let Some(selection) = request.selection {
+            replay.select(selection, request.room)?;
+        }
         let (file, of_leases) = match revision == replay.base_revision {
             true => (replay.base, None),
             false => replay.write(request.with_history, request.room)?,
@@ -231,11 +319,7 @@ impl Store {
         let (word, unix_ms) = target.unix_ms.map_or(("seen at", seen_ms), |it| ("as of", it));
         let found =
             format!("revision {revision}, {word} {} ({})", time_text(unix_ms), zone_text(unix_ms));
-        let notes = [found]
-            .into_iter()
-            .chain(of_leases)
-            .chain(catalog.problems.iter().map(|it| format!("warning: {it}")))
-            .collect();
+        let notes = [found].into_iter().chain(of_leases).collect();
         Ok(Restored {
             file,
             origin: snapshot.origin(),
@@ -243,6 +327,7 @@ impl Store {
             revision,
             unix_ms,
             notes,
+            warnings: catalog.problems.clone(),
             losses: Vec::new(),
         })
     }

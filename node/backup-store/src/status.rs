@@ -12,7 +12,10 @@ use crate::catalog::{Catalog, Store, noting};
 use crate::coverage::{Span, Stretch, difference};
 use crate::format::{FORMAT, Flaw, Proof, Snapshot};
 use crate::storage::path_of;
-use crate::{Error, Origin, Result};
+use crate::{Error, Origin, Result, clock};
+
+/// A snapshot of a large database may take this long.
+const SNAPSHOT_WITHIN_MS: u64 = 30 * 60_000;
 
 /// The document of `snapshot status --json`.
 #[derive(Serialize)]
@@ -22,6 +25,7 @@ pub struct Status {
     covered: Vec<Span>,
     snapshots: Vec<Snapshot>,
     pub problems: Vec<String>,
+    warnings: Vec<String>,
 }
 
 /// The newest state that can be restored.
@@ -30,6 +34,8 @@ pub struct Latest {
     pub unix_ms: u64,
     pub revision: i64,
     pub is_continuous: bool,
+    /// What is wrong although no file is.
+    pub warnings: Vec<String>,
     pub problems: Vec<String>,
 }
 
@@ -72,15 +78,17 @@ impl Store {
         self.reading(
             |it: &Status| it.problems.is_empty(),
             |catalog| {
-                let (mut coverage, mut snapshots) =
-                    (self.coverage(catalog, true)?, catalog.snapshots.clone());
+                let (mut coverage, mut snapshots) = (
+                    self.coverage(catalog, &Vec::from_iter(&catalog.snapshots), true)?,
+                    catalog.snapshots.clone(),
+                );
                 let last = catalog.root.last_snapshot;
                 // The last one shows whether the identity fits.
                 for snapshot in snapshots.iter_mut().filter(|it| {
                     it.proof == Proof::NotCompared || it.number == last && !it.recipients.is_empty()
                 }) {
                     match self
-                        .plain_snapshot(snapshot, room)
+                        .plain_snapshot(snapshot, room, &Progress::default())
                         .and_then(|file| self.prove(snapshot, &path_of(&file), room))
                     {
                         Ok(proof) => snapshot.proof = proof,
@@ -93,13 +101,17 @@ impl Store {
                         snapshot.proof == Proof::Different && !coverage.problems.contains(it)
                     }));
                 }
-                snapshots.iter_mut().for_each(|snapshot| snapshot.sample = None);
+                let mut warnings =
+                    warnings(catalog, coverage.spans.last().map_or(0, |span| span.until.unix_ms));
+                warnings.extend(catalog.copy_warning());
+                warnings.extend(clock::step_warning(&catalog.snapshots, 0));
                 let bytes = catalog.sizes.values().sum();
                 Ok(Status {
                     format: FORMAT,
                     bytes,
                     covered: coverage.spans,
-                    snapshots,
+                    snapshots: snapshots.iter().map(Snapshot::for_printing).collect(),
+                    warnings,
                     problems: coverage.problems,
                 })
             },
@@ -138,11 +150,7 @@ impl Store {
         let mut problems = Vec::from_iter(stretch.damage.map(|it| it.to_string()));
         noting(
             &mut problems,
-            if is_local {
-                self.copy_snapshot(snapshot, &mut std::io::sink())
-            } else {
-                check_size(catalog, snapshot)
-            },
+            if is_local { self.verify_snapshot(snapshot) } else { check_size(catalog, snapshot) },
         )?;
         let last = stretch.probes.last().copied().unwrap_or_default();
         let is_continuous =
@@ -152,9 +160,29 @@ impl Store {
             unix_ms: last.unix_ms,
             revision: last.revision,
             is_continuous,
+            warnings: warnings(catalog, last.unix_ms),
             problems,
         })
     }
+}
+
+fn warnings(catalog: &Catalog, latest_ms: u64) -> Vec<String> {
+    let mut all = Vec::from_iter(catalog.emptied_warning());
+    let age_ms = catalog.snapshots.last().map_or(0, |last| latest_ms.saturating_sub(last.unix_ms));
+    if let Some(failure) = &catalog.root.snapshot_failure {
+        all.push(format!("the backup cannot take a snapshot: {failure}"));
+    } else if catalog
+        .root
+        .snapshot_every_ms
+        .is_some_and(|every| age_ms > every.saturating_add(SNAPSHOT_WITHIN_MS))
+    {
+        all.push(format!(
+            "the backup has taken no snapshot for {}: check its log",
+            text::duration(age_ms / 1_000)
+        ));
+    }
+    all.extend(clock::future_warning(latest_ms, now_ms()));
+    all
 }
 
 fn check_size(catalog: &Catalog, snapshot: &Snapshot) -> Result<()> {
@@ -208,6 +236,7 @@ impl Status {
                 zone_text(now_ms())
             )
         }));
+        lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         lines.extend(self.problems.iter().map(|it| format!("PROBLEM: {it}")));
         lines.extend(
             self.problems

@@ -7,7 +7,7 @@ use node::backup::Progress;
 use node::backup::rows::{self, Row, Tables};
 use proto::etcdserverpb::ResponseHeader;
 use proto::mvccpb::{Event, KeyValue};
-use protocol::time_axis::PointKind;
+use protocol::time_axis::{PointKind, Removed};
 
 use crate::at::AtError;
 use crate::follow::recorder::{Break, Recorder};
@@ -67,7 +67,7 @@ impl Scene {
             })
             .unwrap();
         let snapshot = Snapshot {
-            timeline: 1,
+            timeline: self.recorder.position.timeline,
             revision,
             unix_ms: revision as u64 * 1000 + 200,
             first_changes: self.files + 1,
@@ -99,7 +99,15 @@ impl Scene {
         let restored = self
             .writer
             .store
-            .restore(Request { at, with_history: false, salvage, room, progress })
+            .restore(Request {
+                at,
+                deleted_namespace: None,
+                selection: None,
+                with_history: false,
+                salvage,
+                room,
+                progress,
+            })
             .map_err(|it| it.to_string())?;
         assert_eq!(restored.losses.is_empty(), !salvage);
         Ok(node::backup::verify(&path_of(&restored.file), progress).unwrap().revision)
@@ -143,12 +151,12 @@ fn merging_and_pruning_keep_what_a_kept_time_needs() {
     let third = scene.directory.path().join("snapshot-000003.db");
     let whole = fs::read(&third).unwrap();
     fs::write(&third, "").unwrap();
-    assert_eq!(scene.writer.prune(68_000).unwrap(), 1);
+    assert_eq!(scene.writer.prune(70_200, 2_200).unwrap(), 1);
     assert_eq!((scene.at(31_500), scene.restore(At::Time(68_500), true)), (Ok(31), Ok(68)));
     fs::write(&third, whole).unwrap();
-    assert_eq!((scene.writer.prune(68_000).unwrap(), scene.at(67_999)), (1, Ok(67)));
+    assert_eq!((scene.writer.prune(70_200, 2_200).unwrap(), scene.at(67_999)), (1, Ok(67)));
     assert_eq!(
-        (scene.writer.prune(u64::MAX).unwrap(), scene.restore(At::Latest, false)),
+        (scene.writer.prune(80_000, 0).unwrap(), scene.restore(At::Latest, false)),
         (1, Ok(70))
     );
     assert_eq!(
@@ -167,7 +175,7 @@ fn a_snapshot_that_differs_discredits_the_changes_and_prunes_nothing() {
         scene.problems().contains("differs")
             && !scene.writer.store.latest().unwrap().problems.is_empty()
     );
-    assert_eq!(scene.writer.prune(u64::MAX).unwrap(), 0);
+    assert_eq!(scene.writer.prune(80_000, 0).unwrap(), 0);
 }
 
 #[test]
@@ -200,6 +208,55 @@ fn every_damaged_or_missing_file_is_named_and_never_changes_a_result() {
         }
         fs::write(&path, whole).unwrap();
     }
+}
+
+#[test]
+fn a_copy_of_a_running_store_is_valid_wherever_a_merge_or_a_snapshot_falls() {
+    for (listed, copied) in [(10, 12), (58, 63), (70, 190)] {
+        let (mut scene, copy) = (Scene::new(), tempfile::tempdir().unwrap());
+        scene.writer.update_root(|root| root.snapshot_every_ms = Some(1)).unwrap();
+        scene.write(3..=listed);
+        let names = scene.writer.store.catalog().unwrap().sizes;
+        scene.write(listed + 1..=copied);
+        scene.snapshot("v");
+        for name in names.keys() {
+            let _vanished = fs::copy(scene.directory.path().join(name), copy.path().join(name));
+        }
+        scene.writer.store = Store::open(copy.path(), None).unwrap();
+        assert_eq!(scene.problems(), "");
+        assert_eq!(scene.restore(At::Latest, false), Ok(listed.min(62)));
+        assert!(scene.writer.store.catalog().unwrap().copy_warning().is_some());
+    }
+}
+
+#[test]
+fn a_late_file_of_a_former_writer_changes_no_result() {
+    for late in 3..=9 {
+        let (mut former, mut scene) = (Scene::new(), Scene::new());
+        former.write([late]);
+        scene.write([5, 7, 9]);
+        scene.writer.put_changes((1, 1), &former.recent[0].1).unwrap();
+        for revision in 3..=9 {
+            assert_eq!(scene.restore(At::Revision(revision, None), false), Ok(revision));
+        }
+        assert_eq!((scene.restore(At::Latest, false), scene.snapshot("v")), (Ok(9), Proof::Equal));
+    }
+}
+
+#[test]
+fn a_time_that_occurred_twice_is_refused_and_lost_data_is_pointed_to() {
+    let mut scene = Scene::new();
+    scene.write(3..=12);
+    scene.recorder =
+        Recorder::new(Position { timeline: 2, revision: 4, ..Position::default() }, false);
+    scene.snapshot("v");
+    scene.write(5..=7);
+    let refusal = scene.at(5_500).unwrap_err();
+    assert!(refusal.contains("--at 5@1 for the first time, or --at 5@2"), "{refusal}");
+    assert_eq!([3_500, 9_500].map(|time| scene.at(time)), [Ok(3), Ok(9)]);
+    assert!(
+        scene.writer.store.latest().unwrap().warnings[0].contains("--at 12@1 has the earlier data")
+    );
 }
 
 #[test]
@@ -256,7 +313,7 @@ fn a_timeline_ends_where_the_history_may_be_another() {
         (ResponseHeader { raft_term: 2, ..header(9) }, 9000, Break::Restored),
         (ResponseHeader { cluster_id: 7, ..header(9) }, 9000, Break::OtherCluster),
         (header(30_000), 9000, Break::TooFar),
-        (header(9), 1000, Break::Clock),
+        (header(9), 1000, Break::Clock(-8000)),
     ] {
         assert_eq!(resumed().check(&header, 5, now), Err(why));
     }
@@ -285,7 +342,10 @@ fn a_deletion_stands_out_from_the_usual_ones_and_may_take_seconds() {
         .collect();
     assert_eq!(
         found,
-        [(2999, PointKind::BeforeDeletion(1640)), (8999, PointKind::BeforeDeletion(50))]
+        [
+            (2999, PointKind::BeforeDeletion { keys: 1640, removed: Removed::Unknown }),
+            (8999, PointKind::BeforeDeletion { keys: 50, removed: Removed::Unknown })
+        ]
     );
 }
 
@@ -298,6 +358,20 @@ fn times_are_read_in_the_local_zone() {
         ("3:12", "12-31T02:12"),
         ("23:00:05", "12-30T22:00:05"),
         ("03:12 UTC", "12-31T03:12"),
+        ("03:12+02:00", "12-31T01:12"),
+        ("yesterday 03:12", "12-30T02:12"),
+        ("Yesterday at 3pm", "12-30T14:00"),
+        ("2026-12-30 3:12", "12-30T02:12"),
+        ("2026-12-30 03:12:00 +0300 MSK", "12-30T00:12"),
+        ("Dec 30 03:12:00.5", "12-30T02:12:00.5"),
+        ("Sun 2026-10-25 02:30:00 CEST", "10-25T00:30"),
+        ("Wed Dec 30 12:12:00 AM UTC 2026", "12-30T00:12"),
+        ("Wed, 30 Dec 2026 03:12:00 -0100", "12-30T04:12"),
+        ("monday 9:00", "12-28T08:00"),
+        ("@1798600000", "12-30T03:06:40"),
+        ("an hour ago", "12-31T08:00"),
+        ("-10min", "12-31T08:50"),
+        ("2026-12-30T03:12", "12-30T02:12"),
         ("10 min ago", "12-31T08:50"),
         ("1d 2h ago", "12-30T07:00"),
         ("2026-07-01 03:12", "07-01T01:12"),
@@ -309,11 +383,23 @@ fn times_are_read_in_the_local_zone() {
             "{text}"
         );
     }
+    assert_eq!(At::parse("03:12 PST", &now), Err(AtError::Zone("PST".into())));
+    assert_eq!(At::parse("Mon 2026-12-30 03:12", &now), Err(AtError::Weekday));
     assert_eq!(At::parse("17@2", &now), Ok(At::Revision(17, Some(2))));
     assert_eq!(At::parse("2026-10-25 02:30", &now), Err(AtError::Ambiguous));
-    for text in
-        ["", "0", "0312", "-5", "10m", "25:00", "03:12+02:00", "2026-12-31", "9999 years ago"]
-    {
+    for text in [
+        "",
+        "0",
+        "0312",
+        "-5",
+        "10m",
+        "25:00",
+        "3:12 4:12",
+        "13:00 pm",
+        "12/11/2026 03:12",
+        "2026-12-31",
+        "9999 years ago",
+    ] {
         assert_eq!(At::parse(text, &now), Err(AtError::Syntax), "{text}");
     }
 }
@@ -328,7 +414,15 @@ fn the_fuzz_corpus_is_accepted_and_restored() {
     }
     let (room, progress, mut keys) = (&std::env::temp_dir(), &Progress::default(), Vec::new());
     let restored = store
-        .restore(Request { at: At::Latest, with_history: true, salvage: false, room, progress })
+        .restore(Request {
+            at: At::Latest,
+            deleted_namespace: None,
+            selection: None,
+            with_history: true,
+            salvage: false,
+            room,
+            progress,
+        })
         .unwrap();
     rows::read::<Error>(&path_of(&restored.file), progress, &mut |it| {
         keys.push((it.revision, it.pair.key[0], it.is_deletion, it.pair.lease != 0));

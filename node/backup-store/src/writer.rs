@@ -13,7 +13,7 @@ use crate::catalog::{Catalog, Store, copy_hashed};
 use crate::encryption::{Keys, Recipient};
 use crate::format::{self, Block, ChangesName, FORMAT, Index, Proof, ROOT, Root, Snapshot};
 use crate::storage::{self, path_of};
-use crate::{Error, Result};
+use crate::{Error, Result, clock};
 
 /// So many files of one length become one: seconds a minute, and minutes an hour.
 const MERGED_FILES: usize = 60;
@@ -22,6 +22,10 @@ const MERGED_BYTES: usize = 8 << 20;
 pub struct Writer {
     pub store: Store,
     root: Mutex<Root>,
+    /// Files that the last merge has replaced. They stay until the next, for readers that have listed them.
+    replaced: Mutex<Vec<ChangesName>>,
+    /// What the storage service lacks.
+    pub warnings: Vec<String>,
     /// For temporary files. Plain data is never written beside an encrypted store.
     pub room: PathBuf,
 }
@@ -44,7 +48,7 @@ impl Writer {
     pub fn open(place: &Path, recipients: &[Recipient]) -> Result<(Self, Catalog)> {
         let mut store =
             Store { storage: storage::open(place)?, keys: Keys::for_writing(recipients)? };
-        store.storage.lock()?;
+        let warnings = store.storage.lock()?;
         let catalog = store.catalog()?;
         let is_new =
             catalog.root.format == 0 && catalog.snapshots.is_empty() && catalog.changes.is_empty();
@@ -69,8 +73,10 @@ impl Writer {
             .directory()
             .filter(|_| !store.keys.encrypts())
             .map_or_else(std::env::temp_dir, Path::to_owned);
-        let writer =
-            Self { store, root: Mutex::new(Root { format: FORMAT, ..catalog.root.clone() }), room };
+        let written_in = store.storage.place_id();
+        let root = Mutex::new(Root { format: FORMAT, written_in, ..catalog.root.clone() });
+        let replaced = Mutex::default();
+        let writer = Self { store, root, replaced, warnings, room };
         if catalog.root.format == 0 {
             writer.update_root(|_| {})?;
         }
@@ -144,10 +150,18 @@ impl Writer {
         if parts.len() > 1 {
             parts.iter().for_each(|it| merged.append(&it.1));
             earlier.push((self.put_changes((parts[0].0.first, newest.last), &merged)?, merged));
-            parts.iter().try_for_each(|it| self.store.storage.delete(&it.0.to_string()))?;
+            let deleted = self.delete_replaced();
+            self.replaced.lock().extend(parts.iter().map(|(name, _)| *name));
+            deleted?;
         }
         *recent = if is_final { Vec::new() } else { earlier };
         Ok(())
+    }
+
+    /// The newest first, so that a copy in the order of the names gets no hole.
+    pub fn delete_replaced(&self) -> Result<()> {
+        let replaced = std::mem::take(&mut *self.replaced.lock());
+        replaced.iter().rev().try_for_each(|name| self.store.storage.delete(&name.to_string()))
     }
 
     /// Proves a verified download, stores it, and reads it back. `warn` gets what has prevented the proof.
@@ -165,6 +179,7 @@ impl Writer {
             .prove(&snapshot, &path_of(&file), &self.room)
             .map_err(warn)
             .unwrap_or(Proof::NotCompared);
+        snapshot.axis = self.store.coarse_axis(&snapshot);
         if self.store.keys.encrypts() {
             let mut encrypted = storage::temporary(&self.room, snapshot.bytes)?;
             file.rewind()
@@ -178,18 +193,21 @@ impl Writer {
             .map_err(&failed)?;
         file.rewind().map_err(failed)?;
         self.store.storage.put(&snapshot.name(), &mut file, snapshot.bytes)?;
-        self.store.copy_snapshot(&snapshot, &mut io::sink())?;
+        self.store.verify_snapshot(&snapshot)?;
         self.put_json(&Snapshot::description_name(snapshot.number), &snapshot)?;
-        self.update_root(|root| root.last_snapshot = snapshot.number).map(|()| snapshot)
+        self.update_root(|root| {
+            (root.last_snapshot, root.snapshot_failure) = (snapshot.number, None)
+        })
+        .map(|()| snapshot)
     }
 
-    /// Deletes what precedes the last intact snapshot before a time. Returns the number of deleted snapshots.
-    pub fn prune(&self, kept_from_ms: u64) -> Result<usize> {
+    /// Deletes what precedes the last intact snapshot before the kept period. Returns the number of deleted snapshots.
+    pub fn prune(&self, now_ms: u64, keep_ms: u64) -> Result<usize> {
         let catalog = self.store.catalog()?;
-        let old = catalog.snapshots.iter().take_while(|it| it.unix_ms <= kept_from_ms).count();
-        let is_good = |it: &Snapshot| {
-            it.proof != Proof::Different && self.store.copy_snapshot(it, &mut io::sink()).is_ok()
-        };
+        let times: Vec<u64> = catalog.snapshots.iter().map(|snapshot| snapshot.unix_ms).collect();
+        let old = clock::count_old(&times, now_ms, keep_ms);
+        let is_good =
+            |it: &Snapshot| it.proof != Proof::Different && self.store.verify_snapshot(it).is_ok();
         let Some(at) = (1..old).rfind(|at| is_good(&catalog.snapshots[*at])) else { return Ok(0) };
         let base = &catalog.snapshots[at];
         let is_old = |name: &&String| {

@@ -93,6 +93,10 @@ impl KeyRange {
         Self { start: NO_END.to_vec(), end: NO_END.to_vec() }
     }
 
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.start.as_slice() <= key && is_behind(&self.end, key)
+    }
+
     /// Whether no key is in the range.
     pub fn is_empty(&self) -> bool {
         !is_behind(&self.end, &self.start)

@@ -20,6 +20,7 @@ mod identity;
 pub mod key_range;
 pub mod key_walk;
 pub mod keys;
+pub mod kubernetes;
 mod login;
 pub mod members;
 pub mod metrics;

@@ -34,7 +34,7 @@ pub struct Range {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub prefix: bool,
     /// All keys from KEY on
-    #[arg(long, conflicts_with = "prefix")]
+    #[arg(long, conflicts_with = "prefix", value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub from_key: bool,
 }
 
@@ -46,14 +46,14 @@ pub enum WriteOut {
 
 #[derive(Debug, Args)]
 pub struct Output {
-    /// Output format
+    /// Output format; also $ETCDCTL_WRITE_OUT
     #[arg(short, long, value_name = "FORMAT", default_value = "simple")]
     pub write_out: WriteOut,
     /// The same as -w json
     #[arg(long, conflicts_with = "write_out")]
     pub json: bool,
-    /// Print keys and values in hexadecimal
-    #[arg(long)]
+    /// Print keys and values in hexadecimal; also $ETCDCTL_HEX
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub hex: bool,
     /// Print values as the UI shows them: decompressed, and Kubernetes objects as YAML; secrets are not masked
     #[arg(long, conflicts_with = "hex")]
@@ -86,10 +86,10 @@ pub struct Get {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub keys_only: bool,
     /// Print no keys
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long, conflicts_with = "json", value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub print_value_only: bool,
     /// Print the number of keys
-    #[arg(long, conflicts_with = "keys_only")]
+    #[arg(long, conflicts_with = "keys_only", value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub count_only: bool,
     /// Read at most N keys
     #[arg(long, value_name = "N", value_parser = value_parser!(i64).range(0..))]
@@ -133,11 +133,14 @@ pub struct Get {
 #[derive(Debug, Args)]
 pub struct Change {
     /// Also print the old keys and values
-    #[arg(long)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub prev_kv: bool,
     /// Do not prompt before changing Kubernetes' keys, all keys, or more than 100
     #[arg(long)]
     pub force: bool,
+    /// Keep the old and the new values out of the journal; the change cannot be undone
+    #[arg(long)]
+    pub no_journal: bool,
     #[command(flatten)]
     pub permission: Permission,
     #[command(flatten)]
@@ -158,10 +161,10 @@ pub struct Put {
     #[arg(long, value_name = "ID", value_parser = |text: &str| i64::from_str_radix(text, 16).map_err(|_| "a lease ID is hexadecimal"))]
     pub lease: Option<i64>,
     /// Keep the key's value
-    #[arg(long, conflicts_with = "value")]
+    #[arg(long, conflicts_with = "value", value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub ignore_value: bool,
     /// Keep the key's lease
-    #[arg(long, conflicts_with = "lease")]
+    #[arg(long, conflicts_with = "lease", value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub ignore_lease: bool,
     #[command(flatten)]
     pub change: Change,
@@ -172,7 +175,7 @@ pub struct Del {
     #[command(flatten)]
     pub range: Range,
     /// Confirm that two arguments mean a range, and not two keys
-    #[arg(long = "range")]
+    #[arg(long = "range", value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub is_range: bool,
     #[command(flatten)]
     pub change: Change,
@@ -186,10 +189,10 @@ pub struct Watch {
     #[arg(long, alias = "revision", value_parser = value_parser!(i64).range(0..))]
     pub rev: Option<i64>,
     /// Also print the old keys and values
-    #[arg(long)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub prev_kv: bool,
     /// Print the server's periodic progress notifications
-    #[arg(long)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_possible_values = true, hide_default_value = true)]
     pub progress_notify: bool,
     #[command(flatten)]
     pub output: Output,

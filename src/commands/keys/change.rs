@@ -7,11 +7,10 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::process::ExitCode;
 
 use client::key_range::KeyRange;
-use operations::edits::{
-    EditContext, EditPreview, EditRequest, EditSource, header, is_of_kubernetes,
-};
-use operations::keys::{self, Format};
-use proto::etcdserverpb::PutRequest;
+use client::kubernetes::is_of_kubernetes;
+use operations::edits::{EditContext, EditPreview, EditRequest, EditSource, header};
+use operations::keys;
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest};
 
 use super::arguments::{Change, Del, Put};
 use super::{connect, printed, usage};
@@ -33,13 +32,14 @@ impl Change {
     }
 
     async fn confirm(&self, risk: &str, cluster: &str) -> anyhow::Result<()> {
+        let how = if output::can_ask() { "with the cluster's name at the prompt, or " } else { "" };
         match self.force
             || output::confirms(&text::capitalized(risk), &tui::typed_name(cluster)).await
         {
             true => Ok(()),
-            false => Err(usage(&format!(
-                "nothing was changed: {risk}; confirm it with the cluster's name at the prompt, or with --force"
-            ))),
+            false => {
+                Err(usage(&format!("nothing was changed: {risk}; confirm it {how}with --force")))
+            }
         }
     }
 }
@@ -80,7 +80,13 @@ pub async fn put(arguments: &Put) -> anyhow::Result<ExitCode> {
         ignore_value,
         ignore_lease,
     };
-    let (name, response) = (text::escape(key), keys::put(&context, &request, dry_run).await?);
+    let name = text::escape(key);
+    let response = if change.no_journal && !dry_run {
+        keys::put_unrecorded(&context.pool, PutRequest { prev_kv: change.prev_kv, ..request })
+            .await?
+    } else {
+        keys::put(&context, &request, dry_run).await?
+    };
     let previous = response.prev_kv.as_ref();
     if previous.is_some_and(|it| it.lease != 0) && lease.is_none() && !ignore_lease {
         output::print_error(&format!(
@@ -99,13 +105,13 @@ pub async fn put(arguments: &Put) -> anyhow::Result<ExitCode> {
         edits::print(&context.cluster, (&plan, None), true, change.output.is_json())?;
         return Ok(ExitCode::SUCCESS);
     }
-    let mut printer = change.output.printer(Format::default());
+    let mut printer = change.output.printer();
     printed(printer.put(response.header, previous.filter(|_| change.prev_kv)).map_err(Into::into))
 }
 
 pub async fn del(Del { range, is_range, change }: &Del) -> anyhow::Result<ExitCode> {
     let ((start, end), dry_run) = (range.ends()?, change.permission.dry_run);
-    if range.range_end.is_some() && !(*is_range || change.force || dry_run) {
+    if range.range_end.is_some() && !(*is_range || dry_run) {
         return Err(usage(
             "two arguments mean all keys from the first up to the second: --range confirms that",
         ));
@@ -126,6 +132,22 @@ pub async fn del(Del { range, is_range, change }: &Del) -> anyhow::Result<ExitCo
             )
             .await
     };
+    if change.no_journal && !dry_run {
+        if !change.force {
+            confirm(&keys::plan_deletion(&context.pool, &keys).await?).await?;
+        }
+        let request = DeleteRangeRequest {
+            key: start.into(),
+            range_end: end.into(),
+            prev_kv: change.prev_kv,
+        };
+        let response = keys::delete_unrecorded(&context.pool, request).await?;
+        let (header, count) = (response.header.unwrap_or(header), response.deleted.unsigned_abs());
+        let mut previous = response.prev_kvs.into_iter().map(Ok);
+        return printed(
+            change.output.printer().deleted(header, count, &mut previous).map_err(Into::into),
+        );
+    }
     let request =
         EditRequest { title: format!("delete {keys}"), source: EditSource::Delete(vec![keys]) };
     let (plan, outcome) =
@@ -143,7 +165,7 @@ pub async fn del(Del { range, is_range, change }: &Del) -> anyhow::Result<ExitCo
     let status = edits::exit_code(&plan, outcome)?;
     let previous =
         (change.prev_kv && deleted > 0).then(|| context.replaced(&plan.entry)).transpose()?;
-    let mut printer = change.output.printer(Format::default());
+    let mut printer = change.output.printer();
     printed(
         printer.deleted(header, deleted, &mut previous.into_iter().flatten()).map_err(Into::into),
     )

@@ -6,27 +6,36 @@
 mod arguments;
 mod change;
 
-use std::io::{ErrorKind, IsTerminal as _, stdout};
+use std::io::{ErrorKind, IsTerminal as _, Write, stdout};
 use std::os::unix::ffi::OsStrExt as _;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use client::key_range::{prefix_end, range_start};
+use client::key_range::{KeyRange, prefix_end, range_start};
 use client::{FailureKind, Pool};
-use operations::keys::{self, Format, KeysError, Printer};
+use operations::keys::{self, Format, KeysError, Printer, Spool};
 use playground::PlaygroundError;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 
 pub use arguments::Command;
-use arguments::{Get, Output, Range, Watch, WriteOut};
+use arguments::{Del, Get, Output, Put, Range, Watch, WriteOut};
 
 use super::interrupt::or_interrupted;
 use super::open;
 use super::target::Found;
+use crate::client_arguments::is_typed;
 use crate::output;
 
-pub async fn run(command: Command) -> anyhow::Result<ExitCode> {
+pub async fn run(mut command: Command) -> anyhow::Result<ExitCode> {
+    match &mut command {
+        Command::Get(Get { output, .. }) | Command::Watch(Watch { output, .. }) => {
+            output.apply_variables()?
+        }
+        Command::Put(Put { change, .. }) | Command::Del(Del { change, .. }) => {
+            change.output.apply_variables()?
+        }
+    }
     match command {
         Command::Get(arguments) => get(&arguments).await,
         Command::Put(arguments) => change::put(&arguments).await,
@@ -82,21 +91,51 @@ fn for_terminal(bytes: &[u8]) -> String {
 }
 
 impl Output {
+    /// A flag has precedence.
+    fn apply_variables(&mut self) -> anyhow::Result<()> {
+        let variable = |name: &str, flags: &[&str]| {
+            if flags.iter().any(|flag| is_typed(flag)) {
+                return None;
+            }
+            std::env::var(name).ok().filter(|value| !value.is_empty())
+        };
+        match variable("ETCDCTL_WRITE_OUT", &["write_out", "json", "print_value_only"]).as_deref() {
+            // Users set `table` for the commands of etcdctl that have one.
+            None | Some("simple" | "table") => {}
+            Some("json") => self.write_out = WriteOut::Json,
+            Some(_) => {
+                return Err(usage(
+                    "ETCDCTL_WRITE_OUT names a format that is not supported: add -w simple or -w json",
+                ));
+            }
+        }
+        if let Some(value) = variable("ETCDCTL_HEX", &["hex", "decode"]) {
+            self.hex = crate::etcd_flags::values::boolean(&value)
+                .map_err(|why| usage(&format!("ETCDCTL_HEX: {why}")))?;
+        }
+        Ok(())
+    }
+
     fn is_json(&self) -> bool {
         self.json || self.write_out == WriteOut::Json
     }
 
-    fn printer(&self, mut format: Format) -> Printer {
+    fn printer(&self) -> Printer {
+        self.printer_to(Box::new(stdout()), Format::default())
+    }
+
+    fn printer_to(&self, out: Box<dyn Write>, mut format: Format) -> Printer {
         format.json = self.is_json();
         format.decode = self.decode.then_some(tui::decoded);
         format.escape =
             if self.hex { Some(hex) } else { stdout().is_terminal().then_some(for_terminal) };
-        Printer::new(Box::new(stdout()), format)
+        Printer::new(out, format)
     }
 }
 
 async fn get(arguments: &Get) -> anyhow::Result<ExitCode> {
     let (key, range_end) = arguments.range.ends()?;
+    let keys = KeyRange::of_permission(&key, &range_end);
     let serializable = arguments.consistency == "s";
     let request = RangeRequest {
         key: key.into(),
@@ -120,7 +159,13 @@ async fn get(arguments: &Get) -> anyhow::Result<ExitCode> {
     };
     let read = async |found: Found| {
         let pool = connect(&found).await?;
-        match keys::get(&pool, request, &mut arguments.output.printer(format)).await {
+        match keys::get(
+            &pool,
+            request,
+            &mut arguments.output.printer_to(Box::new(Spool::new(stdout())), format),
+        )
+        .await
+        {
             Err(KeysError::Cluster(it))
                 if matches!(it.kind, FailureKind::Timeout | FailureKind::NoLeader)
                     && !serializable =>
@@ -132,9 +177,12 @@ async fn get(arguments: &Get) -> anyhow::Result<ExitCode> {
     };
     match &arguments.snapshot {
         Some(file) => {
-            open::with_file(arguments.reading.source_for(file, arguments.rev), async |found| {
-                or_interrupted(read(found), || "the output is incomplete".to_owned()).await
-            })
+            open::with_file(
+                arguments.reading.source_for(file, arguments.rev).only(keys),
+                async |found| {
+                    or_interrupted(read(found), || "the output is incomplete".to_owned()).await
+                },
+            )
             .await
         }
         None => read(arguments.target.find(None).await?).await,
@@ -152,7 +200,7 @@ async fn watch(arguments: &Watch) -> anyhow::Result<ExitCode> {
         ..Default::default()
     };
     let found = arguments.target.find(None).await?;
-    let (pool, mut printer) = (connect(&found).await?, arguments.output.printer(Format::default()));
+    let (pool, mut printer) = (connect(&found).await?, arguments.output.printer());
     tokio::select! {
             outcome = keys::watch(&pool, request, &mut printer, output::print_error) => printed(outcome),
             // An orderly exit closes the route.

@@ -62,6 +62,30 @@ struct Beside {
     takes_keys: bool,
 }
 
+impl Beside {
+    /// What a session knows of its file.
+    fn file(
+        &self,
+        viewer: &Viewer,
+        store: &tui::StoreView,
+        written: Option<u64>,
+    ) -> tui::SnapshotFile {
+        tui::SnapshotFile {
+            saved_unix_ms: viewer.in_store.map(|((_, unix_ms), _)| unix_ms).or(written),
+            beside: self.returns_to.clone(),
+            cluster: self.connection.as_ref().map(|it| it.title.clone()),
+            takes_keys: self.takes_keys,
+            log: viewer.log,
+            store: viewer.in_store.map(|((timeline, _), revision)| tui::StoreView {
+                timeline,
+                revision,
+                points: viewer.axis.clone(),
+                ..store.clone()
+            }),
+        }
+    }
+}
+
 pub async fn run(home: &Home, arguments: Open) -> anyhow::Result<ExitCode> {
     let frame = tui_bridge::Frame::parse(arguments.frame.frame.as_deref())?;
     if frame.is_none() && !tui_bridge::has_terminal() {
@@ -249,11 +273,9 @@ async fn show(
     let named = &source.named;
     let written =
         saved_unix_ms(&member_directory(named).join("snap/db")).or_else(|| saved_unix_ms(named));
-    let points = source.store()?.map(|it| it.axis()).transpose()?.unwrap_or_default();
     let (mut store, mut notice) = (
         tui::StoreView {
             syntax_error: Some(|text| text.parse::<At>().err().map(|it| it.to_string())),
-            points,
             begins_on_axis: source.at == At::Latest,
             ..Default::default()
         },
@@ -265,18 +287,7 @@ async fn show(
         notice = super::backup_to::origin_warning(origin, &cluster.clone().into()).await;
     }
     loop {
-        let file = tui::SnapshotFile {
-            saved_unix_ms: viewer.in_store.map(|((_, unix_ms), _)| unix_ms).or(written),
-            beside: beside.returns_to.clone(),
-            cluster: beside.connection.as_ref().map(|it| it.title.clone()),
-            takes_keys: beside.takes_keys,
-            log: viewer.log,
-            store: viewer.in_store.map(|((timeline, _), revision)| tui::StoreView {
-                timeline,
-                revision,
-                ..store.clone()
-            }),
-        };
+        let file = beside.file(&viewer, &store, written);
         let shown = file
             .store
             .as_ref()
@@ -290,13 +301,13 @@ async fn show(
             // For the journal of keys that are put back.
             state_directory: Some(home.path().to_owned()),
             credentials: viewer.credentials()?,
-            notice: notice.take(),
+            notice: notice.take().or_else(|| viewer.warning.clone()),
             ..tui::Session::default()
         };
         let left = tui_bridge::open(session, frame).await;
         viewer.stop().await;
-        let Ok(UiExit::ShowTime { at, compare }) = left else { return left };
-        let restore = async |at| open(home, &Source { at, ..source.clone() }).await;
+        let Ok(UiExit::ShowTime { at, next }) = left else { return left };
+        let restore = async |at| open(home, &source.for_time(at, &next)).await;
         viewer = match async { restore(at.parse()?).await }.await {
             Err(error) if !error.is::<Interrupted>() => {
                 notice = Some(error.root_cause().to_string());
@@ -304,8 +315,18 @@ async fn show(
             }
             opened => opened?,
         };
-        (store.begins_on_axis, store.compare) =
-            (compare || notice.is_some(), compare && notice.is_none());
+        store.begins_on_axis = notice.is_some() || next != tui::AfterRestore::Keys;
+        store.next = if notice.is_some() { tui::AfterRestore::Keys } else { next };
+    }
+}
+
+impl Source {
+    fn for_time(&self, at: At, next: &tui::AfterRestore) -> Self {
+        let deleted_namespace = match next {
+            tui::AfterRestore::PutBack(name) => Some(name.clone()),
+            tui::AfterRestore::Keys | tui::AfterRestore::Compare => None,
+        };
+        Self { at, deleted_namespace, ..self.clone() }
     }
 }
 

@@ -35,9 +35,12 @@ pub struct Viewer {
     /// What the log has added to the file.
     pub log: tui::LogTail,
     pub notes: Vec<String>,
+    /// The note that the terminal UI shows too.
+    pub warning: Option<String>,
     /// The timeline, the time and the revision of a state from a backup store.
     pub in_store: Option<((u64, u64), i64)>,
     pub origin: Option<backup_store::Origin>,
+    pub axis: Vec<protocol::time_axis::Point>,
     server: Server,
     directory: Directory,
     socket: PathBuf,
@@ -46,9 +49,7 @@ pub struct Viewer {
 /// What the thread does.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    Copying,
-    /// So many bytes are to be read.
-    Reading(u64),
+    Reading,
     Loading,
 }
 
@@ -56,7 +57,7 @@ impl Viewer {
     /// Restores the file and starts the member. Dropping this before its end cancels the work.
     pub async fn open(home: &Home, source: Source, report: &ReportOpening) -> anyhow::Result<Self> {
         let progress = CancelOnDrop(Progress::default());
-        let (stages, stage) = watch::channel(Stage::Copying);
+        let (stages, stage) = watch::channel(Stage::Reading);
         let (finished, mut finish) = oneshot::channel();
         let (home, counted) = (home.clone(), progress.0.clone());
         thread::spawn(move || {
@@ -71,11 +72,10 @@ impl Viewer {
             tokio::select! {
                 opened = &mut finish => return opened.context("the work has stopped early")?,
                 _ = interval.tick() => {
-                    let done = progress.0.bytes() * 100;
-                    let step = match *stage.borrow() {
-                        Stage::Copying => OpenStep::Copying,
-                        Stage::Reading(bytes) => OpenStep::Reading { percent: done / bytes.max(1) },
-                        Stage::Loading => OpenStep::Loading,
+                    let step = match (*stage.borrow(), progress.0.percent()) {
+                        (Stage::Reading, None) => OpenStep::Copying,
+                        (Stage::Reading, Some(percent)) => OpenStep::Reading { percent },
+                        (Stage::Loading, _) => OpenStep::Loading,
                     };
                     report(step);
                 }
@@ -97,7 +97,7 @@ impl Viewer {
         let size = std::fs::metadata(&snapshot.path)?.len();
         directory.check_room(size)?;
         let passes = 2 + u64::from(hash == Hash::Check);
-        stages.send_replace(Stage::Reading(progress.bytes() + size * passes));
+        progress.expect(size * passes);
         let options = backup::RestoreOptions {
             file: snapshot.path.clone(),
             hash,
@@ -111,8 +111,9 @@ impl Viewer {
         };
         backup::restore(&options)?;
         let (log, notes) = (snapshot.log, snapshot.notes(source));
-        let origin = snapshot.origin.clone();
+        let (origin, axis) = (snapshot.origin.clone(), snapshot.axis.clone());
         let in_store = snapshot.in_store.zip(snapshot.revision);
+        let warning = snapshot.warnings.last().cloned();
         drop(snapshot);
         stages.send_replace(Stage::Loading);
         let socket = directory.dirs.announce_socket()?;
@@ -124,7 +125,7 @@ impl Viewer {
             }
             anyhow::Ok(server)
         })?;
-        Ok(Self { log, notes, in_store, origin, server, directory, socket })
+        Ok(Self { log, notes, warning, in_store, origin, axis, server, directory, socket })
     }
 
     pub fn url(&self) -> String {

@@ -1,7 +1,11 @@
 //! The backup store against real clusters.
 
+mod control_plane;
+mod mock_s3;
+mod put_back;
 mod random;
 mod s3;
+mod unattended;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -50,6 +54,13 @@ impl Lab {
         let mut command = self
             .machine
             .command(&line.replace("STORE", self.store).split_whitespace().collect::<Vec<_>>());
+        // The caller's own AWS set-up must not be used.
+        for (name, _) in std::env::vars()
+            .filter(|(name, _)| name.starts_with("AWS_") && name != "AWS_EC2_METADATA_DISABLED")
+        {
+            command.env_remove(name);
+        }
+        command.env("HOME", self.path(""));
         command.current_dir(self.path("")).envs(self.variables.clone());
         command
     }
@@ -186,9 +197,9 @@ fn every_reader_takes_a_time_of_a_store() {
         &variables,
         &["open", store.to_str().unwrap(), "--cluster", "prod", "--write"],
     );
-    terminal.shows("before deleting 1 key");
+    terminal.shows("before deleting 1 key: /app/a");
     terminal.press("d=");
-    terminal.shows("/app/a");
+    terminal.shows("/app/a  only here");
     terminal.press("*u");
     terminal.shows("back 1 key from a snapshot into prod");
     terminal.shows("type prod");

@@ -78,6 +78,10 @@ pub fn put_and_del_are_guarded_and_can_be_undone(engine: Engine) {
         ("put a b", "--write"),
         ("del app/1", "--write"),
         ("del app/1 app/10 --write", "--range"),
+        ("del app/1 app/10 --write --force", "--range"),
+        ("put /openshift.io/a 2 --write", "--force"),
+        ("del / --prefix --write --no-journal", "--force"),
+        ("watch app/1 -- /reload", "does not run a command"),
         ("put app/1 --write", "no value"),
         ("del  --write", "--prefix"),
         ("put /registry/a 2 --write", "--force"),
@@ -132,4 +136,72 @@ fn keys_of_the_v2_api_are_mentioned_where_they_are_missing() {
     assert!(warns());
     crate::support::terminal::Terminal::connect(&site.cluster.endpoints())
         .shows("keys of the v2 API");
+}
+
+fn lone_etcd(flags: &[&str]) -> Option<Site> {
+    if !tools::are_there([Engine::Etcd35.program()]) {
+        return None;
+    }
+    Some(Site::start(Engine::Etcd35, 1, &[flags, &super::Cluster::QUICK].concat()))
+}
+
+#[test]
+fn repeated_and_parallel_puts_are_undone_one_by_one() {
+    let Some(site) = lone_etcd(&[]) else { return };
+    for line in ["put k same --write", "undo --write"] {
+        let start = |_| site.watch(line);
+        assert_eq!([(); 4].map(start).map(Running::wait), [0; 4], "{line}");
+    }
+    assert_eq!(site.get("k"), None);
+}
+
+#[test]
+fn secrets_stay_out_of_the_journal_and_of_errors() {
+    let Some(site) = lone_etcd(&[]) else { return };
+    assert_eq!(site.ok("--command-timeout 30s put k HUNTER2 --no-journal --write"), "OK\n");
+    assert_eq!(site.ok("del k --no-journal --prev-kv=true --write"), "1\nk\nHUNTER2\n");
+    assert!(!site.machine.home.path().join("journal").exists());
+    site.ok(&format!("backup --to {}", site.file("store")));
+    for line in [
+        &format!("get k --snapshot {} --identity AGE-SECRET-KEY-1HUNTER2", site.file("store")),
+        "get k --snapshot s3://id:HUNTER2@bucket",
+        "put k my HUNTER2",
+        "context add other 127.0.0.1:1 --password-from HUNTER2",
+    ] {
+        let (code, said) = site.machine.run(&words(line));
+        assert!(code != 0 && !said.contains("HUNTER2"), "{said}");
+    }
+    std::fs::write(site.file("password"), "HUNTER2").unwrap();
+    for (user, name) in [("team:backup", "\"team:backup\""), ("root:HUNTER2", "\"root\"")] {
+        site.machine.ok(&words(&format!(
+            "context add other 127.0.0.1:1 --user {user} --password-from file:{}",
+            site.file("password")
+        )));
+        assert!(site.machine.ok(&["context", "--json"]).contains(name));
+    }
+}
+
+#[test]
+fn a_watch_ends_when_the_cluster_has_another_history() {
+    let Some(mut site) = lone_etcd(&[]) else { return };
+    site.ok("put k old --write");
+    let mut watch = site.watch("watch k --rev 1");
+    watch.until("old");
+    site.cluster.nodes[0].kill();
+    std::fs::remove_dir_all(&site.cluster.nodes[0].directory).unwrap();
+    site.cluster.restart(0);
+    watch.until("restored or recreated");
+    assert_eq!(watch.wait(), 1);
+}
+
+#[test]
+fn keys_are_deleted_on_a_full_etcd_that_refuses_transactions() {
+    let Some(site) = lone_etcd(&["--quota-backend-bytes=1000000"]) else { return };
+    let client = site.cluster.client(0);
+    assert!(
+        (0..2_000)
+            .any(|number| client.put(&format!("junk/{number}"), &"x".repeat(100_000)).is_err())
+    );
+    site.ok("del junk/ --prefix --write --force");
+    assert_eq!(site.ok("get junk/ --prefix --count-only"), "0\n");
 }

@@ -30,6 +30,8 @@ pub enum Kind {
     Drill,
     /// It boots a real machine: `just hosts`.
     Hosts,
+    /// It runs an API server and its controllers: `just kubernetes`.
+    Kubernetes,
     /// It prints figures, and takes minutes.
     Measurement,
 }
@@ -41,6 +43,7 @@ impl Kind {
             Self::Product | Self::Timed => "product",
             Self::Reference => "reference",
             Self::Hosts => "hosts",
+            Self::Kubernetes => "kubernetes",
             Self::Drill => "drills",
             Self::Measurement => "measurements",
         }

@@ -40,6 +40,8 @@ impl Machine {
             // Variables of the caller must not reach a node.
             .env("ETCD_NAME", "impostor")
             .env("NO_PROXY", "*")
+            // No test may reach a real metadata service.
+            .env("AWS_EC2_METADATA_DISABLED", "true")
             .stdin(Stdio::null());
         let cluster = match arguments {
             ["up", flag, ..] if flag.starts_with('-') => Some("default"),

@@ -97,6 +97,11 @@ pub fn seaweedfs() -> Result<PathBuf, String> {
     from_tools("weed", "seaweedfs/bin", "ETCD_TUI_SEAWEEDFS_DIR")
 }
 
+/// kubectl, or a server of Kubernetes.
+pub fn kubernetes(name: &str) -> Result<PathBuf, String> {
+    from_tools(name, "control-plane/bin", "ETCD_TUI_KUBERNETES_DIR")
+}
+
 /// OpenSSL's command, or why it is missing.
 pub fn openssl() -> Result<PathBuf, String> {
     let program = PathBuf::from("openssl");

@@ -11,9 +11,7 @@ impl Model {
         match command {
             ClusterCommand::Visit(place) => self.visit(Outcome::Visit(place)),
             ClusterCommand::ShowFile(file) => self.visit(Outcome::OpenFile(file)),
-            ClusterCommand::ShowTime { at, compare } => {
-                self.visit(Outcome::ShowTime { at, compare })
-            }
+            ClusterCommand::ShowTime { at, next } => self.visit(Outcome::ShowTime { at, next }),
             ClusterCommand::Edit(name) => {
                 screens.connection.begin(out, name);
                 self.show("Connection");

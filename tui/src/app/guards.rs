@@ -1,6 +1,6 @@
 //! What stands between a key press and a change that hurts.
 //!
-//! Invariant: whichever screen it comes from, no edit of a key below `/registry/` leaves the reducer
+//! Invariant: whichever screen it comes from, no edit of a key of Kubernetes leaves the reducer
 //! before the user has typed its name, and none at all in a read-only session.
 
 use super::model::{Model, Overlay};

@@ -118,8 +118,7 @@ pub struct StoreView {
     pub timeline: u64,
     pub revision: i64,
     pub begins_on_axis: bool,
-    /// Whether the session begins with the difference to the live cluster.
-    pub compare: bool,
+    pub next: crate::messages::effect::AfterRestore,
 }
 
 /// What the log of an etcd's data directory has added to its database file.

@@ -135,7 +135,7 @@ pub enum ClusterCommand {
     ShowFile(PathBuf),
     ShowTime {
         at: String,
-        compare: bool,
+        next: crate::messages::effect::AfterRestore,
     },
     /// Open the page on which a saved connection is changed, or a new one made.
     Edit(Option<String>),

@@ -233,8 +233,8 @@ pub enum Outcome {
     OpenFile(PathBuf),
     /// The snapshot file is to be closed, and the cluster beside it shown again.
     CloseFile,
-    /// Another time of the backup store is to be shown, and with `compare` its difference to the cluster.
-    ShowTime { at: String, compare: bool },
+    /// Another time of the backup store is to be shown.
+    ShowTime { at: String, next: AfterRestore },
     /// This is to be shown instead. A local cluster keeps running.
     Visit(Place),
 }
@@ -306,4 +306,15 @@ impl Effect {
             | Self::Quit(_) => false,
         }
     }
+}
+
+/// What a session on another time of a backup store begins with.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum AfterRestore {
+    #[default]
+    Keys,
+    /// The difference to the live cluster.
+    Compare,
+    /// The preview of putting this namespace back. The latest time then means that before its deletion.
+    PutBack(String),
 }

@@ -19,6 +19,7 @@ use super::recorder::{Break, Recorder};
 use super::{Backup, Event, Source};
 use crate::Error;
 use crate::at::now_ms;
+use crate::coverage::PROBES_APART_MAX_MS;
 use crate::format::Position;
 
 const PROBE_EVERY: Duration = Duration::from_secs(1);
@@ -42,7 +43,29 @@ enum End {
     Refused(#[from] Error),
 }
 
+/// The wall clock, checked against one that nobody sets.
+struct Clock(Instant, u64);
+
+impl Clock {
+    fn new() -> Self {
+        Self(Instant::now(), now_ms())
+    }
+
+    /// Fails once for each step.
+    fn now_ms(&mut self) -> Result<u64, Break> {
+        let last = std::mem::replace(self, Self::new());
+        let step_ms = self.1 as i64 - last.1 as i64 - (self.0 - last.0).as_millis() as i64;
+        if step_ms.unsigned_abs() > PROBES_APART_MAX_MS {
+            Err(Break::Clock(step_ms))
+        } else {
+            Ok(self.1)
+        }
+    }
+}
+
 pub struct Follower<'a> {
+    clock: Clock,
+    clock_step_ms: Option<i64>,
     backup: &'a Backup,
     queue: Queue,
     recorder: Recorder,
@@ -63,6 +86,8 @@ impl<'a> Follower<'a> {
     ) -> Self {
         let recorder = Recorder::new(position, backup.writer.store.keys.encrypts());
         Self {
+            clock: Clock::new(),
+            clock_step_ms: None,
             backup,
             queue,
             recorder,
@@ -84,7 +109,12 @@ impl<'a> Follower<'a> {
             self.flush();
             let had_watch = self.backup.source.send_replace(None).is_some();
             match end {
-                End::Timeline(why) => self.ended = Some(why.to_string()),
+                End::Timeline(why) => {
+                    if let Break::Clock(step_ms) = why {
+                        self.clock_step_ms = Some(step_ms);
+                    }
+                    self.ended = Some(why.to_string());
+                }
                 End::Watch(failure) => match failure.kind {
                     FailureKind::Compacted => self.ended = Some(Break::Compacted.to_string()),
                     FailureKind::AnswerTooLarge => self.ended = Some(Break::TooFar.to_string()),
@@ -126,16 +156,14 @@ impl<'a> Follower<'a> {
     fn begin_timeline(&mut self, header: &ResponseHeader, reason: String) {
         let Position { timeline, revision, .. } = self.recorder.position;
         if revision > 0 {
-            (self.backup.options.report)(Event::Gap {
-                after_revision: revision,
-                reason: reason.clone(),
-            });
+            self.backup.report(Event::Gap { after_revision: revision, reason: reason.clone() });
         }
         let position = Position {
             timeline: timeline + 1,
             cluster_id: header.cluster_id,
             revision: header.revision,
             reason,
+            clock_step_ms: self.clock_step_ms.take(),
             ..Position::default()
         };
         self.recorder = Recorder::new(position, self.backup.writer.store.keys.encrypts());
@@ -157,10 +185,14 @@ impl<'a> Follower<'a> {
         }
         match self.ended.take() {
             Some(reason) => self.begin_timeline(&header, reason),
-            None => self.recorder.check(&header, self.recorder.position.revision, now_ms())?,
+            None => self.recorder.check(
+                &header,
+                self.recorder.position.revision,
+                self.clock.now_ms()?,
+            )?,
         }
         let (revision, limit) = (self.recorder.watch(), cluster.pool.limit(CONNECT_WITHIN));
-        self.recorder.on_probe(&header, now_ms());
+        self.recorder.on_probe(&header, self.clock.now_ms()?);
         if let Some(bytes) = cluster.database_bytes(wire.clone()).await {
             self.recorder.check_growth(header.revision, bytes)?;
             self.recorder.position.database_bytes = bytes;
@@ -173,7 +205,7 @@ impl<'a> Follower<'a> {
         .await?;
         watch::cancelled(&client::in_time(limit, watch.next()).await?).map_or(Ok(()), Err)?;
         (self.has_watched, self.warning) = (true, String::new());
-        (self.backup.options.report)(Event::Following { endpoint: self.url.clone(), revision });
+        self.backup.report(Event::Following { endpoint: self.url.clone(), revision });
         self.backup.source.send_replace(Some(Source {
             url: self.url.clone(),
             start: self.recorder.position.clone(),
@@ -221,12 +253,12 @@ impl<'a> Follower<'a> {
                 response = watch.next() => {
                     let response = response?;
                     watch::cancelled(&response).map_or(Ok(()), Err)?;
-                    self.recorder.on_events(&response.events, now_ms())?;
+                    self.recorder.on_events(&response.events, self.clock.now_ms()?)?;
                     progressed = Instant::now();
                 }
                 (known, sent, (header, bytes)) = &mut probing => {
                     let header = header?;
-                    self.recorder.check(&header, known, now_ms())?;
+                    self.recorder.check(&header, known, self.clock.now_ms()?)?;
                     if !self.recorder.is_behind() {
                         self.recorder.position.database_bytes = bytes.unwrap_or(0);
                         progressed = Instant::now();
@@ -235,7 +267,7 @@ impl<'a> Follower<'a> {
                     }
                     // If this process was suspended, the response is old.
                     if sent.elapsed() < RESPONSE_WITHIN {
-                        self.recorder.on_probe(&header, now_ms());
+                        self.recorder.on_probe(&header, self.clock.now_ms()?);
                     }
                     probing.set(probe(self.recorder.position.revision, sent + PROBE_EVERY));
                 }

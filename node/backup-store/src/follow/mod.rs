@@ -5,10 +5,12 @@
 
 mod changes;
 pub mod cluster;
+mod metrics;
 mod queue;
 pub mod recorder;
 mod snapshots;
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +19,7 @@ use futures::future::LocalBoxFuture;
 use proto::etcdserverpb::ResponseHeader;
 use protocol::identity::{ClusterIdentity, Reason, Sameness};
 use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::catalog::Catalog;
@@ -37,6 +40,8 @@ pub struct Options {
     pub follow: bool,
     pub keep: Option<Duration>,
     pub snapshot_every: Duration,
+    /// Where Prometheus metrics are served.
+    pub metrics: Option<SocketAddr>,
     pub cluster: ClusterIdentity,
     /// Whether a store of another cluster is continued.
     pub force: bool,
@@ -50,6 +55,7 @@ pub struct Options {
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum Event {
     Following { endpoint: String, revision: i64 },
+    Metrics { url: String },
     Snapshot(Box<Snapshot>),
     Gap { after_revision: i64, reason: String },
     Pruned { snapshots: usize },
@@ -64,6 +70,7 @@ impl std::fmt::Display for Event {
             Self::Following { endpoint, revision } => {
                 write!(f, "following {endpoint} from revision {revision}")
             }
+            Self::Metrics { url } => write!(f, "serving metrics at {url}"),
             Self::Snapshot(it) => {
                 let (keys, size) = (text::keys(it.keys), text::size(it.bytes as i64));
                 write!(
@@ -100,6 +107,7 @@ struct Backup {
     options: Options,
     writer: Writer,
     cluster: Cluster,
+    metrics: Arc<parking_lot::Mutex<metrics::Metrics>>,
     /// Of the last snapshot that the store had at the start.
     origin: Option<Origin>,
     source: watch::Sender<Option<Source>>,
@@ -129,8 +137,29 @@ impl Backup {
         Ok(sameness)
     }
 
+    fn report(&self, event: Event) {
+        self.metrics.lock().on_event(&event);
+        (self.options.report)(event);
+    }
+
+    /// The server ends when the result is dropped.
+    async fn serve_metrics(&self, catalog: &Catalog) -> Result<JoinSet<()>> {
+        let mut server = JoinSet::new();
+        let Some(address) = self.options.metrics else { return Ok(server) };
+        let failed = Error::io("serve metrics at", address);
+        let listener = tokio::net::TcpListener::bind(address).await.map_err(&failed)?;
+        self.report(Event::Metrics {
+            url: format!("http://{}/metrics", listener.local_addr().map_err(failed)?),
+        });
+        let mut metrics = self.metrics.lock();
+        catalog.snapshots.iter().for_each(|snapshot| metrics.on_snapshot(snapshot));
+        metrics.is_snapshot_failing = catalog.root.snapshot_failure.is_some();
+        server.spawn(metrics::serve(listener, self.metrics.clone()));
+        Ok(server)
+    }
+
     fn warn(&self, text: String) {
-        (self.options.report)(Event::Warning { text });
+        self.report(Event::Warning { text });
     }
 
     /// Warns unless `last` is the same text.
@@ -174,10 +203,12 @@ pub fn back_up(
             origin: catalog.snapshots.last().map(Snapshot::origin),
             options,
             writer,
+            metrics: Arc::default(),
             source: watch::Sender::default(),
             probed_ms: watch::Sender::default(),
             stored: watch::Sender::new((last, 0)),
         });
+        backup.writer.warnings.iter().for_each(|warning| backup.warn(warning.clone()));
         let timeline = catalog.snapshots.iter().map(|it| it.timeline).fold(last.timeline, u64::max);
         let outcome = match backup.options.follow {
             true => follow(&backup, catalog, timeline, stop).await.map(|()| true),
@@ -217,6 +248,7 @@ async fn follow(
     timeline: u64,
     stop: LocalBoxFuture<'static, ()>,
 ) -> Result<()> {
+    let _server = backup.serve_metrics(&catalog).await?;
     let (position, ended) = resume(&backup.writer, &catalog, timeline)?;
     let (queue, storing) = queue::start(backup.clone());
     let mut storing = std::pin::pin!(storing);
@@ -228,7 +260,7 @@ async fn follow(
     };
     let outcome = tokio::select! {
         error = follower.run() => Err(error),
-        error = snapshots::keep_taking(backup, catalog.snapshots.last().cloned()) => Err(error),
+        error = snapshots::keep_taking(backup, &catalog) => Err(error),
         outcome = &mut storing => return outcome,
         () = stopped => Ok(()),
     };
@@ -242,6 +274,6 @@ async fn follow(
             "the changes after revision {revision} are not stored: the next start fetches them"
         ))
     })??;
-    (backup.options.report)(Event::Stopped { revision });
+    backup.report(Event::Stopped { revision });
     Ok(())
 }

@@ -31,8 +31,9 @@ pub enum Break {
     TooFar,
     #[error("the watch skipped revisions")]
     Skipped,
-    #[error("the clock was set back")]
-    Clock,
+    /// By so many milliseconds.
+    #[error("{}", crate::clock::step_text(*.0))]
+    Clock(i64),
 }
 
 #[derive(Default)]
@@ -72,7 +73,9 @@ impl Recorder {
         match () {
             () if header.cluster_id != at.cluster_id => Err(Break::OtherCluster),
             () if header.revision < known || header.raft_term < at.term => Err(Break::Restored),
-            () if now_ms + PROBES_APART_MAX_MS < at.unix_ms => Err(Break::Clock),
+            () if now_ms + PROBES_APART_MAX_MS < at.unix_ms => {
+                Err(Break::Clock(now_ms as i64 - at.unix_ms as i64))
+            }
             () if behind > BEHIND_REVISIONS_MAX
                 || behind.saturating_mul(at.bytes_per_revision) > BEHIND_BYTES_MAX =>
             {

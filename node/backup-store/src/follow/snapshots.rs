@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::cluster::CONNECT_WITHIN;
 use super::{Backup, Event, NOT_RUNNING, Source, on_thread};
 use crate::at::now_ms;
+use crate::catalog::Catalog;
 use crate::format::{Position, Proof, Snapshot};
 use crate::storage::{self, path_of};
 use crate::{Error, Latest, Result, origin};
@@ -50,8 +51,22 @@ pub async fn take_one(backup: &Arc<Backup>, timeline: u64) -> Result<()> {
         start: Position { timeline, cluster_id: header.cluster_id, ..Position::default() },
     };
     let taken = async { store(backup, download(backup, &source, NOT_RUNNING).await?).await }.await;
+    if let Err(error) = &taken {
+        note_failure(backup, error).await;
+    }
     // Also after a failure, which may be a full disk.
     taken.map_err(explained).and(prune(backup).await)
+}
+
+/// Lets `check` and the metrics know.
+async fn note_failure(backup: &Arc<Backup>, error: &Error) {
+    backup.metrics.lock().is_snapshot_failing = true;
+    let (backup, text) = (backup.clone(), error.to_string());
+    // If this fails, the next write of that file has it, or else the store grows old.
+    drop(
+        on_thread(move || backup.writer.update_root(|root| root.snapshot_failure = Some(text)))
+            .await,
+    );
 }
 
 async fn download(backup: &Backup, source: &Source, reason: &str) -> Result<(Snapshot, File)> {
@@ -85,6 +100,7 @@ async fn download(backup: &Backup, source: &Source, reason: &str) -> Result<(Sna
             reason: reason.to_owned(),
             cluster: Some(backup.options.cluster.clone()),
             sample,
+            clock_step_ms: source.start.clock_step_ms,
             ..Snapshot::default()
         },
         file,
@@ -126,7 +142,7 @@ async fn store(backup: &Arc<Backup>, (snapshot, file): (Snapshot, File)) -> Resu
     let backup = backup.clone();
     on_thread(move || {
         let snapshot = backup.writer.add_snapshot(snapshot, file, &|it| backup.warn(format!("cannot compare the snapshot: {it}")))?;
-        (backup.options.report)(Event::Snapshot(Box::new(Snapshot { sample: None, ..snapshot.clone() })));
+        backup.report(Event::Snapshot(Box::new(snapshot.for_printing())));
         if snapshot.proof == Proof::Different {
             backup.warn("the times since the previous snapshot are not reliable; `check` compares the data of the members".to_owned());
         }
@@ -138,10 +154,9 @@ async fn store(backup: &Arc<Backup>, (snapshot, file): (Snapshot, File)) -> Resu
 async fn prune(backup: &Arc<Backup>) -> Result<()> {
     let (Some(keep), shared) = (backup.options.keep, backup.clone()) else { return Ok(()) };
     let snapshots =
-        on_thread(move || shared.writer.prune(now_ms().saturating_sub(keep.as_millis() as u64)))
-            .await?;
+        on_thread(move || shared.writer.prune(now_ms(), keep.as_millis() as u64)).await?;
     if snapshots > 0 {
-        (backup.options.report)(Event::Pruned { snapshots });
+        backup.report(Event::Pruned { snapshots });
     }
     Ok(())
 }
@@ -158,6 +173,33 @@ struct Schedule {
 }
 
 impl Schedule {
+    async fn new(backup: &Arc<Backup>, catalog: &Catalog) -> Self {
+        let shared = backup.clone();
+        let latest = on_thread(move || {
+            shared.writer.store.reading(
+                |it: &Latest| it.problems.is_empty(),
+                |it| shared.writer.store.latest_in(it),
+            )
+        });
+        let mut wanted = latest
+            .await
+            .ok()
+            .and_then(|mut it| it.problems.pop())
+            .inspect(|it| backup.warn(it.clone()));
+        // A new snapshot shows whether these warnings still hold.
+        if catalog.root.snapshot_failure.is_some() || catalog.emptied_warning().is_some() {
+            wanted.get_or_insert("the backup was started again".to_owned());
+        }
+        Self {
+            last: catalog.snapshots.last().cloned(),
+            bytes: 0,
+            wanted,
+            auth_due: Instant::now(),
+            auth: None,
+            warning: String::new(),
+        }
+    }
+
     async fn reason(&mut self, backup: &Backup, source: &Source) -> Option<String> {
         let Some(last) = self.last.clone().filter(|it| it.timeline == source.start.timeline) else {
             return Some(source.start.reason.clone());
@@ -199,27 +241,8 @@ impl Schedule {
 }
 
 /// Returns only an error that no retry can help.
-pub async fn keep_taking(backup: &Arc<Backup>, last: Option<Snapshot>) -> Error {
-    let shared = backup.clone();
-    let latest = on_thread(move || {
-        shared
-            .writer
-            .store
-            .reading(|it: &Latest| it.problems.is_empty(), |it| shared.writer.store.latest_in(it))
-    });
-    let wanted = latest
-        .await
-        .ok()
-        .and_then(|mut it| it.problems.pop())
-        .inspect(|it| backup.warn(it.clone()));
-    let mut schedule = Schedule {
-        last,
-        bytes: 0,
-        wanted,
-        auth_due: Instant::now(),
-        auth: None,
-        warning: String::new(),
-    };
+pub async fn keep_taking(backup: &Arc<Backup>, catalog: &Catalog) -> Error {
+    let mut schedule = Schedule::new(backup, catalog).await;
     let (mut sources, mut pause, mut prune_due) =
         (backup.source.subscribe(), TICK, Instant::now() + PRUNE_EVERY);
     loop {
@@ -242,6 +265,8 @@ pub async fn keep_taking(backup: &Arc<Backup>, last: Option<Snapshot>) -> Error 
                 }
                 Err(error @ Error::Refused(_)) if schedule.last.is_none() => return error,
                 Err(error) => {
+                    note_failure(backup, &error).await;
+                    schedule.wanted = Some(reason);
                     pause = RETRY_AFTER_MAX.min(pause * 2);
                     backup.warn(format!(
                         "cannot take a snapshot of {}: {error}; retrying",

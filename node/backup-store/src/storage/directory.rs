@@ -90,7 +90,7 @@ impl Storage for Directory {
         }
     }
 
-    fn lock(&mut self) -> Result<()> {
+    fn lock(&mut self) -> Result<Vec<String>> {
         let failed = Error::io("write to", self.path.display());
         if self.path.is_file() {
             return Err(Error::Refused(
@@ -114,7 +114,16 @@ impl Storage for Directory {
             TryLockError::Error(error) => failed(error),
         })?;
         self.lock = Some(file);
-        self.list()?.keys().filter(|it| it.starts_with(PART)).try_for_each(|it| self.delete(it))
+        self.list()?.keys().filter(|it| it.starts_with(PART)).try_for_each(|it| self.delete(it))?;
+        Ok(Vec::new())
+    }
+
+    fn place_id(&self) -> u64 {
+        // A file on another disk may have the same inode.
+        self.path
+            .join(LOCK)
+            .metadata()
+            .map_or(0, |lock| lock.ino() ^ (lock.ctime_nsec() as u64) << 20)
     }
 
     fn directory(&self) -> Option<&Path> {

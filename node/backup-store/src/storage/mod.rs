@@ -5,7 +5,8 @@
 
 mod directory;
 mod s3;
-mod s3_lock;
+
+pub use s3::Rejection;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -26,8 +27,10 @@ pub trait Storage: Send + Sync {
     fn put(&self, name: &str, contents: &mut dyn Read, bytes: u64) -> Result<()>;
     /// Succeeds for a missing file too.
     fn delete(&self, name: &str) -> Result<()>;
-    /// Creates the place, and makes this its only writer.
-    fn lock(&mut self) -> Result<()>;
+    /// Creates the place, and makes this its only writer. Returns warnings about what the service lacks.
+    fn lock(&mut self) -> Result<Vec<String>>;
+    /// A number that differs between a store and its copy.
+    fn place_id(&self) -> u64;
     /// For an exit while another thread still has this value.
     fn unlock(&self) {}
     fn directory(&self) -> Option<&Path> {
@@ -37,7 +40,7 @@ pub trait Storage: Send + Sync {
 
 pub fn open(place: &Path) -> Result<Box<dyn Storage>> {
     match place.to_str().and_then(|it| it.split_once("://")) {
-        Some(("s3", rest)) => Ok(Box::new(s3_lock::Locking::new(s3::S3::new(rest)?))),
+        Some(("s3", rest)) => Ok(Box::new(s3::Locking::new(s3::S3::new(rest)?))),
         Some(_) => {
             Err(Error::Refused("a backup store is a directory or s3://BUCKET/PREFIX".to_owned()))
         }

@@ -52,7 +52,7 @@ impl Planner<'_> {
                 let now = versions(self.pool, keys.collect()).await?;
                 for ((key, kv), now) in copies.iter().zip(now) {
                     let new = Content { value: kv.value.to_vec(), lease: kv.lease };
-                    self.add(KeyChange::new(key, now, Some(new))).await?;
+                    self.add_from(source, KeyChange::new(key, now, Some(new))).await?;
                 }
             }
             progress.report(seen, pages.total).await;

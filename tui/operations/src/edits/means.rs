@@ -53,6 +53,7 @@ pub struct Means {
     /// Where snapshots and the progress of plans are kept.
     pub state_directory: Option<PathBuf>,
     pub lock: Lock,
+    pub choices: super::Choices,
 }
 
 fn failure(error: hosts::Error) -> Failure {

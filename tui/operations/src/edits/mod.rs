@@ -10,6 +10,8 @@ mod comparison;
 mod etcdctl;
 mod inspection;
 mod key_change;
+mod kubernetes;
+mod leases;
 mod maintenance;
 mod means;
 mod origin;
@@ -26,7 +28,6 @@ mod write;
 
 use crate::journal::{Journal, JournalEntry};
 use client::keys::kv;
-use client::pool::OPERATIONS_MOST;
 use client::{Credentials, Failure, Pool, members};
 use futures::future::BoxFuture;
 use key_change::{KeyChange, conflicts};
@@ -84,6 +85,9 @@ struct Plan {
     file: SavedFile,
     /// How many changes must have been made before the others: the copies of renamed keys.
     first: u64,
+    schedule: Arc<write::Schedule>,
+    /// Keeps a second undo from choosing the same entry.
+    _undoing: Option<std::fs::File>,
 }
 
 /// An edit that waits for the user's decision, or is being made.
@@ -116,6 +120,7 @@ impl PlannedEdit {
 impl EditContext {
     /// Makes a short edit: all changes or none.
     pub async fn edit(self, mut edit: EditRequest) -> Result<ShortEdit, Failure> {
+        let restores = edit.source.restores();
         if let EditSource::Versions { versions, replace } = &edit.source {
             let edits = versions::edits(&self.pool, versions, *replace).await?;
             if edits.is_empty() {
@@ -134,17 +139,27 @@ impl EditContext {
             return Ok(ShortEdit::Conflict(changed));
         }
         let changes = edits.iter().zip(now);
-        let changes: Vec<KeyChange> =
+        let mut changes: Vec<KeyChange> =
             changes.map(|(edit, now)| KeyChange::new(&edit.key, now, edit.new.clone())).collect();
         let (header, mut entry, writer) = self.begin(&edit.title).await?;
-        let mut planner = Planner::new(&self.pool, writer, &edit.title, None);
-        changes.iter().try_for_each(|change| planner.save(change))?;
+        let mut planner = Planner::new(&self, writer, &edit.title, None);
+        for change in &mut changes {
+            if restores {
+                planner.replace_expired_lease(&self.pool, change).await?;
+            }
+            planner.save(change)?;
+        }
+        entry.is_single_put = matches!(&changes[..], [KeyChange { after: Some(_), .. }]);
+        let schedule = Arc::new(std::mem::take(&mut planner.schedule));
         entry.command = planner.first.command(&edit.source);
         entry.keys = changes.len() as u64;
         let (file, _) = planner.finish().await?;
-        let mut plan = Plan { cluster: header.cluster_id, entry, file, first: 0 };
+        let mut plan =
+            Plan { cluster: header.cluster_id, entry, file, first: 0, schedule, _undoing: None };
         self.record(&mut plan, None).await?;
-        let written = write::write(&self.pool, changes, true, write::SHORT_PATIENCE).await;
+        let written =
+            write::write(&self.pool, changes, &plan.schedule.leases, true, write::SHORT_PATIENCE)
+                .await;
         let mut outcome = EditOutcome {
             done: written.done,
             total: plan.entry.keys,
@@ -178,26 +193,41 @@ impl EditContext {
                 let exported = bulk::export(&self.pool, ranges, path, &mut progress).await;
                 return progress.send(exported.unwrap_or_else(EditUpdate::Refused)).await;
             }
-            let target = match &edit.source {
-                EditSource::Copy { cluster: Some(other), .. }
-                | EditSource::PutBack { into: Some(other), .. } => {
-                    match self.elsewhere(other, true).await {
-                        Ok(target) => target,
-                        Err(failure) => return progress.send(EditUpdate::Refused(failure)).await,
-                    }
-                }
-                _ => self.clone(),
+            let target = match edit.source.other_cluster() {
+                Some(other) => match self.elsewhere(other, true).await {
+                    Ok(target) => target,
+                    Err(failure) => return progress.send(EditUpdate::Refused(failure)).await,
+                },
+                None => self.clone(),
             };
             let plan = target.plan(&self.pool, &edit, recent, &mut progress).await;
-            let plan = match plan {
+            let (mut plan, is_watched) = match plan {
                 Ok((plan, preview)) => {
+                    let is_watched = preview.is_watched;
                     progress.send(EditUpdate::Planned(preview)).await;
-                    plan
+                    (plan, is_watched)
                 }
                 Err(failure) => return progress.send(EditUpdate::Refused(failure)).await,
             };
             make.notified().await;
-            let outcome = target.make(plan, &stop, &mut progress).await;
+            let mut outcome = target.make(&mut plan, &stop, &mut progress).await;
+            if is_watched && outcome.is_complete() && outcome.done > 0 {
+                progress
+                    .send(EditUpdate::Progress { done: outcome.total, total: outcome.total })
+                    .await;
+                match kubernetes::deleted_again(
+                    &target.pool,
+                    &plan.file.path,
+                    outcome.revision,
+                    &stop,
+                )
+                .await
+                {
+                    Ok(deleted) => outcome.deleted_again = deleted,
+                    Err(failure) => outcome.unwatched = Some(failure.text),
+                }
+            }
+            drop(plan);
             progress.send(EditUpdate::Ended(outcome)).await;
         };
         (planned, task)
@@ -241,6 +271,11 @@ impl EditContext {
         recent: Option<i64>,
         progress: &mut Progress,
     ) -> Result<(Plan, EditPreview), Failure> {
+        let undoing = if let EditSource::Undo(_) = edit.source {
+            Some(self.wait_for_other_undo().await?)
+        } else {
+            None
+        };
         let (header, mut entry, writer) = self.begin(&edit.title).await?;
         let undone = match (&edit.source, &self.journal) {
             (EditSource::Undo(id), Some(journal)) => {
@@ -253,48 +288,34 @@ impl EditContext {
             }
             _ => None,
         };
-        let mut planner = Planner::new(&self.pool, writer, &entry.text, recent);
+        let mut planner = Planner::new(self, writer, &entry.text, recent);
         let mut first = 0;
-        match (&edit.source, undone) {
-            (EditSource::Keys(edits), _) => planner.change(edits, progress).await?,
-            (EditSource::Versions { versions, replace }, _) => {
-                for (index, part) in versions.chunks(OPERATIONS_MOST).enumerate() {
-                    let edits = versions::edits(&self.pool, part, *replace).await?;
-                    planner.change(&edits, progress).await?;
-                    let read = (index * OPERATIONS_MOST) as u64;
-                    progress.report(read, versions.len() as u64).await;
-                }
-            }
-            (EditSource::Delete(ranges), _) => planner.delete(ranges, 0, progress).await?,
-            (EditSource::Copy { ranges, from, to, moves, .. }, _) => {
-                let revision = planner.copy(source, ranges, from, to, progress).await?;
-                if *moves {
-                    first = planner.preview.total();
-                    planner.delete(ranges, revision, progress).await?;
-                }
-            }
-            (EditSource::PutBack { ranges, revision, extent, .. }, _) => {
-                let planned = planner.put_back(source, (ranges, *revision), *extent, progress);
-                planned.await.map_err(|it| it.of_read_at(*revision))?;
-            }
-            (EditSource::Import(path), _) => planner.import(path, progress).await?,
-            (EditSource::Undo(_), Some((journal, undone, entries))) => {
-                planner.undo(journal, (&undone, &entries), progress).await?;
-                let (cluster, doubt) = (undone.origin().to_string(), undone.doubt());
-                planner.preview.undoes = Some(Box::new(Undone { id: undone.id, cluster, doubt }));
-            }
-            (EditSource::Undo(_) | EditSource::Export(..), _) => return Err(no_directory()),
+        if let Some((journal, undone, entries)) = undone {
+            planner.undo(journal, (&undone, &entries), progress).await?;
+            let (cluster, doubt) = (undone.origin().to_string(), undone.doubt());
+            planner.preview.undoes = Some(Box::new(Undone { id: undone.id, cluster, doubt }));
+        } else {
+            first = planner.add_all(source, &edit.source, progress).await?;
         }
+        if edit.source.restores() && planner.preview.of_kubernetes > 0 {
+            planner
+                .arrange_for_controllers(matches!(edit.source, EditSource::Namespace { .. }))
+                .await?;
+        }
+        let schedule = Arc::new(std::mem::take(&mut planner.schedule));
         entry.command = planner.first.command(&edit.source);
         let (file, mut preview) = planner.finish().await?;
         preview.entry.clone_from(&entry.id);
-        entry.keys = preview.total();
-        Ok((Plan { cluster: header.cluster_id, entry, file, first }, preview))
+        (entry.keys, entry.text) = (preview.total(), preview.title.clone());
+        Ok((
+            Plan { cluster: header.cluster_id, entry, file, first, schedule, _undoing: undoing },
+            preview,
+        ))
     }
 
     async fn make(
         &self,
-        mut plan: Plan,
+        plan: &mut Plan,
         stop: &Arc<AtomicBool>,
         progress: &mut Progress,
     ) -> EditOutcome {
@@ -306,7 +327,7 @@ impl EditContext {
             Ok(readers) => readers,
             Err(error) => return failed(disk_failure("read", &error).text),
         };
-        if let Err(failure) = self.record(&mut plan, None).await {
+        if let Err(failure) = self.record(plan, None).await {
             return failed(failure.text);
         }
         let count = plan.first as usize;
@@ -314,14 +335,28 @@ impl EditContext {
         let mut attempts = write::Attempts::default();
         if count > 0 {
             let first = first.take(count);
-            outcome =
-                write::write_all(&self.pool, first, total, stop, progress, &mut attempts).await;
+            outcome = write::write_all(
+                &self.pool,
+                first,
+                (total, &plan.schedule),
+                stop,
+                progress,
+                &mut attempts,
+            )
+            .await;
         }
         if outcome.done == plan.first {
             let rest = rest.skip(count);
             progress.before = outcome.done;
-            let rest =
-                write::write_all(&self.pool, rest, total, stop, progress, &mut attempts).await;
+            let rest = write::write_all(
+                &self.pool,
+                rest,
+                (total, &plan.schedule),
+                stop,
+                progress,
+                &mut attempts,
+            )
+            .await;
             outcome = EditOutcome { done: outcome.done + rest.done, ..rest };
         } else if outcome.failure.is_none() && !stop.load(Ordering::Relaxed) {
             let text = "not every key could be copied, so no old key was deleted";
@@ -337,7 +372,7 @@ impl EditContext {
             };
             let _ = tokio::task::spawn_blocking(move || saved_file::retain(&path, was_made)).await;
         }
-        if let Err(failure) = self.record(&mut plan, Some(outcome.clone())).await {
+        if let Err(failure) = self.record(plan, Some(outcome.clone())).await {
             // What was done is known all the same, and can be undone.
             return EditOutcome { failure: Some(failure.text), ..outcome };
         }

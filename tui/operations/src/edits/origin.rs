@@ -5,10 +5,14 @@
 //!
 //! Invariant: an entry of another cluster is never undone, and one that may be is never passed over.
 
+use std::fs::{File, TryLockError};
+use std::time::Duration;
+
 use client::{Failure, FailureKind, Pool, members};
 use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use proto::mvccpb::KeyValue;
 use protocol::identity::{self, ClusterIdentity, History, Sameness};
+use tokio::time::{Instant, sleep};
 
 use super::key_change::KeyChange;
 use super::saved_file::Reader;
@@ -19,6 +23,7 @@ use crate::journal::JournalEntry;
 const KEYS_COMPARED: usize = 4;
 /// For how many entries a list does so.
 const ENTRIES_COMPARED: usize = 20;
+const OTHER_UNDO_WITHIN: Duration = Duration::from_secs(30);
 
 /// A key at a past revision.
 enum Past {
@@ -130,6 +135,29 @@ impl EditContext {
                 }
             }
             entry.sameness = Some(sameness(entry, &present, history));
+        }
+    }
+
+    /// Returns the lock that one undo of this cluster holds at a time.
+    pub(super) async fn wait_for_other_undo(&self) -> Result<File, Failure> {
+        let journal = self.journal.as_ref().ok_or_else(super::no_directory)?;
+        let failed = |error| super::disk_failure("write", &error);
+        let lock =
+            journal.undo_lock(super::header(&self.pool).await?.cluster_id).map_err(failed)?;
+        let began = Instant::now();
+        loop {
+            match lock.try_lock() {
+                Ok(()) => return Ok(lock),
+                Err(TryLockError::Error(error)) => return Err(failed(error)),
+                Err(TryLockError::WouldBlock) if began.elapsed() < OTHER_UNDO_WITHIN => {
+                    sleep(Duration::from_millis(20)).await
+                }
+                Err(TryLockError::WouldBlock) => {
+                    return Err(Failure::local(
+                        "another undo of this cluster is running or waits at its prompt: let it finish first",
+                    ));
+                }
+            }
         }
     }
 

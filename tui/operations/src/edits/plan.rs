@@ -3,8 +3,9 @@
 use super::etcdctl::FirstChanges;
 use super::key_change::{KeyChange, revision};
 use super::saved_file::{Reader, SavedFile, Writer};
-use super::{Progress, disk_failure};
-use crate::edits::{EditPreview, KeyEdit};
+use super::write::Schedule;
+use super::{Choices, EditContext, Progress, disk_failure};
+use crate::edits::{EditPreview, EditSource, KeyEdit};
 use crate::journal::{Journal, JournalEntry};
 use client::key_range::KeyRange;
 use client::keys::versions;
@@ -24,19 +25,47 @@ pub struct Planner<'a> {
     pub first: FirstChanges,
     /// Keys with a later revision were written in the last minute.
     recent: Option<i64>,
-    /// The leases that keys are to get, and whether they exist.
-    leases: HashMap<i64, bool>,
+    /// The leases that keys are to get, and those that they do get.
+    pub leases: HashMap<i64, i64>,
+    pub choices: Choices,
+    pub schedule: Schedule,
 }
 
 impl<'a> Planner<'a> {
-    pub fn new(pool: &'a Pool, writer: Writer, title: &str, recent: Option<i64>) -> Self {
+    pub fn new(context: &'a EditContext, writer: Writer, title: &str, recent: Option<i64>) -> Self {
         let preview = EditPreview {
             title: title.to_owned(),
             recent: recent.map(|_| 0),
             ..EditPreview::default()
         };
         let first = FirstChanges::default();
-        Self { pool, writer, preview, first, recent, leases: HashMap::new() }
+        Self {
+            pool: &context.pool,
+            writer,
+            preview,
+            first,
+            recent,
+            leases: HashMap::new(),
+            choices: context.means.choices,
+            schedule: Schedule::default(),
+        }
+    }
+
+    /// Takes all changes out of the plan.
+    pub fn restart(&mut self) -> Result<Reader, Failure> {
+        self.first = FirstChanges::default();
+        self.preview = EditPreview {
+            created: 0,
+            replaced: 0,
+            deleted: 0,
+            bytes: 0,
+            of_kubernetes: 0,
+            leased: 0,
+            recent: self.recent.map(|_| 0),
+            first: Vec::new(),
+            ..std::mem::take(&mut self.preview)
+        };
+        self.writer.restart().map_err(|error| disk_failure("write", &error))
     }
 
     /// Ends the plan when all of it is on the disk.
@@ -45,6 +74,46 @@ impl<'a> Planner<'a> {
         let finished = tokio::task::spawn_blocking(move || writer.finish()).await;
         let finished = finished.unwrap_or_else(|error| Err(io::Error::other(error)));
         Ok((finished.map_err(|error| disk_failure("write", &error))?, preview))
+    }
+
+    /// Plans any edit except an undo. Returns how many changes must be made before the others.
+    pub async fn add_all(
+        &mut self,
+        source: &Pool,
+        edit: &EditSource,
+        progress: &mut Progress,
+    ) -> Result<u64, Failure> {
+        let mut first = 0;
+        match edit {
+            EditSource::Keys(edits) => self.change(edits, progress).await?,
+            EditSource::Versions { versions, replace } => {
+                for (index, part) in versions.chunks(OPERATIONS_MOST).enumerate() {
+                    let edits = super::versions::edits(self.pool, part, *replace).await?;
+                    self.change(&edits, progress).await?;
+                    let read = (index * OPERATIONS_MOST) as u64;
+                    progress.report(read, versions.len() as u64).await;
+                }
+            }
+            EditSource::Delete(ranges) => self.delete(ranges, 0, progress).await?,
+            EditSource::Copy { ranges, from, to, moves, .. } => {
+                let revision = self.copy(source, ranges, from, to, progress).await?;
+                if *moves {
+                    first = self.preview.total();
+                    self.delete(ranges, revision, progress).await?;
+                }
+            }
+            EditSource::PutBack { ranges, revision, extent, .. } => {
+                let planned = self.put_back(source, (ranges, *revision), *extent, progress);
+                planned.await.map_err(|it| it.of_read_at(*revision))?;
+            }
+            EditSource::Namespace { name, revision, extent, .. } => {
+                let planned = self.put_back_namespace(source, (name, *revision), *extent, progress);
+                planned.await.map_err(|failure| failure.of_read_at(revision.unwrap_or(0)))?;
+            }
+            EditSource::Import(path) => self.import(path, progress).await?,
+            EditSource::Undo(_) | EditSource::Export(..) => return Err(super::no_directory()),
+        }
+        Ok(first)
     }
 
     /// Plans to delete the keys that some ranges have at a revision, or now if it is 0.
@@ -103,8 +172,10 @@ impl<'a> Planner<'a> {
             _ => disk_failure("read", &error),
         })?;
         let later = entries.iter().skip_while(|it| it.id != entry.id).skip(1);
-        let undos: Vec<_> =
-            later.filter(|it| it.undoes.is_some()).filter_map(JournalEntry::revisions).collect();
+        let undos: Vec<_> = later
+            .filter(|later| later.undoes.is_some() || later.undone)
+            .filter_map(JournalEntry::revisions)
+            .collect();
         let mut seen = 0;
         loop {
             let chunk: io::Result<Vec<KeyChange>> =
@@ -131,25 +202,26 @@ impl<'a> Planner<'a> {
     }
 
     /// Adds a change, unless the key has already what it would get.
-    pub async fn add(&mut self, mut change: KeyChange) -> Result<(), Failure> {
+    pub async fn add(&mut self, change: KeyChange) -> Result<(), Failure> {
+        self.add_from(self.pool, change).await
+    }
+
+    /// The same for contents that were read from `source`.
+    pub async fn add_from(&mut self, source: &Pool, mut change: KeyChange) -> Result<(), Failure> {
         if self.first.total.is_multiple_of(256) {
             // The keyboard is read on this thread, too.
             tokio::task::yield_now().await;
         }
-        let (had, existed) = (change.before.lease, change.existed());
-        if let Some(after) = &mut change.after
-            && after.lease != 0
-            && !(existed && after.lease == had)
-            && !self.lease_exists(after.lease).await?
-        {
-            after.lease = 0;
-            self.preview.leases_gone += 1;
-        }
+        self.replace_expired_lease(source, &mut change).await?;
         if change.is_empty() {
             self.preview.same += 1;
             return Ok(());
         }
-        let preview = &mut self.preview;
+        self.count_and_save(&change)
+    }
+
+    pub fn count_and_save(&mut self, change: &KeyChange) -> Result<(), Failure> {
+        let (preview, existed) = (&mut self.preview, change.existed());
         let content = change.after.as_ref().unwrap_or(&change.before);
         match (existed, change.after.is_some()) {
             (_, false) => preview.deleted += 1,
@@ -157,7 +229,7 @@ impl<'a> Planner<'a> {
             (false, true) => preview.created += 1,
         }
         preview.bytes += (content.key.len() + content.value.len()) as u64;
-        preview.of_kubernetes += u64::from(super::is_of_kubernetes(&content.key));
+        preview.of_kubernetes += u64::from(client::kubernetes::is_of_kubernetes(&content.key));
         preview.leased += u64::from(content.lease != 0);
         if let (Some(count), Some(since)) = (&mut preview.recent, self.recent) {
             *count += u64::from(existed && change.before.mod_revision > since);
@@ -165,20 +237,11 @@ impl<'a> Planner<'a> {
         if preview.first.len() < FIRST_KEYS {
             preview.first.push(text::escape(&change.before.key));
         }
-        self.save(&change)
+        self.save(change)
     }
 
     pub fn save(&mut self, change: &KeyChange) -> Result<(), Failure> {
         self.first.add(change);
         self.writer.push(change).map_err(|error| disk_failure("write", &error))
-    }
-
-    async fn lease_exists(&mut self, lease: i64) -> Result<bool, Failure> {
-        if let Some(exists) = self.leases.get(&lease) {
-            return Ok(*exists);
-        }
-        let exists = client::keys::lease(self.pool, lease).await?.0 > 0;
-        self.leases.insert(lease, exists);
-        Ok(exists)
     }
 }

@@ -12,6 +12,17 @@ use proto::mvccpb::KeyValue;
 
 impl Planner<'_> {
     /// A key that exists keeps its lease. One that comes back gets its old lease, if that still exists.
+    pub async fn add_old_version(
+        &mut self,
+        source: &Pool,
+        old: &KeyValue,
+        now: Option<KeyValue>,
+    ) -> Result<(), Failure> {
+        let lease = now.as_ref().map_or(old.lease, |now| now.lease);
+        let content = Content { value: old.value.to_vec(), lease };
+        self.add_from(source, KeyChange::new(&old.key, now, Some(content))).await
+    }
+
     pub async fn put_back(
         &mut self,
         source: &Pool,
@@ -25,9 +36,7 @@ impl Planner<'_> {
             let now = versions(self.pool, old.iter().map(|kv| &kv.key[..]).collect()).await?;
             for (old, now) in old.iter().zip(now) {
                 if now.is_none() || extent != Extent::Missing {
-                    let lease = now.as_ref().map_or(old.lease, |now| now.lease);
-                    let content = Content { value: old.value.to_vec(), lease };
-                    self.add(KeyChange::new(&old.key, now, Some(content))).await?;
+                    self.add_old_version(source, old, now).await?;
                 }
             }
             seen += old.len() as u64;
@@ -46,7 +55,7 @@ impl Planner<'_> {
     }
 
     /// Plans to delete the keys that `source` does not have at the revision.
-    async fn delete_newer(
+    pub async fn delete_newer(
         &mut self,
         source: &Pool,
         ranges: &[KeyRange],

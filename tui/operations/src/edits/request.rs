@@ -7,6 +7,7 @@ use crate::journal::{EditOutcome, KeySample};
 use client::Failure;
 use client::key_range::KeyRange;
 use client::keys::KeyMeta;
+use client::kubernetes::is_of_kubernetes;
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -34,6 +35,8 @@ pub enum EditSource {
     /// Give the keys of these ranges the values that they had at a revision, or have now if it is 0.
     /// With `into`, that cluster gets them: this one shows a snapshot of it.
     PutBack { ranges: Vec<KeyRange>, revision: i64, into: Option<String>, extent: Extent },
+    /// The same for a Kubernetes namespace. Without a revision, it is the last before its deletion.
+    Namespace { name: String, revision: Option<i64>, into: Option<String>, extent: Extent },
     /// Write the keys of a file.
     Import(PathBuf),
     /// Undo an entry of the journal, or the last one that can be undone.
@@ -54,12 +57,31 @@ pub enum Extent {
     Exact,
 }
 
-/// Kubernetes keeps its objects below this prefix.
-const REGISTRY: &[u8] = b"/registry/";
+/// The safeguards that the user has turned off.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Choices {
+    /// A key whose lease has expired comes back without one.
+    pub drops_expired_leases: bool,
+    /// Objects of Kubernetes are written although its controllers may delete them.
+    pub ignores_controllers: bool,
+}
 
-/// Whether a change of the key goes behind the back of a Kubernetes API server.
-pub fn is_of_kubernetes(key: &[u8]) -> bool {
-    key.starts_with(REGISTRY)
+impl EditSource {
+    /// The cluster that is changed, if it is not that of the session.
+    pub fn other_cluster(&self) -> Option<&str> {
+        match self {
+            Self::Copy { cluster, .. } => cluster.as_deref(),
+            Self::PutBack { into, .. } | Self::Namespace { into, .. } => into.as_deref(),
+            _ => None,
+        }
+    }
+
+    pub(super) fn restores(&self) -> bool {
+        matches!(
+            self,
+            Self::Versions { .. } | Self::PutBack { .. } | Self::Namespace { .. } | Self::Undo(_)
+        )
+    }
 }
 
 /// More keys are changed only after a preview.
@@ -95,6 +117,17 @@ impl EditRequest {
         Self { title: title.into(), source: EditSource::Keys(edits) }
     }
 
+    /// Brings back what a namespace has lost by its deletion.
+    pub fn deleted_namespace(name: &str, into: Option<String>) -> Self {
+        let source = EditSource::Namespace {
+            name: name.to_owned(),
+            revision: None,
+            into,
+            extent: Extent::Missing,
+        };
+        Self { title: format!("put back the namespace {name}"), source }
+    }
+
     /// Undoes the last change that can be undone.
     pub fn undo_last() -> Self {
         Self { title: "undo the last change".to_owned(), source: EditSource::Undo(None) }
@@ -102,7 +135,12 @@ impl EditRequest {
 
     /// Whether it changes the cluster of the session.
     pub fn writes(&self) -> bool {
-        !matches!(self.source, EditSource::Export(..) | EditSource::PutBack { into: Some(_), .. })
+        !matches!(
+            self.source,
+            EditSource::Export(..)
+                | EditSource::PutBack { into: Some(_), .. }
+                | EditSource::Namespace { into: Some(_), .. }
+        )
     }
 
     /// The first key of a short edit that belongs to Kubernetes.
@@ -121,7 +159,10 @@ impl EditRequest {
     pub fn is_short(&self) -> bool {
         let keys = match &self.source {
             EditSource::Keys(edits) => edits.len(),
-            EditSource::Versions { versions, .. } => versions.len(),
+            // Objects of Kubernetes are checked, ordered and watched.
+            EditSource::Versions { versions, .. } if self.key_of_kubernetes().is_none() => {
+                versions.len()
+            }
             _ => return false,
         };
         keys <= AT_ONCE_MOST
@@ -139,12 +180,20 @@ pub struct EditPreview {
     pub same: u64,
     /// Bytes of keys and values: what is deleted, or what is written.
     pub bytes: u64,
-    /// Keys below `/registry/`.
     pub of_kubernetes: u64,
     /// Keys that have a lease.
     pub leased: u64,
-    /// Keys that would get a lease which does not exist any more, and get none.
+    /// Keys that would get a lease which does not exist any more.
     pub leases_gone: u64,
+    /// Those of them that get a new lease, and its longest TTL in seconds.
+    pub expiring: KeySample,
+    pub expiring_within: u64,
+    /// Objects of a namespace that are left out, because their owners are gone.
+    pub orphans: KeySample,
+    pub warnings: Vec<String>,
+    /// Whether the objects are read again a while after they were written.
+    #[serde(skip)]
+    pub is_watched: bool,
     /// Keys written in the last minute, if that is known.
     pub recent: Option<u64>,
     /// Keys that were written since, and are left alone.
@@ -179,6 +228,10 @@ impl EditPreview {
     /// The warning about an `excerpt`.
     pub const EXCERPT: &str = "the file has only the first keys: run `etcdctl get` without --limit";
 
+    /// The progress after the last write of an edit that `is_watched`.
+    pub const WATCHING: &str =
+        "waiting to see whether the controllers of Kubernetes delete them again …";
+
     /// Whether so many keys lose their values that the user must confirm it by typing a name.
     pub fn is_large(&self) -> bool {
         self.deleted + self.replaced > AT_ONCE_MOST as u64
@@ -187,6 +240,35 @@ impl EditPreview {
     /// Why the change to undo may be one of another cluster.
     pub fn doubt(&self) -> Option<&str> {
         self.undoes.as_ref()?.doubt.as_deref()
+    }
+
+    /// An undo that finds its keys as they were is made too, so that the next one gets past it.
+    pub fn has_effect(&self) -> bool {
+        self.total() > 0
+            || self.undoes.is_some() && self.refused.count == 0 && self.doubt().is_none()
+    }
+
+    /// What does not come back as it was.
+    pub fn caveats(&self) -> Vec<String> {
+        let mut lines = self.warnings.clone();
+        if self.orphans.count > 0 {
+            lines.push(format!(
+                "left out, because their owners are gone or were created again: {}",
+                self.orphans
+            ));
+        }
+        if self.expiring.count > 0 {
+            lines.push(format!(
+                "their lease is gone, so these get a new one and expire within {}: {}; put-back and undo keep them with --permanent",
+                text::duration(self.expiring_within), self.expiring
+            ));
+        } else if self.leases_gone > 0 {
+            lines.push(format!(
+                "restored without a lease, because theirs has expired: {}",
+                text::keys(self.leases_gone)
+            ));
+        }
+        lines
     }
 
     /// How many keys change.

@@ -64,6 +64,18 @@ impl Writer {
         Ok(())
     }
 
+    /// Begins the file again. Returns what it had.
+    pub fn restart(&mut self) -> io::Result<Reader> {
+        self.out.flush()?;
+        // A small buffer, because it is read in another order.
+        let written = Reader { file: BufReader::new(File::open(&self.file.path)?), offset: 0 };
+        std::fs::remove_file(&self.file.path)?;
+        // The name belongs to the new file.
+        self.file.kept = true;
+        *self = Self::create(self.file.path.clone())?;
+        Ok(written)
+    }
+
     /// Writes everything to the disk.
     pub fn finish(self) -> io::Result<SavedFile> {
         let Self { out, mut file, .. } = self;
@@ -92,11 +104,12 @@ pub fn retain(path: &Path, is_kept: impl Fn(usize, &KeyChange) -> bool) -> io::R
 
 pub struct Reader {
     file: BufReader<File>,
+    offset: u64,
 }
 
 impl Reader {
     pub fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { file: BufReader::with_capacity(256 * 1024, File::open(path)?) })
+        Ok(Self { file: BufReader::with_capacity(256 * 1024, File::open(path)?), offset: 0 })
     }
 
     /// Opens the file of an edit that has ended. Fails with `WouldBlock` if it is under way.
@@ -104,6 +117,17 @@ impl Reader {
         let reader = Self::open(path)?;
         reader.file.get_ref().try_lock_shared()?;
         Ok(reader)
+    }
+
+    /// Of the next change.
+    pub fn offset(&self) -> u64 {
+        self.offset
+    }
+
+    pub fn read_at(&mut self, offset: u64) -> io::Result<KeyChange> {
+        self.file.seek_relative(offset as i64 - self.offset as i64)?;
+        self.offset = offset;
+        self.next().unwrap_or_else(|| Err(io::ErrorKind::UnexpectedEof.into()))
     }
 
     /// The next message; `None` at the end.
@@ -119,6 +143,7 @@ impl Reader {
         }
         let mut message = vec![0; length];
         self.file.read_exact(&mut message)?;
+        self.offset += 4 + length as u64;
         KeyValue::decode(message.as_slice()).map(Some).map_err(io::Error::other)
     }
 }

@@ -4,14 +4,16 @@
 //! that it is made twice. If it then fails and the keys are as it leaves them, it was made before.
 
 use super::key_change::{KeyChange, key_now, revision};
+use super::leases::NewLeases;
 use super::transaction::{self, BYTES_MOST, found};
 use super::{ANSWER_WITHIN, Progress, disk_failure, send};
 use crate::edits::{EditOutcome, KeyNow, KeySample};
 use client::keys::kv;
 use client::{Failure, FailureKind, Pool};
 use futures::{StreamExt, stream};
+use proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 use proto::mvccpb::KeyValue;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,6 +27,20 @@ pub const SHORT_PATIENCE: Duration = Duration::from_secs(3);
 const LONG_PATIENCE: Duration = Duration::from_secs(60);
 /// Transactions of a long edit that are under way at once.
 const AT_ONCE: usize = 4;
+
+/// What the writes of a plan need besides its changes.
+#[derive(Default)]
+pub struct Schedule {
+    pub leases: NewLeases,
+    /// If the order matters: after how many changes a transaction begins, and the pause before it.
+    pub breaks: Option<BTreeMap<usize, Duration>>,
+}
+
+impl Schedule {
+    fn pause_before(&self, change: usize) -> Option<Duration> {
+        self.breaks.as_ref()?.get(&change).copied()
+    }
+}
 
 #[derive(Debug, Default)]
 pub struct Written {
@@ -68,6 +84,7 @@ struct Part {
 pub async fn write(
     pool: &Pool,
     changes: Vec<KeyChange>,
+    leases: &NewLeases,
     whole: bool,
     patience: Duration,
 ) -> Written {
@@ -93,6 +110,21 @@ pub async fn write(
                 if let Err(failure) = written.put_alone(pool, part).await {
                     written.unknown += u64::from(failure.kind.may_have_applied());
                     written.refused = Some(keys);
+                    return written.end(failure, parts);
+                }
+            }
+            Err(failure)
+                if failure.kind == FailureKind::NoSuchLease
+                    && Instant::now() < deadline
+                    && leases.grant(pool, &part.changes).await =>
+            {
+                parts.push(part)
+            }
+            Err(failure)
+                if failure.kind == FailureKind::NoSpace
+                    && part.changes.iter().all(|change| change.after.is_none()) =>
+            {
+                if let Err(failure) = written.delete_each(pool, part).await {
                     return written.end(failure, parts);
                 }
             }
@@ -140,6 +172,39 @@ impl Written {
         Ok(())
     }
 
+    /// A full etcd 3.5.0 to 3.5.6 refuses all transactions, also those that only read or delete. Each key
+    /// is compared just before it is deleted.
+    async fn delete_each(&mut self, pool: &Pool, part: Part) -> Result<(), Failure> {
+        let mut deletions = Vec::new();
+        for change in &part.changes {
+            deletions.push(async {
+                let key = change.before.key.clone();
+                let read = RangeRequest { key: key.clone(), ..RangeRequest::default() };
+                let now = client::keys::range(pool, read, ANSWER_WITHIN).await?.kvs.pop();
+                if revision(now.as_ref()) != change.before.mod_revision {
+                    return Ok(Err(key_now(&key, now)));
+                }
+                let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
+                pool.within(ANSWER_WITHIN, kv(pool.any()?).delete_range(request)).await.map(Ok)
+            });
+        }
+        let mut outcome = Ok(());
+        for deleted in futures::future::join_all(deletions).await {
+            match deleted {
+                Ok(Ok(response)) => {
+                    self.done += 1;
+                    self.revision = self.revision.max(response.header.unwrap_or_default().revision);
+                }
+                Ok(Err(now)) => self.changed.push(now),
+                Err(failure) => {
+                    self.unknown += u64::from(failure.kind.may_have_applied());
+                    outcome = Err(failure);
+                }
+            }
+        }
+        outcome
+    }
+
     /// After a refused transaction: returns the changes that can still be made.
     fn sort_out(
         &mut self,
@@ -167,6 +232,8 @@ struct Batches<I> {
     changes: I,
     next: Option<KeyChange>,
     pool: Arc<Pool>,
+    schedule: Arc<Schedule>,
+    taken: usize,
 }
 
 impl<I: Iterator<Item = io::Result<KeyChange>>> Iterator for Batches<I> {
@@ -180,13 +247,15 @@ impl<I: Iterator<Item = io::Result<KeyChange>>> Iterator for Batches<I> {
                 Err(error) => return Some(Err(error)),
             };
             size += change.size();
+            let is_break = self.schedule.pause_before(self.taken).is_some();
             if !batch.is_empty()
-                && (size > BYTES_MOST || batch.len() >= self.pool.operations_most())
+                && (is_break || size > BYTES_MOST || batch.len() >= self.pool.operations_most())
             {
                 self.next = Some(change);
                 break;
             }
             batch.push(change);
+            self.taken += 1;
         }
         (!batch.is_empty()).then_some(Ok(batch))
     }
@@ -196,34 +265,48 @@ impl<I: Iterator<Item = io::Result<KeyChange>>> Iterator for Batches<I> {
 pub async fn write_all(
     pool: &Arc<Pool>,
     changes: impl Iterator<Item = io::Result<KeyChange>>,
-    total: u64,
+    (total, schedule): (u64, &Arc<Schedule>),
     stop: &Arc<AtomicBool>,
     progress: &mut Progress,
     attempts: &mut Attempts,
 ) -> EditOutcome {
     let stopped = stop.clone();
-    let batches = Batches { changes, next: None, pool: pool.clone() };
+    let batches =
+        Batches { changes, next: None, pool: pool.clone(), schedule: schedule.clone(), taken: 0 };
     let batches = batches.take_while(move |_| !stopped.load(Ordering::Relaxed));
     let Attempts { sent, unmade } = attempts;
     let attempt = |batch: io::Result<Vec<KeyChange>>| {
-        let pool = pool.clone();
+        let (pool, pause, schedule) =
+            (pool.clone(), schedule.pause_before(*sent), schedule.clone());
         *sent += batch.as_ref().map_or(0, Vec::len);
         async move {
+            if let Some(pause) = pause {
+                sleep(pause).await;
+            }
             match batch {
-                Ok(changes) => write(&pool, changes, false, LONG_PATIENCE).await,
+                Ok(changes) => write(&pool, changes, &schedule.leases, false, LONG_PATIENCE).await,
                 Err(error) => {
                     Written { failure: Some(disk_failure("read", &error)), ..Written::default() }
                 }
             }
         }
     };
-    let mut results = stream::iter(batches).map(attempt).buffer_unordered(AT_ONCE);
+    let mut results = stream::iter(batches)
+        .map(attempt)
+        .buffer_unordered(if schedule.breaks.is_some() { 1 } else { AT_ONCE });
     let mut outcome = EditOutcome { total, ..EditOutcome::default() };
     while let Some(written) = results.next().await {
         outcome.done += written.done;
         outcome.unknown += written.unknown;
         outcome.revision = outcome.revision.max(written.revision);
         written.changed.iter().for_each(|now| outcome.changed.add(&now.key));
+        if schedule.breaks.is_some() {
+            outcome.derived += written
+                .changed
+                .iter()
+                .filter(|now| super::kubernetes::is_derived(&now.key))
+                .count() as u64;
+        }
         unmade.extend(written.changed.into_iter().map(|now| now.key).chain(written.failed));
         if let Some(failure) = written.failure {
             outcome.failure.get_or_insert(match written.refused {

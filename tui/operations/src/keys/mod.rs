@@ -1,12 +1,16 @@
 //! Reads, writes and watches keys the way etcdctl does, for the command line.
 //!
 //! Invariant: only the given endpoints are used, and a write goes through [`crate::edits`], so that it
-//! can be undone.
+//! can be undone, unless the user keeps it out of the journal.
 
 mod print;
+mod spool;
+mod unrecorded;
 mod watch;
 
 pub use print::{Format, Printer};
+pub use spool::Spool;
+pub use unrecorded::{delete_unrecorded, plan_deletion, put_unrecorded};
 pub use watch::watch;
 
 use crate::edits::{Content, EditContext, EditRequest, KeyEdit, ShortEdit};

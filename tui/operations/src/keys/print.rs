@@ -4,6 +4,7 @@
 
 use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD;
+use client::kubernetes::{self, Metadata};
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use proto::mvccpb::KeyValue;
 use proto::mvccpb::event::EventType;
@@ -25,11 +26,18 @@ pub struct Printer {
     format: Format,
     /// Whether a JSON array of keys is open.
     in_list: bool,
+    /// Whether a decoded object of Kubernetes was printed.
+    has_document: bool,
 }
 
 impl Printer {
     pub fn new(out: Box<dyn Write>, format: Format) -> Self {
-        Self { out: BufWriter::with_capacity(1 << 16, out), format, in_list: false }
+        Self {
+            out: BufWriter::with_capacity(1 << 16, out),
+            format,
+            in_list: false,
+            has_document: false,
+        }
     }
 
     fn json(&mut self, text: &str) -> io::Result<()> {
@@ -67,6 +75,12 @@ impl Printer {
     fn key(&mut self, kv: &KeyValue) -> io::Result<()> {
         let decoded = self.format.decode.map(|decode| decode(&kv.value));
         if !self.format.json {
+            let is_document = decoded.is_some()
+                && (kubernetes::is_of_kubernetes(&kv.key) || Metadata::of(&kv.value).is_some());
+            if self.has_document && !kv.value.is_empty() {
+                self.out.write_all(b"---\n")?;
+            }
+            self.has_document |= is_document;
             if !self.format.value_only {
                 self.line(&kv.key)?;
             }

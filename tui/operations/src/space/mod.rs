@@ -12,7 +12,6 @@
 
 mod database;
 mod found;
-mod kubernetes;
 mod peak;
 mod ranges;
 mod snapshot;

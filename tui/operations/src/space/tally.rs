@@ -4,7 +4,7 @@
 //! outside of it arrives, so only names are ever dropped, those of the smallest entries.
 
 use super::found::{Entry, EntryKind, KEY_BYTES_MAX, Resource, Space, Usage};
-use super::kubernetes;
+use client::kubernetes;
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::hash::{DefaultHasher, Hasher as _};

@@ -234,7 +234,7 @@ impl DeletedScreen {
             lines: vec![
                 "Each key gets its last value. One that exists again by now is left alone."
                     .to_owned(),
-                "If its lease has expired, it is put back without one.".to_owned(),
+                "If its lease has expired, it gets a new one of 60 s.".to_owned(),
             ],
             severity: Severity::Narrow,
         };

@@ -63,7 +63,9 @@ impl Edit {
     /// of another cluster.
     fn word(&self) -> Option<String> {
         let Stage::Planned(preview) = &self.stage else { return None };
-        if let EditSource::PutBack { into: Some(cluster), .. } = &self.request.source {
+        if let EditSource::PutBack { into: Some(cluster), .. }
+        | EditSource::Namespace { into: Some(cluster), .. } = &self.request.source
+        {
             return (preview.total() > 0).then(|| typed_name(cluster));
         }
         if preview.doubt().is_some() && preview.total() > 0 {
@@ -174,7 +176,8 @@ fn success(source: &EditSource, title: &str, done: u64) -> String {
         EditSource::Undo(_) => format!("{title}: done ({keys})"),
         // Each cluster has its own journal.
         EditSource::Copy { cluster: Some(other), .. }
-        | EditSource::PutBack { into: Some(other), .. } => {
+        | EditSource::PutBack { into: Some(other), .. }
+        | EditSource::Namespace { into: Some(other), .. } => {
             format!("done: {title} ({keys}); open {other} to undo it with U")
         }
         _ => format!("done: {title} ({keys}); press U to undo it"),
@@ -201,7 +204,7 @@ impl Screen for EditScreen {
     fn hints(&self, _shared: &Shared) -> Vec<Action> {
         match self.edit.as_ref().map(|edit| (&edit.stage, edit.word())) {
             Some((Stage::Planned(_), Some(_))) => vec![Action::Submit, Action::Cancel],
-            Some((Stage::Planned(preview), None)) if preview.total() > 0 => {
+            Some((Stage::Planned(preview), None)) if preview.has_effect() => {
                 vec![Action::Yes, Action::Back]
             }
             Some((Stage::Ended { .. }, _)) => vec![Action::Undo, Action::Back],
@@ -215,7 +218,7 @@ impl Screen for EditScreen {
             (Action::Yes, Some(edit)) => {
                 let quiet = shared.now.since(edit.last_input) >= QUIET_MS;
                 edit.last_input = shared.now;
-                let changes = matches!(&edit.stage, Stage::Planned(it) if it.total() > 0);
+                let changes = matches!(&edit.stage, Stage::Planned(it) if it.has_effect());
                 if quiet && changes && edit.word().is_none() {
                     edit.make(out);
                 }
@@ -241,7 +244,9 @@ impl Screen for EditScreen {
                 out.send(Effect::StopEdit(edit.id));
                 self.edit = None;
             }
-            Stage::Ended { preview, outcome } if outcome.is_clean() => {
+            Stage::Ended { preview, outcome }
+                if outcome.is_clean() && outcome.aftermath().is_none() =>
+            {
                 out.notify(Tone::Good, success(&edit.request.source, &preview.title, outcome.done));
                 self.edit = None;
                 if is_shown {

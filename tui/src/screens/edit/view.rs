@@ -48,7 +48,7 @@ pub fn draw(edit: Option<&Edit>, shared: &Shared, canvas: &mut Canvas<'_>) {
 fn planned(edit: &Edit, preview: &EditPreview, canvas: &mut Canvas<'_>, rest: Rect) {
     let (x, width) = (rest.x + 1, rest.width.saturating_sub(2));
     let mut y = rest.y + 1;
-    if y >= rest.bottom() || preview.total() == 0 {
+    if y >= rest.bottom() || !preview.has_effect() {
         return;
     }
     match edit.word() {
@@ -118,6 +118,9 @@ fn lines(edit: &Edit, shared: &Shared) -> Vec<Line> {
             lines.extend(undo_line(edit, shared).filter(|_| preview.total() > 0));
             lines
         }
+        Stage::Writing { preview, done, .. } if preview.is_watched && *done == preview.total() => {
+            vec![(Tone::Text, format!("written; {}", EditPreview::WATCHING))]
+        }
         Stage::Writing { preview, done, stopping } => {
             let (done, total) = (text::number(*done), text::number(preview.total()));
             let stop = match stopping {
@@ -164,12 +167,8 @@ fn preview_lines(preview: &EditPreview, is_undo: bool) -> Vec<Line> {
     if let Some(recent) = preview.recent.filter(|recent| *recent > 0) {
         line(Tone::Warn, format!("Written in the last minute: {}.", text::keys(recent)));
     }
-    if preview.leases_gone > 0 {
-        let keys = text::keys(preview.leases_gone);
-        let text = format!(
-            "Their lease does not exist there any more: {keys}. They get none, and do not expire."
-        );
-        line(Tone::Warn, text);
+    for caveat in preview.caveats() {
+        line(Tone::Warn, format!("{}.", text::capitalized(&caveat)));
     }
     if preview.refused.count > 0 {
         let keys = text::keys(preview.refused.count);
@@ -197,7 +196,8 @@ fn undo_line(edit: &Edit, shared: &Shared) -> Option<Line> {
     Some(match &edit.request.source {
         EditSource::Undo(_) => return None,
         EditSource::Copy { cluster: Some(other), .. }
-        | EditSource::PutBack { into: Some(other), .. } => {
+        | EditSource::PutBack { into: Some(other), .. }
+        | EditSource::Namespace { into: Some(other), .. } => {
             (Tone::Good, format!("{saved}: press U on {other} to put it back."))
         }
         _ if !shared.cluster.alarms.is_empty() => {
@@ -214,6 +214,9 @@ fn outcome_lines(outcome: &EditOutcome) -> Vec<Line> {
     if outcome.changed.count > 0 {
         let keys = text::keys(outcome.changed.count);
         line(Tone::Warn, format!("Written meanwhile, and left alone: {keys}: {}", outcome.changed));
+    }
+    if let Some(aftermath) = outcome.aftermath() {
+        line(Tone::Bad, text::capitalized(&aftermath));
     }
     if outcome.unknown > 0 {
         let keys = text::keys(outcome.unknown);

@@ -17,10 +17,12 @@ use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::list::List;
 use crate::widgets::theme::Tone;
+use client::key_range::KeyRange;
+use client::kubernetes::is_of_kubernetes;
 use client::{Failure, FailureKind};
 use comparison::Comparison;
 use operations::cluster::quorum::Severity;
-use operations::edits::{Content, EditRequest, KeyEdit};
+use operations::edits::{Content, EditRequest, EditSource, Extent, KeyEdit};
 use operations::history::{KeyVersion, Older};
 use operations::time::Now;
 
@@ -182,6 +184,9 @@ impl HistoryScreen {
         if revision == latest.meta.mod_revision {
             return out.notify(Tone::Text, "the key has this version now");
         }
+        if is_of_kubernetes(&self.key) {
+            return self.preview(out);
+        }
         let Some(value) = self.comparison.value(revision).cloned() else {
             return out.notify(Tone::Text, "the value has not been read yet");
         };
@@ -196,16 +201,20 @@ impl HistoryScreen {
         out.send(Effect::Lease { id, lease });
     }
 
-    fn on_lease(&self, out: &mut Outbox, mut content: Content, exists: bool) {
-        if !exists {
-            let text = format!(
-                "lease {} has expired: the key is put back without one",
-                text::lease_id(content.lease)
-            );
-            out.notify(Tone::Warn, text);
-            content.lease = 0;
+    fn on_lease(&self, out: &mut Outbox, content: Content, exists: bool) {
+        if exists {
+            return self.write(out, content);
         }
-        self.write(out, content);
+        // This edit has a preview, which tells of the new lease.
+        self.preview(out);
+    }
+
+    fn preview(&self, out: &mut Outbox) {
+        let Some(revision) = self.chosen().map(|chosen| chosen.meta.mod_revision) else { return };
+        let title = format!("put back {} from revision {revision}", text::escape(&self.key));
+        let ranges = vec![KeyRange::of_permission(&self.key, &[])];
+        let source = EditSource::PutBack { ranges, revision, into: None, extent: Extent::Changed };
+        out.run(Command::Edit(EditRequest { title, source }));
     }
 
     fn write(&self, out: &mut Outbox, content: Content) {

@@ -77,7 +77,7 @@ fn what_was_deleted_is_put_back_from_the_row_of_the_deletion() {
 }
 
 #[test]
-fn a_version_of_a_deleted_key_is_put_back_without_its_lease_if_that_has_expired() {
+fn a_version_of_a_deleted_key_gets_a_preview_if_its_lease_has_expired() {
     let mut scene = Scene::remote(3, false);
     scene.keys().press(&["G", "H"]);
     let mut old = version(70, 3, 5);
@@ -92,8 +92,7 @@ fn a_version_of_a_deleted_key_is_put_back_without_its_lease_if_that_has_expired(
         _ => None,
     };
     scene.answer(lease, Ok(Reply::Lease { ttl_s: -1, granted_s: 0 }));
-    let new = Some(Content { value: b"old".to_vec(), lease: 0 });
-    assert_eq!(edits(&scene), [KeyEdit { key: b"/version".to_vec(), expect: 0, new }]);
+    assert_eq!(scene.screen(), "Edit");
 }
 
 #[test]

@@ -10,11 +10,12 @@ use super::Screen;
 use crate::cluster::shared::{Shared, StoreView};
 use crate::commands::{ClusterCommand, Command, Entry, Outbox};
 use crate::keymap::action::Action;
+use crate::messages::effect::AfterRestore;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::table::{Table, Tabular};
 use crate::widgets::theme::Tone;
-use operations::edits::Comparison;
-use protocol::time_axis::PointKind;
+use operations::edits::{Comparison, EditRequest};
+use protocol::time_axis::{PointKind, Removed};
 use ratatui::layout::Rect;
 use text::order::Order as _;
 use view::{Line, Scale};
@@ -23,7 +24,9 @@ use view::{Line, Scale};
 pub struct TimeScreen {
     /// The newest first.
     table: Table<Line>,
-    has_compared: bool,
+    has_begun: bool,
+    /// How often the shown time span is halved.
+    zoom: u32,
 }
 
 impl TimeScreen {
@@ -44,7 +47,7 @@ impl TimeScreen {
     /// Moves to the nearest point in another column of the axis.
     fn step(&mut self, shared: &Shared, back: bool) {
         let (Some(current), rows) = (self.table.current(), self.table.rows()) else { return };
-        let scale = Scale::of(rows, shared.size);
+        let scale = Scale::of(self, shared.size);
         let is_elsewhere =
             |it: &&Line| scale.column(it.point.unix_ms) != scale.column(current.point.unix_ms);
         let next = if back {
@@ -58,7 +61,7 @@ impl TimeScreen {
     /// Moves to the largest deletion, and from one to the next smaller.
     fn next_deletion(&mut self, shared: &Shared, out: &mut Outbox) {
         let size = |it: &Line| {
-            if let PointKind::BeforeDeletion(keys) = it.point.kind {
+            if let PointKind::BeforeDeletion { keys, .. } = it.point.kind {
                 Some((keys, it.id))
             } else {
                 None
@@ -73,7 +76,23 @@ impl TimeScreen {
         }
     }
 
-    fn show(&self, shared: &Shared, out: &mut Outbox, compare: bool) {
+    fn put_back(&self, shared: &Shared, out: &mut Outbox) {
+        if let Some(Line { point, .. }) = self.table.current()
+            && let PointKind::BeforeDeletion { removed: Removed::Namespace(name), .. } = &point.kind
+        {
+            match destination(shared) {
+                Ok(_) => out
+                    .run(restore_namespace(name, format!("{}@{}", point.revision, point.timeline))),
+                Err(refusal) => out.notify(Tone::Warn, refusal),
+            }
+        } else {
+            // The list of differences lets the user choose the keys.
+            self.show(shared, out, AfterRestore::Compare);
+        }
+    }
+
+    fn show(&self, shared: &Shared, out: &mut Outbox, next: AfterRestore) {
+        let compare = next == AfterRestore::Compare;
         let (Some(Line { point, .. }), Some(store)) =
             (self.table.current(), shared.session.store())
         else {
@@ -93,10 +112,23 @@ impl TimeScreen {
             _ if is_shown => out.run(Command::Show("Keys")),
             _ => out.run(Command::Clusters(ClusterCommand::ShowTime {
                 at: format!("{}@{}", point.revision, point.timeline),
-                compare,
+                next,
             })),
         }
     }
+}
+
+/// The cluster that takes the keys of a file; `None` for that of the session.
+fn destination(shared: &Shared) -> Result<Option<String>, &str> {
+    match &shared.session.file {
+        Some(file) if file.takes_keys => Ok(file.cluster.clone()),
+        Some(_) => Err("to put keys back, open this with --cluster NAME --write"),
+        None => shared.session.write_refusal().map_or(Ok(None), Err),
+    }
+}
+
+fn restore_namespace(name: &str, at: String) -> Command {
+    Command::Clusters(ClusterCommand::ShowTime { at, next: AfterRestore::PutBack(name.to_owned()) })
 }
 
 fn comparison(shared: &Shared) -> Option<Command> {
@@ -134,6 +166,9 @@ impl Screen for TimeScreen {
             Action::Open,
             Action::NextDeletion,
             Action::Compare,
+            Action::PutBack,
+            Action::ZoomIn,
+            Action::ZoomOut,
             Action::GoToTime,
             Action::Earlier,
             Action::Later,
@@ -147,7 +182,11 @@ impl Screen for TimeScreen {
 
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
         match action {
-            Action::Open | Action::Compare => self.show(shared, out, action == Action::Compare),
+            Action::Open => self.show(shared, out, AfterRestore::Keys),
+            Action::Compare => self.show(shared, out, AfterRestore::Compare),
+            Action::PutBack => self.put_back(shared, out),
+            Action::ZoomIn => self.zoom += u32::from(Scale::of(self, shared.size).can_zoom_in()),
+            Action::ZoomOut => self.zoom = self.zoom.saturating_sub(1),
             Action::Earlier | Action::Later => self.step(shared, action == Action::Earlier),
             Action::NextDeletion => self.next_deletion(shared, out),
             Action::GoToTime => out.prompt("time (03:12, 10 min ago) or revision: ", ""),
@@ -161,11 +200,18 @@ impl Screen for TimeScreen {
         if self.table.rows().is_empty() {
             self.load(shared, store);
         }
-        if store.compare
-            && shared.cluster.revision().is_some()
-            && !std::mem::replace(&mut self.has_compared, true)
-        {
-            comparison(shared).into_iter().for_each(|it| out.run(it));
+        if shared.cluster.revision().is_none() || std::mem::replace(&mut self.has_begun, true) {
+            return;
+        }
+        match &store.next {
+            AfterRestore::Keys => {}
+            AfterRestore::Compare => {
+                comparison(shared).into_iter().for_each(|command| out.run(command))
+            }
+            AfterRestore::PutBack(name) => out.run(Command::Edit(EditRequest::deleted_namespace(
+                name,
+                destination(shared).unwrap_or_default(),
+            ))),
         }
     }
 
@@ -173,6 +219,26 @@ impl Screen for TimeScreen {
         Vec::from_iter(shared.session.store().map(|_| {
             Entry::new("time", "show the time axis of this backup", Command::Show("Time"))
         }))
+    }
+
+    fn typed(&self, shared: &Shared, word: &str, name: &str) -> Option<Entry> {
+        if word != "put-back-namespace" || name.is_empty() {
+            return None;
+        }
+        let into = destination(shared);
+        let command = match shared.session.store() {
+            Some(_) => restore_namespace(name, "latest".to_owned()),
+            None => Command::Edit(EditRequest::deleted_namespace(
+                name,
+                into.clone().unwrap_or_default(),
+            )),
+        };
+        let entry = Entry::new(
+            format!("{word} {name}"),
+            "bring back this deleted Kubernetes namespace",
+            command,
+        );
+        Some(entry.refused(into.err().map(str::to_owned)))
     }
 
     fn prompt_entered(
@@ -183,7 +249,7 @@ impl Screen for TimeScreen {
     ) -> Result<(), String> {
         let at = text.replace(',', "");
         shared.session.store().and_then(|it| it.syntax_error?(&at)).map_or(Ok(()), Err)?;
-        out.run(Command::Clusters(ClusterCommand::ShowTime { at, compare: false }));
+        out.run(Command::Clusters(ClusterCommand::ShowTime { at, next: AfterRestore::Keys }));
         Ok(())
     }
 }

@@ -1,9 +1,9 @@
 //! Tests of the page Time.
 
 use crate::cluster::shared::{SnapshotFile, StoreView};
-use crate::messages::effect::{Effect, Outcome};
+use crate::messages::effect::{AfterRestore, Effect, Outcome};
 use crate::testing::Scene;
-use protocol::time_axis::{Point, PointKind};
+use protocol::time_axis::{Point, PointKind, Removed};
 
 pub fn axis() -> Scene {
     let mut scene = Scene::remote(1, true);
@@ -14,11 +14,21 @@ pub fn axis() -> Scene {
     let points = [
         (0, 1, 10, PointKind::Snapshot),
         (9, 1, 50, changes(40, 0)),
-        (20, 1, 52, PointKind::BeforeDeletion(300)),
+        (
+            20,
+            1,
+            52,
+            PointKind::BeforeDeletion { keys: 300, removed: Removed::Namespace("shop".into()) },
+        ),
         (21, 1, 56, changes(5, 300)),
         (40, 1, 56, gap),
         (70, 2, 90, PointKind::Snapshot),
-        (80, 2, 91, PointKind::BeforeDeletion(4)),
+        (
+            80,
+            2,
+            91,
+            PointKind::BeforeDeletion { keys: 4, removed: Removed::Prefix("/app/".into()) },
+        ),
         (81, 2, 99, changes(8, 4)),
     ];
     let points = points.map(|(second, timeline, revision, kind)| Point {
@@ -32,6 +42,7 @@ pub fn axis() -> Scene {
     scene.model.shared.session.file = Some(SnapshotFile {
         store,
         saved_unix_ms: Some(start + 81_000),
+        takes_keys: true,
         cluster: Some("prod".into()),
         ..Default::default()
     });
@@ -41,14 +52,16 @@ pub fn axis() -> Scene {
 
 #[test]
 fn a_time_is_chosen_by_steps_or_by_the_size_of_a_deletion() {
-    for (keys, at, compare) in [
-        (&["d", "enter"][..], "52@1", false),
-        (&["d", "d", "="], "91@2", true),
-        (&["d", "left", "enter"], "50@1", false),
+    for (keys, at, next) in [
+        (&["d", "enter"][..], "52@1", AfterRestore::Keys),
+        (&["d", "u"], "52@1", AfterRestore::PutBack("shop".into())),
+        (&["d", "d", "="], "91@2", AfterRestore::Compare),
+        (&["d", "left", "enter"], "50@1", AfterRestore::Keys),
+        (&["d", "+", "+", "+", "left", "left", "-", "enter"], "10@1", AfterRestore::Keys),
     ] {
         let mut scene = axis();
         scene.press(keys);
-        assert_eq!(scene.effects, [Effect::Quit(Outcome::ShowTime { at: at.into(), compare })]);
+        assert_eq!(scene.effects, [Effect::Quit(Outcome::ShowTime { at: at.into(), next })]);
     }
 }
 

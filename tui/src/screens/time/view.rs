@@ -7,10 +7,16 @@ use crate::widgets::layout;
 use crate::widgets::table::{Column, Look, Row};
 use crate::widgets::theme::Tone;
 use operations::time::date_and_second;
-use protocol::time_axis::{Point, PointKind};
+use protocol::time_axis::{Point, PointKind, Removed};
 use ratatui::layout::Rect;
 
 const LABEL_COLUMNS: u16 = 11;
+const SPAN_LEAST_MS: u64 = 10_000;
+/// Columns from one time label to the next.
+const LABELS_APART: u64 = 12;
+const DAY_S: u64 = 24 * 3600;
+const LABEL_STEPS_S: [u64; 16] =
+    [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 10_800, 21_600, 43_200];
 const BARS: [&str; 9] = [" ", "▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"];
 
 #[derive(Debug)]
@@ -30,8 +36,18 @@ impl Line {
                 (Some([*writes, *deletions]), (Tone::Text, String::new()))
             }
             PointKind::Snapshot => (None, (Tone::Good, "snapshot".to_owned())),
-            PointKind::BeforeDeletion(keys) => {
-                (None, (Tone::Warn, format!("before deleting {}", text::keys(*keys))))
+            PointKind::BeforeDeletion { keys, removed } => {
+                let what = match (removed, text::keys(*keys)) {
+                    (Removed::Unknown, keys) => keys,
+                    (Removed::Prefix(prefix), keys) => format!("{keys}: {prefix}"),
+                    (Removed::Namespace(name), keys) => {
+                        format!("the namespace {} ({keys})", text::printable(name))
+                    }
+                };
+                (None, (Tone::Warn, format!("before deleting {what}")))
+            }
+            PointKind::Unread { .. } => {
+                (None, (Tone::Dim, "the changes after it are not read yet: open it".to_owned()))
             }
             PointKind::Gap { until_ms, why } => (
                 None,
@@ -79,13 +95,53 @@ pub struct Scale {
 }
 
 impl Scale {
-    pub fn of(lines: &[Line], size: (u16, u16)) -> Self {
-        let times = || lines.iter().map(|it| it.point.unix_ms);
+    /// The zoomed span lies around the cursor.
+    pub fn of(screen: &TimeScreen, size: (u16, u16)) -> Self {
+        let times = || screen.table.rows().iter().map(|line| line.point.unix_ms);
+        let (first, last) = (times().min().unwrap_or(0), times().max().unwrap_or(0));
+        let span = (last - first) >> screen.zoom;
+        let cursor = screen.table.current().map_or(last, |line| line.point.unix_ms);
+        let from_ms = cursor.saturating_sub(span / 2).clamp(first, last - span);
         Self {
-            from_ms: times().min().unwrap_or(0),
-            until_ms: times().max().unwrap_or(0),
+            from_ms,
+            until_ms: from_ms + span,
             columns: size.0.saturating_sub(LABEL_COLUMNS + 3).max(1),
         }
+    }
+
+    pub fn can_zoom_in(&self) -> bool {
+        self.until_ms - self.from_ms > SPAN_LEAST_MS * 2
+    }
+
+    fn overlaps(&self, from_ms: u64, until_ms: u64) -> bool {
+        from_ms <= self.until_ms && until_ms >= self.from_ms
+    }
+
+    /// Round local times, with their columns.
+    fn labels(&self, offset_s: i32) -> impl Iterator<Item = (u16, String)> {
+        let least = ((self.until_ms - self.from_ms) * LABELS_APART / u64::from(self.columns))
+            .div_ceil(1_000);
+        let step = LABEL_STEPS_S
+            .into_iter()
+            .find(|step| *step >= least)
+            .unwrap_or(least.next_multiple_of(DAY_S));
+        let local = self.from_ms.div_ceil(1_000).saturating_add_signed(offset_s.into());
+        let times = (local.next_multiple_of(step)..).step_by(step as usize);
+        times.map_while(move |local| {
+            let unix_ms = local.saturating_sub_signed(offset_s.into()) * 1_000;
+            if unix_ms > self.until_ms {
+                return None;
+            }
+            let part = match (local % DAY_S, step) {
+                (0, _) => "YYYY-".len().."YYYY-MM-DD".len(),
+                (_, 60..) => "YYYY-MM-DD ".len().."YYYY-MM-DD hh:mm".len(),
+                _ => "YYYY-MM-DD ".len().."YYYY-MM-DD hh:mm:ss".len(),
+            };
+            Some((
+                self.column(unix_ms),
+                format!("┴{}", date_and_second(unix_ms, offset_s).get(part)?),
+            ))
+        })
     }
 
     pub fn column(&self, unix_ms: u64) -> u16 {
@@ -102,15 +158,19 @@ pub fn parts(size: (u16, u16)) -> (Rect, Rect) {
 }
 
 pub fn draw(screen: &TimeScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
-    let ((axis, list), lines, offset_s) =
-        (parts(shared.size), screen.table.rows(), shared.session.utc_offset_s);
+    let (axis, list) = parts(shared.size);
     screen.table.draw(
         canvas,
         list,
         &Look { title: "Points in time", ..Look::default() },
         shared.now,
     );
-    let scale = Scale::of(lines, shared.size);
+    draw_axis(screen, shared, canvas, axis);
+}
+
+fn draw_axis(screen: &TimeScreen, shared: &Shared, canvas: &mut Canvas<'_>, axis: Rect) {
+    let (lines, offset_s) = (screen.table.rows(), shared.session.utc_offset_s);
+    let scale = Scale::of(screen, shared.size);
     let [from, until] = [scale.from_ms, scale.until_ms].map(|it| date_and_second(it, offset_s));
     let inner = canvas.frame(
         axis,
@@ -132,9 +192,16 @@ pub fn draw(screen: &TimeScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
             tone,
         )
     };
+    let visible =
+        || lines.iter().filter(|line| scale.overlaps(line.point.unix_ms, line.point.unix_ms));
+    for (column, label) in scale.labels(offset_s) {
+        if label.chars().count() <= usize::from(scale.columns - column) {
+            put(column, 4, &label, Tone::Dim);
+        }
+    }
     for (row, tone) in [(0, Tone::Accent), (1, Tone::Warn)] {
         let mut sums = vec![0; usize::from(scale.columns)];
-        lines.iter().for_each(|it| {
+        visible().for_each(|it| {
             sums[usize::from(scale.column(it.point.unix_ms))] +=
                 it.counts.unwrap_or_default()[usize::from(row)]
         });
@@ -148,17 +215,22 @@ pub fn draw(screen: &TimeScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     }
     put(0, 2, &"━".repeat(scale.columns.into()), Tone::Good);
     for Line { point, .. } in lines {
-        if let PointKind::Gap { until_ms, .. } = point.kind {
+        let (until_ms, mark, tone) = match point.kind {
+            PointKind::Gap { until_ms, .. } => (until_ms, "·", Tone::Bad),
+            PointKind::Unread { until_ms } => (until_ms, "?", Tone::Dim),
+            _ => continue,
+        };
+        if scale.overlaps(point.unix_ms, until_ms) {
             let first = scale.column(point.unix_ms);
             put(
                 first,
                 2,
-                &"·".repeat(usize::from(scale.column(until_ms).saturating_sub(first).max(1))),
-                Tone::Bad,
+                &mark.repeat(usize::from(scale.column(until_ms).saturating_sub(first).max(1))),
+                tone,
             );
         }
     }
-    for line in lines.iter().filter(|it| it.point.kind == PointKind::Snapshot) {
+    for line in visible().filter(|it| it.point.kind == PointKind::Snapshot) {
         put(scale.column(line.point.unix_ms), 2, "●", Tone::Good);
     }
     screen.table.current().map(|it| put(scale.column(it.point.unix_ms), 3, "▲", Tone::Title));
