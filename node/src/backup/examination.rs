@@ -29,8 +29,10 @@ pub enum Flaw {
     FreePages(bbolt::Error),
     #[error("the database differs from the log in {}, first at revision {first}", text::count(*count, "record"))]
     Different { count: usize, first: i64 },
-    #[error("the database lacks writes after revision {0}, which the log has")]
-    EndsEarly(i64),
+    #[error("the database has applied entry {0} of the log, but lacks its write")]
+    LostWrite(u64),
+    #[error("whole sectors of the value of revision {0} are zeros")]
+    Zeroed(i64),
     #[error(
         "the database has applied entry {applied}, but the log ends with entry {last}, so the member has forgotten entries"
     )]
@@ -62,6 +64,13 @@ pub struct Findings {
 }
 
 impl Compared {
+    pub(super) fn flaw(&self) -> Option<Flaw> {
+        match self.different.first() {
+            Some(first) => Some(Flaw::Different { count: self.different.len(), first: first.main }),
+            None => self.lost_write.map(Flaw::LostWrite),
+        }
+    }
+
     pub(super) fn unconfirmed(&self) -> Option<Unconfirmed> {
         match self.unconfirmed_keys {
             0 => None,
@@ -112,34 +121,18 @@ impl MemberFiles {
     }
 }
 
-/// Reads all pages and records. Returns the tables.
-fn read_database(
-    path: &Path,
-    progress: &Progress,
-    mut overlap: Option<&mut Overlap>,
-    flaws: &mut Vec<Flaw>,
-) -> Result<State, Error> {
+/// Opens a database, and reads all buckets except that of the keys.
+fn read_tables(path: &Path, progress: &Progress) -> Result<(Backup, State), Error> {
     let mut database = Backup::open(path, Hash::Ignore, progress)?;
     let mut unread = database.reader().buckets();
     let tables = buckets::state(&mut |bucket| {
         unread.retain(|name| name != bucket.as_bytes());
         database.rows(bucket)
     })?;
-    database.records(&mut |record| {
-        if let Some(overlap) = &mut overlap {
-            overlap.add_record(&record);
-        }
-        Ok(())
-    })?;
     for bucket in unread.iter().filter(|name| *name != buckets::KEY.as_bytes()) {
         database.reader().entries(bucket).try_for_each(|row| row.map(drop))?;
     }
-    match database.reader().check_free_pages() {
-        Err(error @ bbolt::Error::Io(..)) => return Err(error.into()),
-        Err(error) => flaws.push(Flaw::FreePages(error)),
-        Ok(()) => {}
-    }
-    Ok(tables)
+    Ok((database, tables))
 }
 
 /// Fails if the database cannot be read. Whoever applies the log reports its damage.
@@ -148,28 +141,41 @@ pub fn examine(
     member: Option<&MemberFiles>,
     progress: &Progress,
 ) -> Result<Findings, Error> {
-    let (mut findings, mut overlap) = (Findings::default(), member.map(|_| Overlap::default()));
-    let tables = match database {
-        Some(path) => read_database(path, progress, overlap.as_mut(), &mut findings.flaws)?,
-        None => State::default(),
-    };
-    let (Some(member), Some(mut overlap)) = (member, overlap) else { return Ok(findings) };
-    let log = tail::segments(&member.wal).and_then(|all| {
-        tail::read_entries(&member.wal, &all, &mut |entry| overlap.add_entry(&entry))
-    });
-    if let Ok(log) = log
-        && log.end.is_some()
-        && log.is_usable()
-    {
-        findings.flaws.extend(member.lost_end(&log, tables.applied.index));
-        findings.unconfirmed.extend(member.doubtful_end(&log));
+    let (database, tables) = database.map(|path| read_tables(path, progress)).transpose()?.unzip();
+    let (tables, mut findings) = (tables.unwrap_or_default(), Findings::default());
+    let (mut overlap, mut log) = (Overlap::new(&tables), Summary::default());
+    if let Some(member) = member {
+        let read = |all: Vec<_>| {
+            tail::read_entries(&member.wal, &all, &mut |entry| overlap.add_entry(&entry))
+        };
+        log = tail::segments(&member.wal).and_then(read).unwrap_or_default();
+        if log.end.is_some() && log.is_usable() {
+            findings.flaws.extend(member.lost_end(&log, tables.applied.index));
+            findings.unconfirmed.extend(member.doubtful_end(&log));
+        }
     }
-    let compared = overlap.compare(&tables);
-    if let Some(first) = compared.different.first() {
-        findings.flaws.push(Flaw::Different { count: compared.different.len(), first: first.main });
+    let Some(mut database) = database else { return Ok(findings) };
+    database.records(&mut |record| {
+        if member.is_some() {
+            overlap.add_record(&record);
+        }
+        Ok(())
+    })?;
+    match database.reader().check_free_pages() {
+        Err(error @ bbolt::Error::Io(..)) => return Err(error.into()),
+        Err(error) => findings.flaws.push(Flaw::FreePages(error)),
+        Ok(()) => {}
     }
-    findings.flaws.extend(compared.ends_early.map(Flaw::EndsEarly));
-    findings.unconfirmed.extend(compared.unconfirmed());
+    if member.is_some() {
+        let compared = overlap.compare(&log);
+        let zeroed = (database.reader().with_zeroed_sectors.iter())
+            .flat_map(|key| buckets::parse_revision_key(key))
+            .find(|(revision, _)| compared.confirmed.binary_search(revision).is_err());
+        findings
+            .flaws
+            .extend(compared.flaw().or(zeroed.map(|(revision, _)| Flaw::Zeroed(revision.main))));
+        findings.unconfirmed.extend(compared.unconfirmed());
+    }
     Ok(findings)
 }
 

@@ -144,7 +144,9 @@ impl Problem {
             Self::Flaw(Flaw::DatabaseAhead { .. }) => ("database-ahead", Damage, None),
             Self::Flaw(Flaw::SnapshotAhead { .. }) | Self::EmptySegment(_) => ("log", Damage, None),
             Self::Flaw(Flaw::FreePages(_)) => ("database", Damage, None),
-            Self::Flaw(Flaw::Different { .. } | Flaw::EndsEarly(_)) => ("database", Damage, yes),
+            Self::Flaw(Flaw::Different { .. } | Flaw::LostWrite(_) | Flaw::Zeroed(_)) => {
+                ("database", Damage, yes)
+            }
             Self::Rebuilt => ("rebuilt", Note, yes),
             Self::Snapshot(_) => ("snapshot", Note, yes),
             Self::Empty => ("empty", Note, yes),

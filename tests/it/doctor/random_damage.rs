@@ -15,7 +15,8 @@ use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 
 use super::salvage::Lone;
 use super::{is_there, text};
-use crate::support::tools::Engine;
+use crate::support::etcdctl::Etcdctl;
+use crate::support::tools::{Ctl, Engine};
 
 const ROUNDS: usize = 150;
 const SEGMENT: &str = "0000000000000000-0000000000000000.wal";
@@ -188,4 +189,46 @@ fn doctor_status_and_export_agree_on_a_changed_value_and_an_empty_segment() {
             .ok(&["get", "k20", "--snapshot", directory, "--salvage"])
             .contains("value-20-")
     );
+}
+
+#[test]
+fn refused_writes_are_no_damage_and_lost_ones_are() {
+    if !is_there(Engine::Etcd37) {
+        return;
+    }
+    let mut lone = Lone::start(Engine::Etcd37);
+    let ctl = Etcdctl::new(Ctl::V35, &lone.cluster.endpoints());
+    let keys = ["a", "b", "c", "d", "e", "f"];
+    let _ = keys.map(|key| ctl.ok(&["put", key, "old"]));
+    ctl.ok(&["snapshot", "save", text(&lone.path("old.db"))]);
+    lone.cluster.nodes[0].stop();
+    lone.restore(Engine::Etcd37, &lone.path("old.db"));
+    for key in &keys[..5] {
+        ctl.run_with(&["txn"], format!("mod(\"{key}\") = \"1\"\n\nput {key} old\n\n\n").as_bytes())
+            .ok();
+    }
+    ctl.ok(&["put", "f", "new"]);
+    lone.cluster.nodes[0].stop();
+    let directory = lone.directory.clone();
+    lone.machine.ok(&["doctor", text(&directory)]);
+
+    // The database gets the index of a deletion, and not its record.
+    let (path, marker) = (directory.join("member/snap/db"), b"consistent_index");
+    for deletion in [&["del", "a"][..], &["del", "b", "--prefix"]] {
+        let mut stale = fs::read(&path).unwrap();
+        lone.cluster.restart(0);
+        ctl.ok(deletion);
+        let index = lone.cluster.client(0).status().unwrap().raft_index;
+        lone.cluster.nodes[0].stop();
+        let whole = fs::read(&path).unwrap();
+        for at in 0..stale.len().min(1 << 20) {
+            if stale[at..].starts_with(marker) {
+                stale[at + marker.len()..][..8].copy_from_slice(&index.to_be_bytes());
+            }
+        }
+        fs::write(&path, stale).unwrap();
+        let (code, said) = lone.machine.run(&["doctor", text(&directory)]);
+        assert!(code == 3 && said.contains("lacks its write"), "{said}");
+        fs::write(&path, whole).unwrap();
+    }
 }

@@ -30,6 +30,8 @@ pub struct Reader<F> {
     /// One bit per page, set when the page is read.
     used: Vec<u64>,
     buckets: Vec<(Vec<u8>, Root)>,
+    /// The keys that were read, and whose values have zeros in whole sectors but not beside those.
+    pub with_zeroed_sectors: Vec<Vec<u8>>,
 }
 
 /// The root page of a bucket.
@@ -53,6 +55,7 @@ struct Leaf {
     value: Vec<u8>,
     /// Whether the value reaches into a sector that has only zeros.
     ends_in_zeros: bool,
+    has_zeroed_sectors: bool,
 }
 
 impl<F: Read + Seek> Reader<F> {
@@ -71,7 +74,7 @@ impl<F: Read + Seek> Reader<F> {
 
     fn without_buckets(file: F, meta: Meta) -> Self {
         let used = vec![0; usize::try_from(meta.end / 64 + 1).unwrap_or(0)];
-        Self { file, meta, used, buckets: Vec::new() }
+        Self { file, meta, used, buckets: Vec::new(), with_zeroed_sectors: Vec::new() }
     }
 
     fn read_buckets(&mut self) -> Result<(), Error> {
@@ -199,6 +202,18 @@ fn find_meta<F: Read + Seek>(file: &mut F) -> Result<Meta, Error> {
     best.map_err(Error::NoMeta)
 }
 
+/// Whether a run of zeros fills sectors exactly, between bytes that are not sparse. `offset` is that of
+/// the value in its page.
+fn has_zeroed_sectors(value: &[u8], offset: usize) -> bool {
+    const MARGIN: usize = 8;
+    let is_dense = |at: usize| value.get(at..at + MARGIN).is_some_and(|bytes| !bytes.contains(&0));
+    let first = (offset + MARGIN).next_multiple_of(SECTOR) - offset;
+    (first..value.len()).step_by(SECTOR).filter(|start| is_dense(start - MARGIN)).any(|start| {
+        let zeros = value[start..].iter().take_while(|byte| **byte == 0).count();
+        zeros > 0 && zeros.is_multiple_of(SECTOR) && is_dense(start + zeros)
+    })
+}
+
 impl DatabasePage {
     /// Refuses overlapping elements, which could expand a small page to a large amount of data.
     fn checked(self) -> Result<Self, Error> {
@@ -255,7 +270,8 @@ impl DatabasePage {
         let sector = &self.bytes[(end - 1) / SECTOR * SECTOR..];
         // Many values end with one zero, among them all of Kubernetes.
         let ends_in_zeros = end % SECTOR != 1 && sector.iter().take(SECTOR).all(|byte| *byte == 0);
-        Ok(Leaf { flags, key, value, ends_in_zeros })
+        let has_zeroed_sectors = has_zeroed_sectors(&value, end - value.len());
+        Ok(Leaf { flags, key, value, ends_in_zeros, has_zeroed_sectors })
     }
 
     /// The lowest key that the child may have.
@@ -360,7 +376,12 @@ impl<F: Read + Seek> Iterator for Entries<'_, F> {
                 let page = self.reader.meta.root;
                 Some(Err(Error::Page { page, why: "a bucket inside a bucket" }))
             }
-            Ok(Some(leaf)) => Some(Ok((leaf.key, leaf.value))),
+            Ok(Some(leaf)) => {
+                if leaf.has_zeroed_sectors {
+                    self.reader.with_zeroed_sectors.push(leaf.key.clone());
+                }
+                Some(Ok((leaf.key, leaf.value)))
+            }
             Ok(None) => None,
             Err(error) => Some(Err(error)),
         };

@@ -13,9 +13,10 @@ use proto::command::command::Kind;
 
 use super::pages::{Hole, Pages};
 use super::{ASSUMED_TTL, load};
+use crate::backup::Error;
+use crate::backup::overlap::writes::{self, Write};
 use crate::backup::request::{self, Request};
 use crate::backup::tail::{self, Log};
-use crate::backup::{Error, overlap};
 use crate::state::mvcc::{Record, RecordKind, Revision};
 
 /// So many intact revisions lie between an anchor and its hole, to test the replay.
@@ -39,7 +40,8 @@ impl Mentions {
             if let Some(Kind::LeaseRevoke(revoke)) = &command.kind {
                 all.revoked.extend(revoke.ids.iter().map(|id| (at, *id)));
             }
-            for put in command.kind.map(overlap::puts).unwrap_or_default() {
+            for (write, _) in command.kind.map(writes::of).unwrap_or_default() {
+                let Write::Put(put) = write else { continue };
                 all.puts
                     .entry((put.key, put.value))
                     .and_modify(|it| *it = None)

@@ -16,7 +16,7 @@ mod pages;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::examination::{Findings, MemberFiles, Unconfirmed};
+use super::examination::{Findings, Flaw, MemberFiles, Unconfirmed};
 use super::overlap::{Compared, Overlap};
 use super::rebuild::Rebuilt;
 use super::tail::{self, Gap, Log, Tail};
@@ -47,6 +47,10 @@ pub enum Loss {
     Auth,
     #[error("{0} leases are lost, and were granted again for {ASSUMED_TTL} s")]
     Leases(usize),
+    #[error("the table of leases is damaged, so leases without keys may be lost")]
+    UnusedLeases,
+    #[error(transparent)]
+    Flaw(Flaw),
     #[error("the damage that was found in the database is repaired, but older keys may have more")]
     Unproved,
     #[error(transparent)]
@@ -99,21 +103,25 @@ pub fn salvage(
         return Err(Error::NothingLeft);
     }
     let mut findings = Findings::default();
-    if !is_proved && let Some(keys) = compare(&log, records.iter(), &state).unconfirmed() {
-        if pages.is_damaged && losses.is_empty() {
+    if !is_proved {
+        let compared = compare(&log, records.iter(), &state);
+        findings.unconfirmed.extend(compared.unconfirmed());
+        if losses.is_empty() {
+            losses.extend(compared.flaw().map(Loss::Flaw));
+        }
+        if losses.is_empty() && pages.is_damaged && compared.unconfirmed_keys > 0 {
             losses.push(Loss::Unproved);
         }
-        findings.unconfirmed.push(keys);
     }
     let tail = Tail { revisions: state.kv.revision().abs_diff(before), ..Tail::default() };
     Ok((Rebuilt { tail, findings, state, base: None, records }, losses))
 }
 
 fn compare<'a>(log: &Log, records: impl Iterator<Item = &'a Record>, tables: &State) -> Compared {
-    let mut overlap = Overlap::default();
+    let mut overlap = Overlap::new(tables);
     log.entries.iter().for_each(|entry| overlap.add_entry(entry));
     records.for_each(|record| overlap.add_record(record));
-    overlap.compare(tables)
+    overlap.compare(&log.summary)
 }
 
 /// Why the member may have had later writes. `applied` is the index of its database.

@@ -32,6 +32,7 @@ pub struct Pages {
     pub applied: u64,
     tables: BTreeMap<&'static str, Rows>,
     has_lost_auth: bool,
+    has_lost_leases: bool,
     /// Records with zeros where a disk leaves them. They are damaged unless the log confirms them.
     suspects: Vec<Revision>,
     /// Whether damage was found, even if it is repaired.
@@ -79,6 +80,7 @@ impl Pages {
                 let row = row.ok().filter(|row| is_valid(bucket, row));
                 pages.has_lost_auth |= row.is_none() && bucket.starts_with(buckets::AUTH);
                 pages.is_damaged |= row.is_none();
+                pages.has_lost_leases |= row.is_none() && bucket == buckets::LEASE;
                 rows.extend(row);
             }
             Ok(pages.tables.entry(bucket).or_insert(rows).clone())
@@ -142,7 +144,7 @@ impl Pages {
         let mut places: Vec<Revision> =
             self.suspects.iter().filter(is_unconfirmed).copied().collect();
         places.extend(&compared.different);
-        if compared.ends_early.is_some() {
+        if compared.lost_write.is_some() {
             places.extend(self.records.keys().next_back());
         }
         for after in places {
@@ -174,6 +176,13 @@ impl Pages {
             }
             (first, None) => Loss::LastRevisions(first),
         };
-        self.holes.iter().map(loss).chain(self.has_lost_auth.then_some(Loss::Auth)).collect()
+        let mut losses: Vec<Loss> = self.holes.iter().map(loss).collect();
+        if self.has_lost_auth {
+            losses.push(Loss::Auth);
+        }
+        if self.has_lost_leases {
+            losses.push(Loss::UnusedLeases);
+        }
+        losses
     }
 }
