@@ -124,6 +124,7 @@ impl Words {
         let lower = word.to_ascii_lowercase();
         match lower.as_str() {
             "" | "at" => Some(()),
+            "noon" => self.add("12:00"),
             "today" => set(&mut self.days_ago, 0),
             "yesterday" => set(&mut self.days_ago, 1),
             "am" | "pm" => set(&mut self.is_afternoon, lower == "pm"),

@@ -5,6 +5,10 @@
 
 use crate::at::time_text;
 use crate::catalog::Catalog;
+use crate::origin;
+
+/// How much longer than usual the data from before a loss is kept.
+pub const GRACE_MS: u64 = 7 * 24 * 3_600_000;
 
 impl Catalog {
     /// The last revision of a timeline.
@@ -15,24 +19,41 @@ impl Catalog {
         changes.chain(snapshots.map(|snapshot| snapshot.revision)).max().unwrap_or(0)
     }
 
-    /// Of several losses in a row, the first is that of the data.
-    pub fn emptied_warning(&self) -> Option<String> {
-        self.snapshots.array_windows().enumerate().find_map(|(position, [before, after])| {
+    /// The position of the last snapshot before the loss. Of several losses in a row, the first is that of the data.
+    pub fn before_loss(&self) -> Option<usize> {
+        self.snapshots.array_windows().enumerate().position(|(position, [before, after])| {
             if before.timeline == after.timeline {
-                return None;
+                return false;
             }
             let end = self.end_of(before.timeline);
+            let is_unrelated = before
+                .sample
+                .as_ref()
+                .zip(after.sample.as_ref())
+                .is_some_and(|(old, new)| origin::are_unrelated(old, new));
             let is_new_history = after.revision < end || after.cluster_id != before.cluster_id;
             // The keys may have been written after the snapshot before, which then does not count them.
-            let is_far_back = after.revision < end / 2 && before.revision < end / 2;
-            let mut later = self.snapshots[position + 1 + usize::from(is_far_back)..].iter();
-            if !is_new_history || later.any(|snapshot| snapshot.keys >= before.keys.div_ceil(2)) {
-                return None;
+            let is_far_back = after.revision.max(before.revision) < end / 2;
+            let is_lost = is_unrelated
+                || is_far_back
+                || is_new_history && after.keys < before.keys.div_ceil(2);
+            let mut enough = before.keys - before.keys / 10;
+            if is_far_back && after.keys >= enough {
+                enough = after.keys.saturating_add(1);
             }
-            Some(format!(
-                "the cluster seems to have lost its data, because it started again with {} at revision {} before {}: --at {end}@{} has the earlier data",
-                text::keys(after.keys), after.revision, time_text(after.unix_ms), before.timeline
-            ))
+            is_lost && self.snapshots[position + 2..].iter().all(|later| later.keys < enough)
         })
+    }
+
+    pub fn emptied_warning(&self) -> Option<String> {
+        let [before, after] = self.snapshots[self.before_loss()?..].first_chunk()?;
+        Some(format!(
+            "the cluster seems to have lost its data, because it started again with {} at revision {} before {}: --at {}@{} has the earlier data",
+            text::keys(after.keys),
+            after.revision,
+            time_text(after.unix_ms),
+            self.end_of(before.timeline),
+            before.timeline
+        ))
     }
 }

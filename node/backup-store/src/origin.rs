@@ -122,6 +122,14 @@ fn checksum(pair: &KeyValue, is_secret: bool) -> u32 {
     crc.sum()
 }
 
+/// Whether a later sample is of another history, with none of the same keys.
+pub fn are_unrelated(earlier: &Sample, later: &Sample) -> bool {
+    let has_older_stranger = later.keys.iter().any(|(written, _)| *written <= earlier.revision);
+    let is_other = compare_samples(earlier, later) == History::Differs
+        || has_older_stranger && later.has_all_keys;
+    is_other && !earlier.keys.is_empty() && !later.keys.iter().any(|key| earlier.keys.contains(key))
+}
+
 fn compare_samples(recorded: &Sample, present: &Sample) -> History {
     let has_other_keys = present.revision == recorded.revision && present.keys != recorded.keys;
     if present.revision < recorded.revision || has_other_keys {

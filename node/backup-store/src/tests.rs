@@ -257,6 +257,8 @@ fn a_time_that_occurred_twice_is_refused_and_lost_data_is_pointed_to() {
     assert!(
         scene.writer.store.latest().unwrap().warnings[0].contains("--at 12@1 has the earlier data")
     );
+    scene.snapshot("v");
+    assert_eq!((scene.writer.prune(60_000, 1).unwrap(), scene.at(9_500)), (0, Ok(9)));
 }
 
 #[test]

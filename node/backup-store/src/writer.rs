@@ -13,7 +13,7 @@ use crate::catalog::{Catalog, Store, copy_hashed};
 use crate::encryption::{Keys, Recipient};
 use crate::format::{self, Block, ChangesName, FORMAT, Index, Proof, ROOT, Root, Snapshot};
 use crate::storage::{self, path_of};
-use crate::{Error, Result, clock};
+use crate::{Error, Result, clock, emptied};
 
 /// So many files of one length become one: seconds a minute, and minutes an hour.
 const MERGED_FILES: usize = 60;
@@ -205,7 +205,13 @@ impl Writer {
     pub fn prune(&self, now_ms: u64, keep_ms: u64) -> Result<usize> {
         let catalog = self.store.catalog()?;
         let times: Vec<u64> = catalog.snapshots.iter().map(|snapshot| snapshot.unix_ms).collect();
-        let old = clock::count_old(&times, now_ms, keep_ms);
+        let mut old = clock::count_old(&times, now_ms, keep_ms);
+        if let Some(last_good) = catalog.before_loss()
+            && clock::count_old(&times, now_ms, keep_ms.saturating_add(emptied::GRACE_MS))
+                <= last_good + 1
+        {
+            old = old.min(last_good + 1);
+        }
         let is_good =
             |it: &Snapshot| it.proof != Proof::Different && self.store.verify_snapshot(it).is_ok();
         let Some(at) = (1..old).rfind(|at| is_good(&catalog.snapshots[*at])) else { return Ok(0) };

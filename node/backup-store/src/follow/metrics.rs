@@ -27,6 +27,7 @@ pub struct Metrics {
     gaps: u64,
     errors: u64,
     pub is_snapshot_failing: bool,
+    pub is_data_lost: bool,
 }
 
 impl Metrics {
@@ -91,6 +92,11 @@ impl Metrics {
                 "snapshot_failing",
                 self.is_snapshot_failing.into(),
                 "1 if the last attempt to take a snapshot failed",
+            ),
+            (
+                "cluster_lost_data",
+                self.is_data_lost.into(),
+                "1 if the cluster seems to have started again without its data",
             ),
             ("gaps_total", self.gaps, "Gaps that this process has recorded"),
             ("errors_total", self.errors, "Warnings that this process has logged"),

@@ -154,6 +154,7 @@ impl Backup {
         let mut metrics = self.metrics.lock();
         catalog.snapshots.iter().for_each(|snapshot| metrics.on_snapshot(snapshot));
         metrics.is_snapshot_failing = catalog.root.snapshot_failure.is_some();
+        metrics.is_data_lost = catalog.before_loss().is_some();
         server.spawn(metrics::serve(listener, self.metrics.clone()));
         Ok(server)
     }

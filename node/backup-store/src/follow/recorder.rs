@@ -23,7 +23,7 @@ const LEASES_MAX: usize = 100_000;
 pub enum Break {
     #[error("another cluster responded")]
     OtherCluster,
-    #[error("the cluster was restored")]
+    #[error("the cluster was restored or recreated")]
     Restored,
     #[error("missed changes were compacted")]
     Compacted,

@@ -146,6 +146,10 @@ async fn store(backup: &Arc<Backup>, (snapshot, file): (Snapshot, File)) -> Resu
         if snapshot.proof == Proof::Different {
             backup.warn("the times since the previous snapshot are not reliable; `check` compares the data of the members".to_owned());
         }
+        if let Ok(catalog) = backup.writer.store.catalog() {
+            backup.metrics.lock().is_data_lost = catalog.before_loss().is_some();
+            catalog.emptied_warning().into_iter().for_each(|warning| backup.warn(warning));
+        }
         Ok(snapshot)
     })
     .await

@@ -119,11 +119,13 @@ impl Storage for Directory {
     }
 
     fn place_id(&self) -> u64 {
-        // A file on another disk may have the same inode.
-        self.path
-            .join(LOCK)
-            .metadata()
-            .map_or(0, |lock| lock.ino() ^ (lock.ctime_nsec() as u64) << 20)
+        let Ok(directory) = self.path.metadata() else { return 0 };
+        // A directory on another disk may have the same inode.
+        let born = directory
+            .created()
+            .ok()
+            .and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
+        directory.ino() ^ born.unwrap_or_default().as_nanos() as u64
     }
 
     fn directory(&self) -> Option<&Path> {

@@ -118,6 +118,14 @@ impl Credentials {
         if let Some(found) = block_on(self.configured()).map_err(failed)? {
             return Ok(found);
         }
+        if let Some(profile) = &self.profile
+            && profile.get("aws_access_key_id").or(profile.get("aws_secret_access_key")).is_some()
+        {
+            return Err(missing(format!(
+                "the profile {} needs both aws_access_key_id and aws_secret_access_key",
+                profile.name()
+            )));
+        }
         // A profile that only sets the region relies on the role of the instance.
         if let Some(name) = variable(&["AWS_PROFILE"])
             && self.profile.as_ref().is_none_or(|profile| profile.get("region").is_none())

@@ -135,10 +135,10 @@ impl Lock {
         let mut confirmed = self.confirmed.lock();
         if confirmed.ok_or(Error::Locked)?.elapsed() >= age {
             let began = Instant::now();
-            let found = self
-                .read()?
-                .filter(|lock| lock.text.starts_with(self.owner.as_bytes()))
-                .ok_or(Error::Locked)?;
+            let found = self.read()?.ok_or_else(|| Error::Refused("its lock was deleted: start the backup again, and let no lifecycle rule expire its files".to_owned()))?;
+            if !found.text.starts_with(self.owner.as_bytes()) {
+                return Err(Error::Locked);
+            }
             if found.text.ends_with(CHALLENGE) {
                 self.replace(Some(&found), &self.new_text())?;
             }
