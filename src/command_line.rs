@@ -49,8 +49,9 @@ fn with_flags_behind(definition: &Command, mut words: Vec<OsString>) -> Vec<OsSt
     while let Some(inner) = words.get(end).and_then(|word| command.find_subcommand(word)) {
         (end, command) = (end + 1, inner);
     }
-    if end > start {
-        words[1..end].rotate_left(start - 1);
+    if start < words.len() {
+        // An unknown word comes first too, so that the error names it.
+        words[1..end.max(start + 1)].rotate_left(start - 1);
     }
     words
 }
@@ -85,6 +86,7 @@ mod tests {
                 "snapshot save --insecure-skip-tls-verify f",
             ),
             ("--endpoints", "--endpoints"),
+            ("--endpoints a txn", "txn --endpoints a"),
             ("--nonsense get k", "--nonsense get k"),
         ] {
             assert_eq!(with_flags_behind(&crate::cli::definition(), split(line)), split(moved));

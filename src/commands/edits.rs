@@ -365,6 +365,7 @@ pub async fn carry_out(
 
 pub fn exit_code(preview: &EditPreview, outcome: EditOutcome) -> anyhow::Result<ExitCode> {
     let is_partial = preview.partial
+        || preview.lacks_objects
         || preview.refused.count + preview.orphans.count > 0
         || outcome.changed.count > outcome.derived
         || outcome.aftermath().is_some();

@@ -13,12 +13,16 @@ use crate::commands::target::{Permission, Target};
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Read a key, or list the keys of a prefix
+    #[command(args_override_self = true)]
     Get(Get),
     /// Write a key
+    #[command(args_override_self = true)]
     Put(Put),
     /// Delete a key or a prefix
+    #[command(args_override_self = true)]
     Del(Del),
     /// Print the changes of a key or a prefix as they happen
+    #[command(args_override_self = true)]
     Watch(Watch),
 }
 

@@ -45,6 +45,7 @@ fn a_namespace_comes_back_from_before_it_was_marked() {
         ("namespaces/shop", &[]),
     ];
     lab.create("masterleases/10.0.0.1", &[]);
+    lab.create("apiextensions.k8s.io/customresourcedefinitions/orders.a.io", &[]);
     let whole = objects.map(|(path, owners)| lab.create(path, owners))[7];
     let mut backup = lab.follow("");
     backup.until(SAVED);
@@ -89,7 +90,7 @@ fn a_namespace_comes_back_from_before_it_was_marked() {
     );
     let decoded = lab.run(
         0,
-        "get /registry/secrets/ --prefix --decode --print-value-only --snapshot STORE --at 10",
+        "get /registry/secrets/ --prefix --decode --print-value-only --snapshot STORE --at 11",
     );
     assert_eq!(decoded.matches("}\n---\n{").count(), 1, "{decoded}");
 }
@@ -116,4 +117,56 @@ fn a_key_whose_lease_is_gone_expires_again_unless_it_is_made_permanent() {
         assert!(lease() != old && granted().contains(ttl), "{line}: {}", granted());
     }
     assert_eq!(lease(), 0);
+}
+
+/// An object in protobuf, with these fields after its metadata.
+fn stored(kind: &str, uid: &str, fields: &str) -> String {
+    format!("k8s\0{}{}", field(1, &field(2, kind)), field(2, &(field(1, &field(5, uid)) + fields)))
+}
+
+fn field(number: u8, text: &str) -> String {
+    format!("{}{}{text}", char::from(number << 3 | 2), char::from(text.len() as u8))
+}
+
+#[test]
+fn what_would_harm_the_cluster_or_stay_useless_is_told_before_a_write() {
+    let Some(lab) = Lab::start(Engine::Etcd35, 1, &[]) else { return };
+    let client = lab.cluster.client(0);
+    let put = |path: &str, value: &str| client.put(&format!("/registry/{path}"), value).unwrap();
+    let _ =
+        ["masterleases/10.0.0.1", "namespaces/a", "secrets/a/s", "deployments/a/d", "a.io/xs/a/x"]
+            .map(|path| lab.create(path, &[]));
+    lab.create("namespaces/tenant", &["operator"]);
+    put(
+        "persistentvolumeclaims/a/c",
+        &stored("PersistentVolumeClaim", "c", &field(2, &field(3, "v"))),
+    );
+    let revision = put("jobs/a/j", &stored("Job", "j", ""));
+
+    put("jobs/a/j", &stored("Job", "j", &field(3, &field(3, "\x08\x01"))));
+    put(
+        "persistentvolumes/v",
+        &stored("PersistentVolume", "v", &field(2, &field(4, &field(4, "other")))),
+    );
+    put("secrets/a/s", "k8s:enc:aescbc:v1:key1:x");
+    put("deployments/a/d", &stored("Deployment", "other", ""));
+    let _ = ["namespaces/new", "pods/new/p"].map(|path| lab.create(path, &[]));
+    let _ = ["persistentvolumeclaims/a/c", "namespaces/tenant", "a.io/xs/a/x"]
+        .map(|path| lab.ctl(&format!("del /registry/{path}")));
+    for (code, what, cause) in [
+        (0, "/registry/jobs/", "do not run again"),
+        (1, "/registry/persistentvolumeclaims/", "belongs to another claim"),
+        (1, "/registry/secrets/", "is not encrypted like"),
+        (1, "/registry/deployments/", "removes the present"),
+        (0, "/registry/deployments/ --force", "removes the present"),
+        (1, "/registry/namespaces/ --exact", "leaves some of its objects"),
+        (1, "-n tenant", "(of StatefulSet operator)"),
+        (3, "/registry/a.io/", "xs.a.io does not exist"),
+    ] {
+        lab.says(
+            code,
+            &format!("put-back {what} --revision {revision} --cluster prod --dry-run"),
+            cause,
+        );
+    }
 }

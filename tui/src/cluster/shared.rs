@@ -75,6 +75,15 @@ impl SessionInfo {
         self.local || self.has_hosts
     }
 
+    /// The cluster that takes the keys of a file; `None` for that of the session.
+    pub fn destination(&self) -> Result<Option<String>, &str> {
+        match &self.file {
+            Some(file) if file.takes_keys => Ok(file.cluster.clone()),
+            Some(_) => Err("to put keys back, open this with --cluster NAME --write"),
+            None => self.write_refusal().map_or(Ok(None), Err),
+        }
+    }
+
     pub fn store(&self) -> Option<&StoreView> {
         self.file.as_ref()?.store.as_ref()
     }

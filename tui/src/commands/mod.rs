@@ -17,7 +17,7 @@ pub mod typed;
 use crate::keymap::action::Action;
 use crate::messages::access::AccessRequest;
 use crate::messages::clusters::Place;
-use crate::messages::effect::{Effect, Outcome};
+use crate::messages::effect::{AfterRestore, Effect, Outcome};
 use crate::messages::msg::RequestId;
 use crate::messages::supervisor::SupervisorCommand;
 use crate::widgets::theme::Tone;
@@ -135,7 +135,7 @@ pub enum ClusterCommand {
     ShowFile(PathBuf),
     ShowTime {
         at: String,
-        next: crate::messages::effect::AfterRestore,
+        next: AfterRestore,
     },
     /// Open the page on which a saved connection is changed, or a new one made.
     Edit(Option<String>),
@@ -153,6 +153,16 @@ pub struct Entry {
     pub command: Command,
     /// Why it cannot be done now.
     pub refused: Option<String>,
+}
+
+impl Command {
+    /// Shows a time of the backup store, and plans to put this namespace back.
+    pub fn restore_namespace(name: &str, at: String) -> Command {
+        Command::Clusters(ClusterCommand::ShowTime {
+            at,
+            next: AfterRestore::PutBack(name.to_owned()),
+        })
+    }
 }
 
 impl Entry {

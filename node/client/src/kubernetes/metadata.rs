@@ -20,6 +20,9 @@ pub struct Metadata {
     pub is_terminating: bool,
     /// The PersistentVolume to which a claim is bound.
     pub volume: Option<String>,
+    /// The uid of the claim to which a PersistentVolume is bound.
+    pub claim: Option<String>,
+    pub is_completed_job: bool,
 }
 
 /// `OwnerReference`.
@@ -81,6 +84,36 @@ struct ClaimSpec {
     volume_name: String,
 }
 
+#[derive(Message)]
+struct Volume {
+    #[prost(message, required, tag = "2")]
+    spec: VolumeSpec,
+}
+
+#[derive(Message)]
+struct VolumeSpec {
+    #[prost(message, required, tag = "4")]
+    claim_ref: ObjectReference,
+}
+
+#[derive(Message)]
+struct ObjectReference {
+    #[prost(string, tag = "4")]
+    uid: String,
+}
+
+#[derive(Message)]
+struct Job {
+    #[prost(message, required, tag = "3")]
+    status: JobStatus,
+}
+
+#[derive(Message)]
+struct JobStatus {
+    #[prost(bytes = "vec", optional, tag = "3")]
+    completion_time: Option<Vec<u8>>,
+}
+
 /// A custom resource.
 #[derive(Deserialize)]
 struct Document {
@@ -108,7 +141,7 @@ impl Metadata {
             uid: metadata.uid,
             owners: metadata.owner_references.unwrap_or_default(),
             is_terminating: metadata.deletion_timestamp.is_some(),
-            volume: None,
+            ..Self::default()
         })
     }
 
@@ -130,12 +163,24 @@ impl Metadata {
         {
             owners.push(Owner { kind: "ServiceAccount".to_owned(), name, uid, ..Owner::default() });
         }
-        let mut volume = None;
-        if type_meta.kind == "PersistentVolumeClaim" {
-            volume = Some(Claim::decode(&object[..]).ok()?.spec.volume_name)
-                .filter(|name| !name.is_empty());
+        let mut metadata =
+            Self { uid, owners, is_terminating: deletion_timestamp.is_some(), ..Self::default() };
+        let (object, non_empty) =
+            (&object[..], |text: String| Some(text).filter(|text| !text.is_empty()));
+        match type_meta.kind.as_str() {
+            "PersistentVolumeClaim" => {
+                metadata.volume = non_empty(Claim::decode(object).ok()?.spec.volume_name)
+            }
+            "PersistentVolume" => {
+                metadata.claim = non_empty(Volume::decode(object).ok()?.spec.claim_ref.uid)
+            }
+            "Job" => {
+                metadata.is_completed_job =
+                    Job::decode(object).ok()?.status.completion_time.is_some()
+            }
+            _ => {}
         }
-        Some(Self { uid, owners, is_terminating: deletion_timestamp.is_some(), volume })
+        Some(metadata)
     }
 }
 
@@ -167,7 +212,8 @@ mod tests {
     #[test]
     fn all_three_encodings_give_the_same_metadata() {
         let owners = vec![Owner { uid: "o".into(), ..Owner::default() }];
-        let expected = Metadata { uid: "u".into(), owners, is_terminating: true, volume: None };
+        let expected =
+            Metadata { uid: "u".into(), owners, is_terminating: true, ..Metadata::default() };
         for value in [
             &b"k8s\0\x12\x0e\x0a\x0c\x2a\x01u\x4a\x02\x08\x01\x6a\x03\x22\x01o"[..],
             br#"{"metadata":{"uid":"u","deletionTimestamp":"t","ownerReferences":[{"uid":"o"}]}}"#,

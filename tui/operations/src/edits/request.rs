@@ -191,6 +191,9 @@ pub struct EditPreview {
     /// Objects of a namespace that are left out, because their owners are gone.
     pub orphans: KeySample,
     pub warnings: Vec<String>,
+    /// Whether a warning names a namespace, definition or volume that the objects need.
+    #[serde(skip)]
+    pub lacks_objects: bool,
     /// Whether the objects are read again a while after they were written.
     #[serde(skip)]
     pub is_watched: bool,

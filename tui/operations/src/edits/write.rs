@@ -280,7 +280,9 @@ pub async fn write_all(
             (pool.clone(), schedule.pause_before(*sent), schedule.clone());
         *sent += batch.as_ref().map_or(0, Vec::len);
         async move {
-            if let Some(pause) = pause {
+            if let Some(pause) = pause
+                && !pause.is_zero()
+            {
                 sleep(pause).await;
             }
             match batch {

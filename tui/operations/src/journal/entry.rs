@@ -111,7 +111,7 @@ impl EditOutcome {
             }
             (None, 0) => None,
             (None, count) => Some(format!(
-                "Kubernetes has deleted {} again: {}",
+                "Kubernetes has deleted {} again: {}; its garbage collector remembers deleted owners, so restart kube-controller-manager before you repeat this",
                 text::count(count as usize, "object"),
                 self.deleted_again
             )),

@@ -290,6 +290,26 @@ impl Screen for EditScreen {
         self.edit.iter().map(|_| show()).collect()
     }
 
+    fn typed(&self, shared: &Shared, word: &str, name: &str) -> Option<Entry> {
+        if word != "put-back-namespace" || name.is_empty() {
+            return None;
+        }
+        let into = shared.session.destination();
+        let command = match shared.session.store() {
+            Some(_) => Command::restore_namespace(name, "latest".to_owned()),
+            None => Command::Edit(EditRequest::deleted_namespace(
+                name,
+                into.clone().unwrap_or_default(),
+            )),
+        };
+        let entry = Entry::new(
+            format!("{word} {name}"),
+            "bring back this deleted Kubernetes namespace",
+            command,
+        );
+        Some(entry.refused(into.err().map(str::to_owned)))
+    }
+
     fn editing(&self) -> Option<Mode> {
         self.edit.as_ref()?.word().map(|_| Mode::Prompt)
     }

@@ -80,9 +80,11 @@ impl TimeScreen {
         if let Some(Line { point, .. }) = self.table.current()
             && let PointKind::BeforeDeletion { removed: Removed::Namespace(name), .. } = &point.kind
         {
-            match destination(shared) {
-                Ok(_) => out
-                    .run(restore_namespace(name, format!("{}@{}", point.revision, point.timeline))),
+            match shared.session.destination() {
+                Ok(_) => out.run(Command::restore_namespace(
+                    name,
+                    format!("{}@{}", point.revision, point.timeline),
+                )),
                 Err(refusal) => out.notify(Tone::Warn, refusal),
             }
         } else {
@@ -116,19 +118,6 @@ impl TimeScreen {
             })),
         }
     }
-}
-
-/// The cluster that takes the keys of a file; `None` for that of the session.
-fn destination(shared: &Shared) -> Result<Option<String>, &str> {
-    match &shared.session.file {
-        Some(file) if file.takes_keys => Ok(file.cluster.clone()),
-        Some(_) => Err("to put keys back, open this with --cluster NAME --write"),
-        None => shared.session.write_refusal().map_or(Ok(None), Err),
-    }
-}
-
-fn restore_namespace(name: &str, at: String) -> Command {
-    Command::Clusters(ClusterCommand::ShowTime { at, next: AfterRestore::PutBack(name.to_owned()) })
 }
 
 fn comparison(shared: &Shared) -> Option<Command> {
@@ -210,7 +199,7 @@ impl Screen for TimeScreen {
             }
             AfterRestore::PutBack(name) => out.run(Command::Edit(EditRequest::deleted_namespace(
                 name,
-                destination(shared).unwrap_or_default(),
+                shared.session.destination().unwrap_or_default(),
             ))),
         }
     }
@@ -219,26 +208,6 @@ impl Screen for TimeScreen {
         Vec::from_iter(shared.session.store().map(|_| {
             Entry::new("time", "show the time axis of this backup", Command::Show("Time"))
         }))
-    }
-
-    fn typed(&self, shared: &Shared, word: &str, name: &str) -> Option<Entry> {
-        if word != "put-back-namespace" || name.is_empty() {
-            return None;
-        }
-        let into = destination(shared);
-        let command = match shared.session.store() {
-            Some(_) => restore_namespace(name, "latest".to_owned()),
-            None => Command::Edit(EditRequest::deleted_namespace(
-                name,
-                into.clone().unwrap_or_default(),
-            )),
-        };
-        let entry = Entry::new(
-            format!("{word} {name}"),
-            "bring back this deleted Kubernetes namespace",
-            command,
-        );
-        Some(entry.refused(into.err().map(str::to_owned)))
     }
 
     fn prompt_entered(

@@ -73,3 +73,10 @@ fn a_gap_is_refused_and_the_shown_time_is_not_restored_again() {
     scene.press(&["g", "="]);
     assert_eq!(scene.screen(), "Compare");
 }
+
+#[test]
+fn a_namespace_is_put_back_without_a_store_too() {
+    let mut scene = Scene::remote(1, false);
+    scene.press(&[":"]).write("put-back-namespace shop").press(&["enter"]);
+    assert_eq!(scene.screen(), "Edit");
+}

@@ -9,62 +9,95 @@ use client::key_range::KeyRange;
 use client::kubernetes::{self, Metadata, Owner};
 use client::{Failure, Pool};
 
-use super::{Object, first_keys, resources};
-use crate::edits::KeySample;
+use super::{Object, WORKLOADS, first_keys, is_derived, resources};
+use crate::edits::{EditPreview, KeySample};
 
 /// How many objects of a resource show which encryption keys are in use.
 const SAMPLED_OBJECTS: i64 = 50;
-const WITHOUT_CONTROLLERS: &str =
-    "stop kube-controller-manager and the operators, and run the command with --force";
 
-/// The worst first.
+/// The worst first. Those from `NoNamespace` on do no harm, but leave something missing.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hazard {
     NamespaceWasTerminating,
     NamespaceIsTerminating,
-    OldEncryptionKey,
+    NamespaceIsNotEmpty,
+    OtherEncryption,
     Ousts,
     Orphan,
     Raced,
     WasTerminating,
+    VolumeIsTaken,
     NoNamespace,
     NoDefinition,
     NoVolume,
 }
 
 impl Hazard {
-    fn text(self, keys: &KeySample) -> String {
+    fn cause(self, keys: &KeySample) -> String {
         match self {
-            Self::NamespaceWasTerminating => format!(
-                "{keys} was already terminating at that revision, so Kubernetes would delete its objects again: `put-back --namespace NAME` without a time finds the state before that"
+            Self::NamespaceWasTerminating | Self::WasTerminating => format!(
+                "{keys} was already terminating at that revision, so Kubernetes deletes it again"
             ),
             Self::NamespaceIsTerminating => format!(
-                "{keys} is still terminating, so Kubernetes would delete its objects again: wait until it is gone, or {WITHOUT_CONTROLLERS}"
+                "{keys} is still terminating, so a running controller deletes its objects again"
             ),
-            Self::OldEncryptionKey => format!(
-                "the present objects are encrypted with another key than {keys}, and one unreadable object breaks the list of its kind: check that the API server still has that key, and run the command with --force"
+            Self::NamespaceIsNotEmpty => {
+                format!("this deletes {keys}, and leaves some of its objects behind")
+            }
+            Self::OtherEncryption => format!(
+                "{keys} is not encrypted like the present objects, and one unreadable object breaks the list of its kind"
             ),
             Self::Ousts => format!(
-                "this removes the present {keys}, so controllers may delete its volumes and dependents: delete it with kubectl first, or accept that with --force"
+                "this removes the present {keys} without the API server, which can lose its volumes, pods or address"
             ),
-            Self::Orphan => format!(
-                "the garbage collector would delete {keys} again, because the owners are gone: put those back too, as `put-back --namespace NAME` does, or accept that with --force"
-            ),
+            Self::Orphan => {
+                format!("the garbage collector deletes {keys} again, because the owners are gone")
+            }
             Self::Raced => format!(
-                "controllers may delete or replace {keys}, which cannot be written in one transaction with the owners: {WITHOUT_CONTROLLERS}"
+                "running controllers may delete or replace {keys}, which cannot be written in one transaction with the owners"
             ),
-            Self::WasTerminating => format!(
-                "{keys} was already terminating at that revision, so Kubernetes would delete it again: choose an earlier time, or accept that with --force"
-            ),
-            Self::NoNamespace => format!(
-                "{keys} does not exist, so no controller can create objects there: put it back too"
-            ),
-            Self::NoDefinition => format!(
-                "{keys} does not exist, so its custom resources stay invisible: put it back too"
-            ),
-            Self::NoVolume => format!(
-                "the volume of {keys} was deleted, so the claim is lost: etcd does not have the contents of volumes"
-            ),
+            Self::VolumeIsTaken => {
+                format!("{keys} belongs to another claim now, so the old claim is lost")
+            }
+            Self::NoNamespace => {
+                format!("{keys} does not exist, so no controller can create objects there")
+            }
+            Self::NoDefinition => {
+                format!("{keys} does not exist, so its custom resources stay invisible")
+            }
+            Self::NoVolume => format!("the volume of {keys} was deleted, so the claim is lost"),
+        }
+    }
+
+    fn fix(self) -> &'static str {
+        match self {
+            Self::NamespaceWasTerminating => {
+                "`put-back --namespace NAME` without a time finds the state before that"
+            }
+            Self::NamespaceIsTerminating => {
+                "wait until it is gone, or stop kube-controller-manager, run the command with --force, and start it again"
+            }
+            Self::NamespaceIsNotEmpty => "use `kubectl delete namespace`",
+            Self::OtherEncryption => {
+                "check that the API server's encryption configuration still has that key or `identity`, and run the command with --force"
+            }
+            Self::Ousts => {
+                "keep it with `put-back --missing`, delete it with kubectl first, or accept that with --force"
+            }
+            Self::Orphan => {
+                "first put the owners back from a time before their deletion, or accept that with --force"
+            }
+            Self::Raced => {
+                "stop kube-controller-manager and the operators, run the command with --force, and start them again"
+            }
+            Self::WasTerminating => "choose an earlier time, or accept that with --force",
+            Self::VolumeIsTaken => {
+                "if that claim is gone, remove the volume's claimRef with kubectl; otherwise accept that with --force"
+            }
+            Self::NoNamespace | Self::NoDefinition => {
+                "put that key back too, with a --revision from before its deletion"
+            }
+            Self::NoVolume => "etcd does not have the contents of volumes",
         }
     }
 }
@@ -84,6 +117,61 @@ impl<'a> Hazards<'a> {
         self.found.entry(hazard).or_default().add(key);
     }
 
+    pub fn add_orphan(&mut self, object: &Object) {
+        let owners: Vec<_> =
+            object.owners().iter().map(|owner| format!("{} {}", owner.kind, owner.name)).collect();
+        self.add(
+            Hazard::Orphan,
+            &[&object.key, format!(" (of {})", owners.join(", ")).as_bytes()].concat(),
+        );
+    }
+
+    async fn load_resources(&mut self) -> Result<(), Failure> {
+        if self.resources.is_none() {
+            self.resources = Some(resources(self.pool, 0).await?);
+        }
+        Ok(())
+    }
+
+    /// Whether objects of a resource are encrypted with this key, or not at all if it is `None`.
+    async fn is_in_use(&self, prefix: &[u8], key: &Option<String>) -> Result<bool, Failure> {
+        for limit in [1, SAMPLED_OBJECTS] {
+            let present = first_keys(self.pool, KeyRange::of_prefix(prefix), 0, limit).await?;
+            if present.is_empty()
+                || present.iter().any(|pair| kubernetes::encryption_key(&pair.value) == *key)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether a namespace has more objects than the edit deletes.
+    async fn keeps_objects(
+        &mut self,
+        namespace: &str,
+        objects: &[Object],
+    ) -> Result<bool, Failure> {
+        self.load_resources().await?;
+        for resource in
+            self.resources.iter().flatten().filter(|prefix| kubernetes::name(prefix) != "events")
+        {
+            let prefix = [resource, namespace.as_bytes(), b"/"].concat();
+            let deleted = objects
+                .iter()
+                .filter(|object| object.is_deletion && object.key.starts_with(&prefix))
+                .count();
+            if first_keys(self.pool, KeyRange::of_prefix(&prefix), 0, deleted as i64 + 1)
+                .await?
+                .len()
+                > deleted
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     async fn value(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Failure> {
         let mut found = first_keys(self.pool, KeyRange::of_permission(key, &[]), 0, 1).await?;
         Ok(found.pop().map(|pair| pair.value.to_vec()))
@@ -91,9 +179,7 @@ impl<'a> Hazards<'a> {
 
     /// A reference has the kind, and a key its plural, so all similar resources are tried.
     async fn has_owner(&mut self, owner: &Owner, namespace: &str) -> Result<bool, Failure> {
-        if self.resources.is_none() {
-            self.resources = Some(resources(self.pool, 0).await?);
-        }
+        self.load_resources().await?;
         let kind = owner.kind.to_lowercase();
         let group = format!(".{}", owner.api_version.split('/').next().unwrap_or_default());
         for prefix in self.resources.iter().flatten() {
@@ -164,32 +250,39 @@ impl<'a> Hazards<'a> {
             if let Some(hazard) = own_hazard(object) {
                 self.add(hazard, &object.key);
             }
-            if let (Some(prefix), Some(key)) =
-                (kubernetes::prefix(&object.key), &object.encryption_key)
-                && checked_keys.insert((prefix, key))
+            let name = object.name();
+            if object.is_deletion
+                && name.is_namespace()
+                && self.keeps_objects(name.name, objects).await?
             {
-                let present =
-                    first_keys(self.pool, KeyRange::of_prefix(prefix), 0, SAMPLED_OBJECTS).await?;
-                if !present.is_empty()
-                    && present
-                        .iter()
-                        .all(|pair| kubernetes::encryption_key(&pair.value).as_ref() != Some(key))
-                {
-                    self.add(Hazard::OldEncryptionKey, &object.key);
-                }
+                self.add(Hazard::NamespaceIsNotEmpty, &object.key);
+            }
+            if !object.is_deletion
+                && let Some(prefix) = kubernetes::prefix(&object.key)
+                && checked_keys.insert((prefix, &object.encryption_key))
+                && !self.is_in_use(prefix, &object.encryption_key).await?
+            {
+                self.add(Hazard::OtherEncryption, &object.key);
             }
             for (if_missing, key) in needed_by(object) {
                 if !checked.insert(key.clone()) {
                     continue;
                 }
-                match (self.value(&key).await?, if_missing) {
-                    (Some(value), Hazard::NoNamespace) if Metadata::is_terminating(&value) => {
+                let present =
+                    self.value(&key).await?.map(|value| Metadata::of(&value).unwrap_or_default());
+                match (present, if_missing) {
+                    (Some(Metadata { is_terminating: true, .. }), Hazard::NoNamespace) => {
                         self.add(Hazard::NamespaceIsTerminating, &key)
                     }
-                    (Some(_), _) => {}
-                    (None, _) if written.contains(&key[..]) => {}
-                    (None, Hazard::NoVolume) => self.add(if_missing, &object.key),
+                    _ if written.contains(&key[..]) => {}
+                    (None | Some(Metadata { is_terminating: true, .. }), Hazard::NoVolume) => {
+                        self.add(if_missing, &object.key)
+                    }
                     (None, _) => self.add(if_missing, &key),
+                    (Some(Metadata { claim: Some(uid), .. }), _) if object.uid() != Some(&uid) => {
+                        self.add(Hazard::VolumeIsTaken, &key)
+                    }
+                    (Some(_), _) => {}
                 }
             }
         }
@@ -207,18 +300,28 @@ impl<'a> Hazards<'a> {
         Ok(false)
     }
 
-    /// The warnings, or the refusal. That names all hazards, because `--force` accepts all.
-    pub async fn verdict(self, is_forced: bool) -> Result<Vec<String>, Failure> {
-        let texts: Vec<String> =
-            self.found.iter().map(|(hazard, keys)| hazard.text(keys)).collect();
-        match self.found.keys().next() {
-            _ if is_forced => Ok(texts),
-            Some(Hazard::NamespaceWasTerminating) => Err(Failure::local(texts[0].clone())),
-            Some(worst) if *worst < Hazard::NoNamespace && self.has_api_server().await? => {
-                Err(Failure::local(texts.join("; also, ")))
+    /// Adds the warnings, or refuses. A refusal names all hazards, because `--force` accepts all.
+    pub async fn judge(self, is_forced: bool, preview: &mut EditPreview) -> Result<(), Failure> {
+        let Some(worst) = self.found.keys().next().copied() else { return Ok(()) };
+        let has_api_server = self.has_api_server().await?;
+        let is_refused = !is_forced
+            && (worst == Hazard::NamespaceWasTerminating
+                || has_api_server && worst < Hazard::NoNamespace);
+        let text = |(hazard, keys): (&Hazard, &KeySample)| {
+            if is_refused || *hazard >= Hazard::NoNamespace {
+                format!("{}: {}", hazard.cause(keys), hazard.fix())
+            } else {
+                hazard.cause(keys)
             }
-            Some(_) | None => Ok(texts),
+        };
+        let texts: Vec<String> = self.found.iter().map(text).collect();
+        if is_refused {
+            return Err(Failure::local(texts.join("; also, ")));
         }
+        preview.warnings.extend(texts);
+        preview.lacks_objects =
+            has_api_server && self.found.keys().any(|hazard| *hazard >= Hazard::VolumeIsTaken);
+        Ok(())
     }
 }
 
@@ -227,7 +330,10 @@ fn own_hazard(object: &Object) -> Option<Hazard> {
     let is_terminating = |metadata: &Option<Metadata>| {
         metadata.as_ref().is_some_and(|metadata| metadata.is_terminating)
     };
-    let owns_data = name.resource == "statefulsets" || name.resource.contains('.');
+    // The collector takes a new uid under an old name for an update, and keeps the former dependents.
+    let has_dependents = (WORKLOADS.contains(&name.resource) || name.resource.contains('/'))
+        && name.resource != "pods"
+        && !is_derived(&object.key);
     if is_terminating(&object.metadata) && name.resource != "pods" {
         Some(if name.is_namespace() {
             Hazard::NamespaceWasTerminating
@@ -235,7 +341,7 @@ fn own_hazard(object: &Object) -> Option<Hazard> {
             Hazard::WasTerminating
         })
     } else if object.ousted_uid().is_some()
-        && (object.is_claim() || owns_data && !object.is_deletion)
+        && (object.is_claim() || has_dependents && !object.is_deletion)
     {
         Some(Hazard::Ousts)
     } else {

@@ -33,6 +33,18 @@ use hazards::{Hazard, Hazards};
 /// The namespace controller waits five seconds before it deletes anything.
 const WATCHED_FOR: Duration = Duration::from_secs(7);
 
+/// Their controllers create other objects.
+const WORKLOADS: [&str; 8] = [
+    "deployments",
+    "replicasets",
+    "statefulsets",
+    "daemonsets",
+    "jobs",
+    "cronjobs",
+    "controllers",
+    "pods",
+];
+
 /// A change without its values.
 #[derive(Default)]
 struct Object {
@@ -150,6 +162,20 @@ async fn resources(pool: &Pool, revision: i64) -> Result<Vec<Vec<u8>>, Failure> 
 }
 
 impl Planner<'_> {
+    fn keep_completed_jobs(&mut self, objects: &mut Vec<Object>) {
+        let would_rerun = |object: &mut Object| match (&object.replaced, &object.metadata) {
+            (Some(now), Some(old)) => {
+                now.uid == old.uid && now.is_completed_job && !old.is_completed_job
+            }
+            _ => false,
+        };
+        let mut jobs = KeySample::default();
+        objects.extract_if(.., would_rerun).for_each(|job| jobs.add(&job.key));
+        if jobs.count > 0 {
+            self.preview.warnings.push(format!("these Jobs have completed since, and are left alone so that they do not run again: {jobs}"));
+        }
+    }
+
     /// Checks the planned changes, and plans them again in a safe order. Of a namespace, objects
     /// whose owners are gone are left out.
     pub async fn arrange_for_controllers(&mut self, is_namespace: bool) -> Result<(), Failure> {
@@ -160,6 +186,9 @@ impl Planner<'_> {
             offset = planned.offset();
             tokio::task::consume_budget().await;
         }
+        if !self.choices.ignores_controllers {
+            self.keep_completed_jobs(&mut objects);
+        }
         let mut hazards = Hazards::new(self.pool);
         let mut is_orphan = hazards.orphans(&objects).await?.into_iter();
         objects.retain(|object| {
@@ -168,8 +197,12 @@ impl Planner<'_> {
             }
             let is_missed =
                 !is_derived(&object.key) && object.owners().iter().any(|owner| owner.kind != "Pod");
-            if is_missed && (self.choices.ignores_controllers || !is_namespace) {
-                hazards.add(Hazard::Orphan, &object.key);
+            if is_missed
+                && (self.choices.ignores_controllers
+                    || !is_namespace
+                    || object.name().is_namespace())
+            {
+                hazards.add_orphan(object);
                 return true;
             }
             if is_missed {
@@ -180,7 +213,7 @@ impl Planner<'_> {
         let order = order::order(&objects, self.pool.operations_most());
         order.raced.iter().for_each(|position| hazards.add(Hazard::Raced, &objects[*position].key));
         hazards.examine(&objects).await?;
-        self.preview.warnings.extend(hazards.verdict(self.choices.ignores_controllers).await?);
+        hazards.judge(self.choices.ignores_controllers, &mut self.preview).await?;
         for position in order.positions {
             self.count_and_save(&planned.read_at(objects[position].offset).map_err(unreadable)?)?;
             tokio::task::consume_budget().await;
@@ -218,6 +251,7 @@ pub async fn deleted_again(
                     && after.lease == 0
                     && !is_derived(&after.key)
                     && !is_owned_pod(after)
+                    && !is_completed_job(after)
             }));
         }
         let present =
@@ -232,6 +266,11 @@ pub async fn deleted_again(
         }
     }
     Ok(deleted)
+}
+
+/// Kubernetes rightly deletes one whose time to live has passed.
+fn is_completed_job(pair: &KeyValue) -> bool {
+    Metadata::of(&pair.value).is_some_and(|metadata| metadata.is_completed_job)
 }
 
 fn is_owned_pod(pair: &KeyValue) -> bool {

@@ -124,10 +124,7 @@ impl Planner<'_> {
         self.preview.partial |= pages.partial;
         self.preview.title += &format!(" as of revision {}", pages.revision);
         if self.preview.refused.count > 0 {
-            self.preview.warnings.push(format!(
-                "objects that were created again are left alone: to get the old ones, delete those with kubectl and repeat this, or add --revision {}",
-                pages.revision
-            ));
+            self.preview.warnings.push("objects that were created again are left alone: to get an old one, delete the new one with kubectl and repeat this; deleting a claim can delete the data of its volume".to_owned());
         }
         if extent == Extent::Exact {
             let present = ranges(resources(self.pool, 0).await?, &["events", "pods"]);

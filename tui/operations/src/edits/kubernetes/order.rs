@@ -4,29 +4,23 @@
 //!   one in place of a missing dependent. So an owner and its dependents share a transaction.
 //! - Their dependents follow a moment later. If the collector saw one before its owner, it would check
 //!   that owner, and find the owner above in its cache of deleted objects.
-//! - A volume follows its claim, without which it would be released.
+//! - Other objects have a transaction each. A watch of Kubernetes that breaks within a revision misses the
+//!   rest of it (kubernetes#110210).
+//! - A volume follows its claim, without which it would be released. If it still exists, they share a
+//!   transaction, because its controller writes it as soon as the claim is back.
 //!
 //! Invariant: no object precedes one of its owners, unless they own each other.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use super::{Object, is_in_every_namespace};
+use client::kubernetes::{Metadata, is_of_kubernetes};
+
+use super::{Object, WORKLOADS, is_in_every_namespace};
 use crate::edits::transaction::BYTES_MOST;
 
-const COLLECTOR_SEES_WITHIN: Duration = Duration::from_millis(300);
+const COLLECTOR_SEES_WITHIN: Duration = Duration::from_secs(1);
 const DEPTH_MAX: usize = 16;
-/// Their controllers create other objects.
-const WORKLOADS: [&str; 8] = [
-    "deployments",
-    "replicasets",
-    "statefulsets",
-    "daemonsets",
-    "jobs",
-    "cronjobs",
-    "controllers",
-    "pods",
-];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
@@ -59,6 +53,8 @@ fn own_stage(object: &Object) -> Stage {
         _ if object.is_deletion => Stage::Deletions,
         "namespaces" | "apiextensions.k8s.io/customresourcedefinitions" => Stage::Containers,
         "persistentvolumes" => Stage::Volumes,
+        // The records of Helm are large, and have no owner.
+        "secrets" if object.name().name.starts_with("sh.helm.release.") => Stage::Passive,
         _ if object.encryption_key.is_some() && object.is_new() => Stage::Encrypted,
         resource if resource.contains('.') => Stage::Custom,
         resource if WORKLOADS.contains(&resource) => Stage::Workloads,
@@ -100,6 +96,15 @@ fn places(objects: &[Object]) -> Vec<(Stage, usize, usize)> {
             }
         }
     }
+    for (position, object) in objects.iter().enumerate() {
+        if let Some(Metadata { claim: Some(uid), .. }) = &object.metadata
+            && let Some(claim) = by_uid.get(uid.as_str())
+            && !object.is_new()
+        {
+            let (stage, head, depth) = places[*claim];
+            places[position] = (stage, head, depth + 1);
+        }
+    }
     places
 }
 
@@ -107,50 +112,53 @@ pub fn order(objects: &[Object], operations_most: usize) -> Order {
     let places = places(objects);
     let mut positions: Vec<usize> = (0..objects.len()).collect();
     positions.sort_by_key(|position| places[*position]);
-    let has_encrypted = places.iter().any(|(stage, ..)| *stage == Stage::Encrypted);
+    let may_own = |(object, (stage, ..)): (&Object, &(Stage, _, _))| {
+        [Stage::Custom, Stage::Encrypted].contains(stage)
+            && object.is_new()
+            && !["secrets", "configmaps"].contains(&object.name().resource)
+    };
+    let has_unknown_owners = places.iter().any(|(stage, ..)| *stage == Stage::Encrypted)
+        && objects.iter().zip(&places).any(may_own);
     // An operator would generate new passwords for a custom resource whose Secrets are still missing.
     let family_of = |position: &usize| match places[*position] {
-        (Stage::Custom | Stage::Encrypted, ..) if has_encrypted => (Stage::Encrypted, 0),
+        (Stage::Custom | Stage::Encrypted, ..) if has_unknown_owners => (Stage::Encrypted, 0),
+        (stage @ Stage::Deep(_), ..) => (stage, *position),
         (stage, head, _) => (stage, head),
     };
     let fits = |count: usize, bytes: usize| count <= operations_most && bytes <= BYTES_MOST;
     let (mut order, mut last_stage) = (Order::default(), Stage::Containers);
-    let (mut count, mut bytes) = (0, 0);
     for family in positions.chunk_by(|a, b| family_of(a) == family_of(b)) {
         let (stage, size) =
             (family_of(&family[0]).0, family.iter().map(|position| objects[*position].size).sum());
         let is_deep = matches!(stage, Stage::Deep(_));
         let pause =
             if is_deep && stage != last_stage { COLLECTOR_SEES_WITHIN } else { Duration::ZERO };
-        if !pause.is_zero() || !fits(count + family.len(), bytes + size) {
+        if is_of_kubernetes(&objects[family[0]].key) {
             order.breaks.insert(order.positions.len(), pause);
-            (count, bytes) = (0, 0);
         }
         let is_split = family.len() > 1 && !fits(family.len(), size);
-        let may_have_owner = family.iter().map(|position| &objects[*position]).any(|object| {
-            object.is_new() && !["secrets", "configmaps"].contains(&object.name().resource)
-        });
         order.raced.extend(family.iter().filter(|position| {
             let object = &objects[**position];
             let is_exposed = match places[**position] {
-                (Stage::Encrypted, ..) => is_split && may_have_owner,
+                (Stage::Encrypted, ..) => is_split,
                 _ => (is_deep || is_split) && object.is_claim(),
             };
             is_exposed && object.is_new()
         }));
         order.positions.extend(family);
-        (count, bytes, last_stage) = (count + family.len(), bytes + size, stage);
+        last_stage = stage;
     }
     order
 }
 
 #[cfg(test)]
 mod tests {
-    use client::kubernetes::{Metadata, Owner};
+    use client::kubernetes::Owner;
 
     use super::*;
 
     /// `KEY` or `KEY<OWNER`. The key is the uid, and a Secret `locked` is encrypted.
+    /// The volume `kept` exists, and is bound to the claim `a/claim`.
     fn ordered(list: &str, most: usize) -> (String, usize) {
         let object = |word: &str| {
             let mut names = word.split('<').map(str::to_owned);
@@ -159,6 +167,11 @@ mod tests {
             let owners = names.map(|uid| Owner { uid, ..Owner::default() }).collect();
             if word.ends_with("locked") {
                 return Object { key, encryption_key: Some("key".into()), ..Object::default() };
+            }
+            if word.ends_with("kept") {
+                let claim = Some("persistentvolumeclaims/a/claim".to_owned());
+                let metadata = Some(Metadata { uid, claim, ..Metadata::default() });
+                return Object { key, existed: true, metadata, ..Object::default() };
             }
             Object {
                 key,
@@ -182,19 +195,25 @@ mod tests {
     fn an_owner_shares_a_transaction_with_its_dependents() {
         let list = "configmaps/a/config namespaces/a persistentvolumeclaims/a/claim<statefulsets/a/db persistentvolumes/volume
             secrets/a/password<statefulsets/a/db serviceaccounts/a/default statefulsets/a/db";
-        assert_eq!(ordered(list, 4), (" a default config|db claim password volume".to_owned(), 0));
+        assert_eq!(ordered(list, 4), ("|a default|config|db claim password|volume".to_owned(), 0));
+    }
+
+    #[test]
+    fn a_retained_volume_shares_a_transaction_with_its_claim() {
+        let list = "jobs/a/job persistentvolumes/kept persistentvolumeclaims/a/claim";
+        assert_eq!(ordered(list, 128), ("|claim kept|job".to_owned(), 0));
     }
 
     #[test]
     fn a_claim_that_cannot_share_it_is_raced() {
         let list = "persistentvolumeclaims/a/claim<statefulsets/a/db statefulsets/a/db<x.io/ys/a/top x.io/ys/a/top";
-        assert_eq!(ordered(list, 128), (" top db|claim".to_owned(), 1));
+        assert_eq!(ordered(list, 128), ("|top db|claim".to_owned(), 1));
     }
 
     #[test]
     fn encrypted_objects_go_with_the_custom_resources() {
         let list = "jobs/a/job secrets/a/locked x.io/ys/a/top";
-        assert_eq!(ordered(list, 2), (" job|top locked".to_owned(), 0));
+        assert_eq!(ordered(list, 2), ("|job|top locked".to_owned(), 0));
         assert_eq!(ordered(list, 1).1, 1);
     }
 
