@@ -27,6 +27,8 @@ pub const SHORT_PATIENCE: Duration = Duration::from_secs(3);
 const LONG_PATIENCE: Duration = Duration::from_secs(60);
 /// Transactions of a long edit that are under way at once.
 const AT_ONCE: usize = 4;
+/// The same for transactions of one object each.
+const OBJECTS_AT_ONCE: usize = 16;
 
 /// What the writes of a plan need besides its changes.
 #[derive(Default)]
@@ -34,6 +36,8 @@ pub struct Schedule {
     pub leases: NewLeases,
     /// If the order matters: after how many changes a transaction begins, and the pause before it.
     pub breaks: Option<BTreeMap<usize, Duration>>,
+    /// The breaks whose transaction need not wait for the previous one.
+    pub concurrent: HashSet<usize>,
 }
 
 impl Schedule {
@@ -261,6 +265,21 @@ impl<I: Iterator<Item = io::Result<KeyChange>>> Iterator for Batches<I> {
     }
 }
 
+impl<I: Iterator<Item = io::Result<KeyChange>>> Batches<I> {
+    /// The next transaction, and those that may be sent with it.
+    fn next_group(&mut self) -> Option<Vec<io::Result<Vec<KeyChange>>>> {
+        let mut group = vec![self.next()?];
+        while group.len() < OBJECTS_AT_ONCE
+            && group.iter().all(Result::is_ok)
+            && self.schedule.concurrent.contains(&self.taken)
+            && let Some(batch) = self.next()
+        {
+            group.push(batch);
+        }
+        Some(group)
+    }
+}
+
 /// Makes all changes of a saved file. When `stop` is set, the transactions under way are the last.
 pub async fn write_all(
     pool: &Arc<Pool>,
@@ -271,11 +290,12 @@ pub async fn write_all(
     attempts: &mut Attempts,
 ) -> EditOutcome {
     let stopped = stop.clone();
-    let batches =
+    let mut batches =
         Batches { changes, next: None, pool: pool.clone(), schedule: schedule.clone(), taken: 0 };
-    let batches = batches.take_while(move |_| !stopped.load(Ordering::Relaxed));
+    let groups = std::iter::from_fn(move || batches.next_group())
+        .take_while(move |_| !stopped.load(Ordering::Relaxed));
     let Attempts { sent, unmade } = attempts;
-    let attempt = |batch: io::Result<Vec<KeyChange>>| {
+    let mut attempt = |batch: io::Result<Vec<KeyChange>>| {
         let (pool, pause, schedule) =
             (pool.clone(), schedule.pause_before(*sent), schedule.clone());
         *sent += batch.as_ref().map_or(0, Vec::len);
@@ -293,9 +313,10 @@ pub async fn write_all(
             }
         }
     };
-    let mut results = stream::iter(batches)
-        .map(attempt)
-        .buffer_unordered(if schedule.breaks.is_some() { 1 } else { AT_ONCE });
+    let mut results = stream::iter(groups)
+        .map(|group| futures::future::join_all(group.into_iter().map(&mut attempt)))
+        .buffer_unordered(if schedule.breaks.is_some() { 1 } else { AT_ONCE })
+        .flat_map(stream::iter);
     let mut outcome = EditOutcome { total, ..EditOutcome::default() };
     while let Some(written) = results.next().await {
         outcome.done += written.done;

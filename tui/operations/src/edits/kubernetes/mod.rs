@@ -222,6 +222,7 @@ impl Planner<'_> {
             .iter()
             .any(|object| object.metadata.is_some() || object.encryption_key.is_some());
         self.schedule.breaks = Some(order.breaks);
+        self.schedule.concurrent = order.concurrent;
         Ok(())
     }
 }

@@ -11,7 +11,7 @@
 //!
 //! Invariant: no object precedes one of its owners, unless they own each other.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use client::kubernetes::{Metadata, is_of_kubernetes};
@@ -44,6 +44,8 @@ pub struct Order {
     pub positions: Vec<usize>,
     /// After how many changes a transaction begins, and the pause before it.
     pub breaks: BTreeMap<usize, Duration>,
+    /// The breaks whose transaction need not wait for the previous one.
+    pub concurrent: HashSet<usize>,
     /// Objects with data that a controller may replace before they are written.
     pub raced: Vec<usize>,
 }
@@ -127,15 +129,21 @@ pub fn order(objects: &[Object], operations_most: usize) -> Order {
     };
     let fits = |count: usize, bytes: usize| count <= operations_most && bytes <= BYTES_MOST;
     let (mut order, mut last_stage) = (Order::default(), Stage::Containers);
+    let mut was_independent = false;
     for family in positions.chunk_by(|a, b| family_of(a) == family_of(b)) {
         let (stage, size) =
             (family_of(&family[0]).0, family.iter().map(|position| objects[*position].size).sum());
         let is_deep = matches!(stage, Stage::Deep(_));
         let pause =
             if is_deep && stage != last_stage { COLLECTOR_SEES_WITHIN } else { Duration::ZERO };
+        let is_independent = family.len() == 1 && !is_deep;
         if is_of_kubernetes(&objects[family[0]].key) {
             order.breaks.insert(order.positions.len(), pause);
+            if is_independent && was_independent && stage == last_stage {
+                order.concurrent.insert(order.positions.len());
+            }
         }
+        was_independent = is_independent;
         let is_split = family.len() > 1 && !fits(family.len(), size);
         order.raced.extend(family.iter().filter(|position| {
             let object = &objects[**position];
@@ -184,7 +192,13 @@ mod tests {
         let word = |(at, position): (usize, &usize)| {
             format!(
                 "{}{}",
-                if order.breaks.contains_key(&at) { "|" } else { " " },
+                if order.concurrent.contains(&at) {
+                    "&"
+                } else if order.breaks.contains_key(&at) {
+                    "|"
+                } else {
+                    " "
+                },
                 objects[*position].name().name
             )
         };
@@ -202,6 +216,13 @@ mod tests {
     fn a_retained_volume_shares_a_transaction_with_its_claim() {
         let list = "jobs/a/job persistentvolumes/kept persistentvolumeclaims/a/claim";
         assert_eq!(ordered(list, 128), ("|claim kept|job".to_owned(), 0));
+    }
+
+    #[test]
+    fn unrelated_objects_of_one_stage_do_not_wait_for_each_other() {
+        let list =
+            "secrets/a/s secrets/a/t jobs/a/i jobs/a/j jobs/a/k secrets/a/u<jobs/a/k jobs/a/l";
+        assert_eq!(ordered(list, 128).0, "|s&t|i&j|k u|l");
     }
 
     #[test]
