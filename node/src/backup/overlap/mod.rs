@@ -136,7 +136,7 @@ impl<'a> Overlap<'a> {
             Kind::Alarm(alarm) if alarm.action() != AlarmAction::Get => self.distrust_until(index),
             Kind::AuthDisable(_) => self.distrust_until(index),
             Kind::LeaseGrant(grant) => {
-                drop(self.granted.entry(grant.id).and_modify(|at| *at = index))
+                self.granted.entry(grant.id).and_modify(|at| *at = index);
             }
             Kind::LeaseRevoke(_) => self.last_sweep = self.last_sweep.max(index),
             _ => {}
