@@ -155,6 +155,7 @@ fn what_would_harm_the_cluster_or_stay_useless_is_told_before_a_write() {
         .map(|path| lab.ctl(&format!("del /registry/{path}")));
     for (code, what, cause) in [
         (0, "/registry/jobs/", "do not run again"),
+        (0, "/registry/jobs/ --force", "do not run again"),
         (1, "/registry/persistentvolumeclaims/", "belongs to another claim"),
         (1, "/registry/secrets/", "is not encrypted like"),
         (1, "/registry/deployments/", "removes the present"),

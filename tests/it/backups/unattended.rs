@@ -1,4 +1,4 @@
-//! A backup that nobody watches: other S3 services, credentials that expire, failing snapshots, old stores.
+//! Tests an unattended backup with other S3 services, expiring credentials, failing snapshots and old stores.
 
 use std::fs;
 use std::io::Write as _;

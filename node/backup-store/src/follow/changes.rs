@@ -43,7 +43,7 @@ enum End {
     Refused(#[from] Error),
 }
 
-/// The wall clock, checked against one that nobody sets.
+/// Detects steps of the wall clock by comparing it with the monotonic clock.
 struct Clock(Instant, u64);
 
 impl Clock {

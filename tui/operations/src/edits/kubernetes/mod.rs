@@ -186,9 +186,7 @@ impl Planner<'_> {
             offset = planned.offset();
             tokio::task::consume_budget().await;
         }
-        if !self.choices.ignores_controllers {
-            self.keep_completed_jobs(&mut objects);
-        }
+        self.keep_completed_jobs(&mut objects);
         let mut hazards = Hazards::new(self.pool);
         let mut is_orphan = hazards.orphans(&objects).await?.into_iter();
         objects.retain(|object| {
@@ -259,14 +257,21 @@ pub async fn deleted_again(
             client::keys::versions(pool, written.iter().map(|pair| &pair.key[..]).collect())
                 .await?;
         for (pair, now) in written.iter().zip(present) {
-            if now.is_none_or(|now| {
-                now.create_revision > revision || Metadata::is_terminating(&now.value)
-            }) {
+            if !now.is_some_and(|now| has_stayed(pair, &now, revision)) {
                 deleted.add(&pair.key);
             }
         }
     }
     Ok(deleted)
+}
+
+/// A controller may replace an object before the edit ends at `revision`. Then only the uid shows it.
+fn has_stayed(written: &KeyValue, now: &KeyValue, revision: i64) -> bool {
+    let has_other_uid = match (Metadata::of(&written.value), Metadata::of(&now.value)) {
+        (Some(written), Some(now)) => written.uid != now.uid,
+        _ => false,
+    };
+    !has_other_uid && now.create_revision <= revision && !Metadata::is_terminating(&now.value)
 }
 
 /// Kubernetes rightly deletes one whose time to live has passed.
@@ -277,4 +282,20 @@ fn is_completed_job(pair: &KeyValue) -> bool {
 fn is_owned_pod(pair: &KeyValue) -> bool {
     ObjectKey::of(&pair.key).is_some_and(|key| key.resource == "pods")
         && Metadata::of(&pair.value).is_some_and(|metadata| !metadata.owners.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_object_that_was_replaced_during_the_edit_has_not_stayed() {
+        let object = |uid: &str| KeyValue {
+            value: format!(r#"{{"metadata":{{"uid":"{uid}"}}}}"#).into(),
+            create_revision: 5,
+            ..KeyValue::default()
+        };
+        assert!(has_stayed(&object("old"), &object("old"), 9));
+        assert!(!has_stayed(&object("old"), &object("new"), 9));
+    }
 }
