@@ -60,6 +60,16 @@ dist *ARCHITECTURES:
     .ci/install install_dist
     .ci/build-dist {{ARCHITECTURES}}
 
+# Try the .deb of `just dist`, its unit and the container image on real systemd and docker, as root.
+test-packages:
+    .ci/install install_hosts
+    tests/hosts/packages
+
+# Look for known vulnerabilities in the dependencies. It downloads RustSec's database.
+advisories:
+    .ci/install install_checkers
+    target/tools/checkers/bin/cargo-deny --locked check advisories
+
 # Generate the code of node/proto anew, after a change of a .proto file.
 proto:
     UPDATE_GOLDENS=1 cargo test -p etcd-tui-proto --test generated
