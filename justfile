@@ -13,9 +13,13 @@ check:
 test-fast:
     cargo test --workspace --lib --bins --locked
 
-# All tests; those that need a program that is missing count as ignored.
+# The unit tests, and some tests of each feature. Those that need a program that is missing count as ignored.
 test:
     cargo test --workspace --locked
+
+# The slow and timed tests that `just test` leaves to CI.
+test-slow:
+    ETCD_TUI_SUITES=slow cargo test --workspace --locked --test it
 
 # Every drill of the catalogue, as CI runs them.
 test-drills:
@@ -39,6 +43,10 @@ hosts *FILTER:
 kubernetes:
     .ci/install install_kubernetes
     CI=true ETCD_TUI_SUITES=kubernetes cargo test --workspace --locked --test it
+
+# Thousands of seeds of the simulations of consensus and of the plans.
+simulations:
+    CARGO_PROFILE_TEST_OPT_LEVEL=1 SIM_SEEDS=5000 PLAN_SIM_SEEDS=4000 cargo test --locked --lib -p etcd-tui-node -p etcd-tui-operations simulation::
 
 # The consensus simulation with one seed.
 sim SEED:

@@ -109,7 +109,7 @@ fn try_seeds(first: u64) {
     let (mut writes, mut reads, mut terms) = (0, 0, 0);
     let (mut renewals, mut events) = (0, 0);
     let mut counts = Vec::new();
-    let seeds = number("SIM_SEEDS", 60);
+    let seeds = number("SIM_SEEDS", 10);
     for seed in first..first + seeds {
         let (outcome, cluster) = run_seed(seed, None);
         if let Err(why) = outcome {

@@ -5,7 +5,7 @@
 //! Tests start in the order in which they ask. Only tests of one [`Group`] overlap. On a machine
 //! that is busy with other work, two tests run at a time, or one timed test.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
 use parking_lot::FairMutex;
@@ -19,13 +19,12 @@ pub enum Group {
     Inspecting,
     Ordinary,
     Timed,
+    /// The repetition of a timed test for which the machine was too busy.
+    Alone,
 }
 
 /// The tests of each group that run.
-static RUNNING: [AtomicUsize; 3] = [const { AtomicUsize::new(0) }; 3];
-
-/// Set once the product has found the machine too busy to judge. Timed tests then run alone.
-pub static IS_SLOW: AtomicBool = AtomicBool::new(false);
+static RUNNING: [AtomicUsize; 4] = [const { AtomicUsize::new(0) }; 4];
 
 /// A test runs until this is dropped.
 pub struct Admitted(&'static AtomicUsize);
@@ -43,9 +42,10 @@ pub fn wait(group: Group) -> Admitted {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     // Above `least` tests, this share of the processors must have been idle for a whole `period`.
     let (least, most, idle_min, period) = match group {
-        Group::Inspecting => (2, 3, 0.2, Duration::from_millis(1000)),
+        Group::Inspecting => (2, 6, 0.25, Duration::from_millis(1000)),
         Group::Ordinary => (2, 4 * cores, 0.1, Duration::from_millis(150)),
-        Group::Timed => (1, cores, 0.3, Duration::from_millis(1000)),
+        Group::Timed => (1, 2 * cores, 0.4, Duration::from_millis(1500)),
+        Group::Alone => (1, 1, 1.0, Duration::MAX),
     };
     let own = &RUNNING[group as usize];
     let (mut began, mut before) = (Instant::now(), processor_times());
@@ -53,8 +53,7 @@ pub fn wait(group: Group) -> Admitted {
         let mut limit = least;
         if began.elapsed() >= period {
             let now = processor_times();
-            let runs_alone = group == Group::Timed && IS_SLOW.load(SeqCst);
-            if now.0 - before.0 >= idle_min * (now.1 - before.1) && !runs_alone {
+            if now.0 - before.0 >= idle_min * (now.1 - before.1) {
                 limit = most;
             }
             (began, before) = (Instant::now(), now);

@@ -10,7 +10,6 @@ use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::ExitCode;
 use std::sync::LazyLock;
-use std::sync::atomic::Ordering::SeqCst;
 use std::time::Instant;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
@@ -37,10 +36,10 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Its name in `ETCD_TUI_SUITES`.
-    fn suite(self) -> &'static str {
+    /// The name in `ETCD_TUI_SUITES` that selects the test of this kind with this name.
+    pub fn suite(self, name: &str) -> &'static str {
         match self {
-            Self::Product | Self::Timed => "product",
+            Self::Product | Self::Timed => super::suites::of(name, self == Self::Timed),
             Self::Reference => "reference",
             Self::Hosts => "hosts",
             Self::Kubernetes => "kubernetes",
@@ -56,6 +55,12 @@ pub struct Test {
     pub path: &'static str,
     pub function: fn(),
     pub kind: Kind,
+}
+
+impl Test {
+    pub fn name(&self) -> &'static str {
+        self.path.trim_start_matches("it::")
+    }
 }
 
 inventory::collect!(Test);
@@ -75,6 +80,7 @@ pub(crate) use register;
 
 /// Modules with long tests start first, so that short tests fill their waits.
 const LONG: &[&str] = &[
+    "plans::crashes",
     "hosts",
     "clients::patroni",
     "drills::a_recovery",
@@ -94,14 +100,15 @@ thread_local! {
     static MAY_OVERLAP: Cell<bool> = const { Cell::new(false) };
 }
 
-struct Inconclusive;
+struct Inconclusive {
+    cause: String,
+}
 
 /// For a drill that reached no verdict because the machine was too busy. If other tests may be the
-/// cause, the running test ends here and is repeated alone.
-pub fn repeat_alone() {
+/// cause, the running test ends here and is repeated once, alone.
+pub fn repeat_alone(cause: String) {
     if MAY_OVERLAP.get() {
-        admission::IS_SLOW.store(true, SeqCst);
-        resume_unwind(Box::new(Inconclusive));
+        resume_unwind(Box::new(Inconclusive { cause }));
     }
 }
 
@@ -120,22 +127,24 @@ pub fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     let threads = || std::env::var("RUST_TEST_THREADS").ok()?.parse().ok();
     arguments.test_threads = arguments.test_threads.or_else(threads).or(Some(admission::TESTS_MAX));
-    let functions = inventory::iter::<Test>()
-        .map(|test| trial(test.kind, test.path.trim_start_matches("it::").into(), test.function));
+    let functions =
+        inventory::iter::<Test>().map(|test| trial(test.kind, test.name().into(), test.function));
     let drills = crate::drills::catalogue::ids().map(|id| {
         trial(Kind::Drill, format!("drills::catalogue::{id}"), move || {
             crate::drills::catalogue::passes(&id)
         })
     });
     let mut trials: Vec<_> = functions.chain(drills).collect();
-    let suites = std::env::var("ETCD_TUI_SUITES").unwrap_or_else(|_| "product".into());
+    // A test that is asked for by name runs although it is slow.
+    let default = if arguments.filter.is_some() { "product,slow" } else { "product" };
+    let suites = std::env::var("ETCD_TUI_SUITES").unwrap_or_else(|_| default.into());
     for suite in suites.split(',') {
         assert!(
-            trials.iter().any(|(kind, _)| kind.suite() == suite),
+            trials.iter().any(|(kind, trial)| kind.suite(trial.name()) == suite),
             "no suite {suite:?}: see docs/testing.md"
         );
     }
-    trials.retain(|(kind, _)| suites.split(',').any(|suite| suite == kind.suite()));
+    trials.retain(|(kind, trial)| suites.split(',').any(|suite| suite == kind.suite(trial.name())));
     trials.sort_by_cached_key(|(kind, trial)| {
         let rank = LONG.iter().position(|module| trial.name().starts_with(module));
         (group(*kind, trial.name()), *kind, rank.unwrap_or(LONG.len()), trial.name().to_owned())
@@ -160,11 +169,12 @@ fn trial(
         (Instant::now(), File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/times.txt")).unwrap())
     });
     let trial = Trial::ignorable_test(name.clone(), move || {
+        let mut group = group(kind, &name);
         loop {
             let is_timed = matches!(kind, Kind::Timed | Kind::Drill);
-            let may_overlap = is_timed && !admission::IS_SLOW.load(SeqCst);
+            let may_overlap = is_timed && group != Group::Alone;
             // A real machine takes one processor, so the number of threads limits those.
-            let _admitted = (kind != Kind::Hosts).then(|| admission::wait(group(kind, &name)));
+            let _admitted = (kind != Kind::Hosts).then(|| admission::wait(group));
             let seconds = || TIMES.0.elapsed().as_secs_f32();
             let (began, function) = (seconds(), function.clone());
             let attempt = move || {
@@ -177,8 +187,13 @@ fn trial(
             )?;
             match completion {
                 Ok(completion) => return completion,
-                Err(panic) if panic.is::<Inconclusive>() => {}
-                Err(panic) => resume_unwind(panic),
+                Err(panic) => match panic.downcast::<Inconclusive>() {
+                    Ok(inconclusive) => {
+                        eprintln!("repeated alone: {name}: {}", inconclusive.cause);
+                        group = Group::Alone;
+                    }
+                    Err(panic) => resume_unwind(panic),
+                },
             }
         }
     });

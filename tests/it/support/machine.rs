@@ -4,13 +4,13 @@
 //! state of a cluster is read from the program's JSON output. Tests of single nodes use `cluster`
 //! and `node`, which start nodes without the launcher.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::Mutex;
 
 use serde_json::Value;
 
-use super::{eventually, ports};
+use super::{eventually, harness, inconclusive, ports};
 
 /// A state directory, and the program that uses it.
 pub struct Machine {
@@ -80,15 +80,32 @@ impl Machine {
 
     /// The exit status, standard output and standard error.
     fn outcome(&self, arguments: &[&str]) -> (i32, String, String) {
-        let Output { status, stdout, stderr } = self.command(arguments).output().unwrap();
+        let Output { status, stdout, stderr } = match arguments {
+            ["drill", "run", options @ ..] => self.run_drills(options),
+            _ => self.command(arguments).output().unwrap(),
+        };
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        if arguments.starts_with(&["drill", "run"])
-            && text(&stdout).contains("UNKNOWN")
-            && !status.success()
-        {
-            super::harness::repeat_alone();
-        }
         (status.code().unwrap_or(-1), text(&stdout), text(&stderr))
+    }
+
+    /// Has the test repeated if the reports say that the machine was too busy.
+    fn run_drills(&self, options: &[&str]) -> Output {
+        const NO_VERDICT: i32 = 3;
+        let (mut command, own) = (self.command(&["drill", "run"]), home());
+        let reports = match options.iter().position(|option| *option == "--out") {
+            Some(flag) => Path::new(options[flag + 1]),
+            None => {
+                command.arg("--out").arg(own.path());
+                own.path()
+            }
+        };
+        let output = command.args(options).output().unwrap();
+        if output.status.code() == Some(NO_VERDICT)
+            && let Some(cause) = inconclusive::cause(reports)
+        {
+            harness::repeat_alone(cause);
+        }
+        output
     }
 
     pub fn ps(&self, cluster: &str) -> Value {

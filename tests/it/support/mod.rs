@@ -18,6 +18,7 @@ pub mod gzip;
 pub mod harness;
 pub mod http;
 pub mod https;
+mod inconclusive;
 pub mod load;
 pub mod machine;
 pub mod node;
@@ -25,6 +26,7 @@ pub mod pki;
 pub mod polls;
 pub mod ports;
 pub mod staging;
+mod suites;
 pub mod terminal;
 pub mod tools;
 

@@ -441,7 +441,7 @@ fn seeds(usual: u64) -> std::ops::Range<u64> {
 
 #[test]
 fn no_plan_makes_a_cluster_worse() {
-    let (seeds, mut failed, mut finished) = (seeds(500), Vec::new(), 0);
+    let (seeds, mut failed, mut finished) = (seeds(100), Vec::new(), 0);
     for seed in seeds.clone() {
         let mut run = Run::new(seed);
         finished += usize::from(matches!(run.play(), Exit::Done | Exit::LeftOut));
