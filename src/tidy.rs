@@ -381,6 +381,14 @@ fn crates_depend_downwards_only() {
 }
 
 #[test]
+fn the_number_of_packages_grows_only_on_purpose() {
+    /// Each of them is part of the wait for a first build.
+    const PACKAGES_MAX: usize = 600;
+    let count = include_str!("../Cargo.lock").matches("[[package]]").count();
+    assert!(count <= PACKAGES_MAX, "{count} packages: look for duplicates with `cargo tree -d`");
+}
+
+#[test]
 fn pure_modules_stay_pure() {
     let mut findings = Vec::new();
     for (places, words) in MUST_NOT_MENTION {

@@ -65,7 +65,7 @@ impl RotatingFile {
     }
 
     fn rotate(&mut self) -> io::Result<()> {
-        let now = Timestamp::now().to_zoned(self.time_zone.clone()).datetime();
+        let now = Timestamp::now().to_zoned_datetime(self.time_zone.clone()).datetime();
         fs::rename(&self.path, rotated_name(&self.path, now))?;
         self.file = File::options().create(true).append(true).open(&self.path)?;
         self.size = 0;

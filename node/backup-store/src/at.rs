@@ -3,7 +3,7 @@
 //! Invariant: a printed time has its UTC offset and can be pasted. An ambiguous local time is refused.
 
 use jiff::{
-    Span, Timestamp, Zoned, civil,
+    Span, Timestamp, ZonedDateTime, civil,
     tz::{Offset, TimeZone},
 };
 
@@ -37,12 +37,12 @@ impl std::str::FromStr for At {
     type Err = AtError;
 
     fn from_str(text: &str) -> Result<Self, AtError> {
-        Self::parse(text.trim(), &Zoned::now())
+        Self::parse(text.trim(), &ZonedDateTime::now())
     }
 }
 
 impl At {
-    pub(crate) fn parse(text: &str, now: &Zoned) -> Result<Self, AtError> {
+    pub(crate) fn parse(text: &str, now: &ZonedDateTime) -> Result<Self, AtError> {
         let (number, timeline) = text.split_once('@').map_or((text, None), |(a, b)| (a, Some(b)));
         // `0312` may be meant as a time.
         let revision = number.parse().ok().filter(|_| !number.starts_with(['0', '-', '+']));
@@ -71,7 +71,7 @@ impl From<jiff::Error> for AtError {
     }
 }
 
-fn before(span: &str, now: &Zoned) -> Option<Timestamp> {
+fn before(span: &str, now: &ZonedDateTime) -> Option<Timestamp> {
     let span = match span.split_once(' ') {
         Some(("a" | "an", unit)) => format!("1 {unit} ago"),
         _ => format!("{span} ago"),
@@ -165,7 +165,7 @@ impl Words {
     }
 
     /// A time without a date, and a date without a year, mean their last occurrence.
-    fn civil(&self, now: &Zoned) -> Result<civil::DateTime, AtError> {
+    fn civil(&self, now: &ZonedDateTime) -> Result<civil::DateTime, AtError> {
         let clock = self.clock.ok_or(AtError::Syntax)?;
         let clock = match (self.is_afternoon, clock.hour()) {
             (None, _) => clock,
@@ -191,7 +191,7 @@ impl Words {
         if fits_weekday(&date) { Ok(date.to_datetime(clock)) } else { Err(AtError::Weekday) }
     }
 
-    fn time(&self, now: &Zoned) -> Result<Timestamp, AtError> {
+    fn time(&self, now: &ZonedDateTime) -> Result<Timestamp, AtError> {
         let (zone, abbreviation) = match (self.offset, self.zone.as_deref()) {
             (Some(offset), _) => (TimeZone::fixed(offset), None),
             (None, Some("Z" | "UTC" | "GMT")) => (TimeZone::UTC, None),
@@ -213,8 +213,10 @@ pub fn now_ms() -> u64 {
     Timestamp::now().as_millisecond().max(0) as u64
 }
 
-fn zoned(unix_ms: u64) -> Zoned {
-    Timestamp::from_millisecond(unix_ms as i64).unwrap_or_default().to_zoned(TimeZone::system())
+fn zoned(unix_ms: u64) -> ZonedDateTime {
+    Timestamp::from_millisecond(unix_ms as i64)
+        .unwrap_or_default()
+        .to_zoned_datetime(TimeZone::system())
 }
 
 /// Local time, rounded down to the second.

@@ -355,7 +355,7 @@ fn a_deletion_stands_out_from_the_usual_ones_and_may_take_seconds() {
 fn times_are_read_in_the_local_zone() {
     let time = |text: &str| text.parse::<jiff::Timestamp>().unwrap();
     let now = time("2026-12-31T09:00Z")
-        .to_zoned(jiff::tz::TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap());
+        .to_zoned_datetime(jiff::tz::TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap());
     for (text, utc) in [
         ("3:12", "12-31T02:12"),
         ("23:00:05", "12-30T22:00:05"),

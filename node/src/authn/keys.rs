@@ -252,9 +252,7 @@ impl VerifyingKey {
             (Self::Ring(_, one), Self::Ring(_, other)) => one == other,
             (Self::P256(one), Self::P256(other)) => one == other,
             (Self::P384(one), Self::P384(other)) => one == other,
-            (Self::P521(one), Self::P521(other)) => {
-                one.to_encoded_point(true) == other.to_encoded_point(true)
-            }
+            (Self::P521(one), Self::P521(other)) => one == other,
             _ => false,
         }
     }

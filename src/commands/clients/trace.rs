@@ -139,7 +139,7 @@ async fn follow(
 
 fn line(call: &Call, zone: &jiff::tz::TimeZone) -> String {
     let time = jiff::Timestamp::from_microsecond(call.unix_us.cast_signed()).unwrap_or_default();
-    let time = time.to_zoned(zone.clone()).strftime("%H:%M:%S%.3f").to_string();
+    let time = time.to_zoned_datetime(zone.clone()).strftime("%H:%M:%S%.3f").to_string();
     let took = if call.is_request() { text::latency(call.took_us) } else { String::new() };
     format!("{time} {:<12} {} {took:>8}  {}", call.client, call.member, call.summary())
 }

@@ -2,7 +2,7 @@
 //!
 //! A resource says what it is and which columns it has. Everything else is the same on all screens:
 //!
-//! ```ignore
+//! ```text
 //! impl Row for Lease {
 //!     type Id = i64;
 //!     const COLUMNS: &'static [Column<Self>] = &[
