@@ -25,7 +25,10 @@ fn next(launcher: Launcher) -> NextStart {
         launcher,
         is_assumed: false,
         caveats: Vec::new(),
-        sandbox: Default::default(),
+        sandbox: unit::Sandbox {
+            credentials: "/run/credentials/e.service".into(),
+            ..Default::default()
+        },
     }
 }
 
