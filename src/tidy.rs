@@ -150,6 +150,21 @@ const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
         &["tokio", "tonic", "Instant::now", "SystemTime::now", "rand::"],
     ),
     (
+        &["playground/drills/src/program/judge"],
+        &[
+            "async",
+            "tokio",
+            "tonic",
+            "Mutex",
+            "Clock",
+            "Instant",
+            "SystemTime",
+            "UNIX_EPOCH",
+            "std::fs",
+            "playground::",
+        ],
+    ),
+    (
         &[
             "playground/bench/src/comparison",
             "playground/bench/src/keys",

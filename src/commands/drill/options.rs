@@ -100,6 +100,9 @@ fn program(settings: &DrillSettings) -> anyhow::Result<ProgramOptions> {
         template: settings.template.as_ref().map(template).transpose()?,
         required: settings.require.clone(),
         has_check: settings.check.is_some(),
+        record_dir: std::env::var_os("ETCD_TUI_RECORD_DIR")
+            .filter(|path| !path.is_empty())
+            .map(PathBuf::from),
     })
 }
 

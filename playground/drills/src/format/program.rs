@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 pub const INSTANCES_MAX: usize = 9;
 
 /// Whether this can be the name of an instance.
@@ -10,7 +12,8 @@ pub fn is_instance(name: &str) -> bool {
 }
 
 /// What a program must do for a drill to apply to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Feature {
     Leases,
     Watches,
@@ -20,7 +23,8 @@ pub enum Feature {
 }
 
 /// A step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum ProgramAction {
     /// Skips the drill unless the program has the feature.
     Need(Feature),
@@ -35,7 +39,8 @@ pub enum ProgramAction {
 }
 
 /// What the calls of a program must show.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Conduct {
     /// Its leased keys exist, and it renews them.
     HasKeys,

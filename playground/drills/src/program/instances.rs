@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use super::shell::{Process, Shell, cannot_run, how_it_ended};
+use super::judge::record::Exit;
+use super::shell::{Process, Shell, cannot_run, ending};
 use super::{Objection, ProgramOptions};
 use crate::applications::run::ClientAction;
 use crate::workload::Clock;
@@ -22,7 +23,7 @@ const COUNT_EVERY: Duration = Duration::from_millis(500);
 const LOAD_EVERY: Duration = Duration::from_millis(250);
 
 pub struct Instances {
-    pub shell: Shell,
+    shell: Shell,
     /// The line of `sh` that sends load, while it is meant to run.
     pub load: Option<String>,
     command: Vec<OsString>,
@@ -154,18 +155,13 @@ impl Instances {
         self.all.iter_mut().filter(|it| it.name == name).for_each(|it| it.may_end = true);
     }
 
-    /// A sentence about an instance that has ended and should not have.
-    pub fn ended(&mut self) -> Option<String> {
-        let is_alone = self.all.len() == 1;
-        self.all.iter_mut().filter(|it| !it.may_end).find_map(|it| {
-            let status = it.process.as_mut()?.status()?;
-            if self.restarts && !cannot_run(status) {
-                return None;
-            }
-            let who =
-                if is_alone { "the program".to_owned() } else { format!("instance {}", it.name) };
-            Some(format!("{who} exited with {}", how_it_ended(status)))
-        })
+    /// The instances that have ended by themselves.
+    pub fn exits(&mut self) -> Vec<Exit> {
+        let exit = |instance: &mut Instance| {
+            let ending = ending(instance.process.as_mut()?.status()?);
+            Some(Exit { instance: instance.name.clone(), ending, was_deposed: instance.may_end })
+        };
+        self.all.iter_mut().filter_map(exit).collect()
     }
 
     pub fn any_runs(&mut self) -> bool {

@@ -18,6 +18,7 @@ use playground::client_proxies::CLIENT_VARIABLE;
 use playground::user_program::{self, Daemons};
 use playground::{Home, PlaygroundError, dirs, logs, process_tree, spec::ClusterSpec};
 
+use super::judge::record::Ending;
 use crate::workload::Clock;
 
 /// Time limit of a check or a step.
@@ -172,8 +173,16 @@ fn last_lines(log: &Path, since: u64) -> Vec<String> {
         .collect()
 }
 
+pub fn ending(status: ExitStatus) -> Ending {
+    Ending {
+        how: how_it_ended(status),
+        is_success: status.success(),
+        cannot_run: cannot_run(status),
+    }
+}
+
 /// The keeper reports a signal as a shell does.
-pub fn how_it_ended(status: ExitStatus) -> String {
+fn how_it_ended(status: ExitStatus) -> String {
     status.code().map_or_else(|| status.to_string(), |code| format!("exit code {code}"))
 }
 

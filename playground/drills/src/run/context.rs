@@ -2,7 +2,7 @@
 //! beginning, and the nodes that steps have named. No lock is held across an await.
 
 use super::Supervisor;
-use crate::program::{Program, Shell};
+use crate::program::{Program, Shell, judge::Case};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -144,7 +144,7 @@ impl Context {
             selector.resolve(view, eligible).map_err(|refusal| refusal.text)
         };
         if text == "program" {
-            let member = self.program.get().and_then(|program| program.member());
+            let member = self.program.get().and_then(|program| program.case(Case::member));
             return member
                 .map(|it| vec![it])
                 .ok_or_else(|| "the program has called no member".into());

@@ -3,7 +3,7 @@
 //! Invariant: the first step that the program fails ends the drill. Later ones would only wait for
 //! the same bug.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use protocol::Request;
 use protocol::call_fault::CallRule;
@@ -15,6 +15,8 @@ use crate::format::action::Action;
 use crate::format::condition::Condition;
 use crate::format::program::{Feature, ProgramAction};
 use crate::format::{Drill, Step};
+use crate::program::judge::Case;
+use crate::program::judge::record::{Event, Question};
 use crate::program::{Objection, Program};
 use crate::state_machine::{CannotRun, DrillEvent, Ended, StepOutcome};
 
@@ -29,12 +31,13 @@ pub async fn start(state: &RunState, context: &Context) -> Result<(), CannotRun>
     };
     let started =
         Program::start(options.clone(), &state.drill, shell.clone(), context.clock.clone()).await;
-    let program = started.map_err(|it| CannotRun::Broken(sentence(&it)))?;
+    let program = started.map_err(|objection| CannotRun::Broken(objection.to_string()))?;
     // It is set once, here.
     let _ = context.program.set(program.clone());
-    let mut settled = program.settle().await;
+    let mut settled = program.ask(Question::Settle).await.map(drop);
     if settled.is_ok() && !state.drill.program {
-        settled = match program.perform(ProgramAction::Need(Feature::Leases), true).await {
+        let action = ProgramAction::Need(Feature::Leases);
+        settled = match program.ask(Question::Perform { action, is_optional: true }).await {
             Err(Objection::Skip(_)) => Ok(()),
             result => result.map(drop),
         };
@@ -42,23 +45,13 @@ pub async fn start(state: &RunState, context: &Context) -> Result<(), CannotRun>
     let Err(objection) = settled else { return Ok(()) };
     let output = program.end().await.output.join("; ");
     if state.drill.cluster.login
-        && !program.has_logged_in()
+        && !program.case(Case::has_logged_in)
         && matches!(objection, Objection::Fail(_))
     {
-        return Err(CannotRun::Skipped(sentence(&program.no_login())));
+        return Err(CannotRun::Skipped(program.case(Case::no_login).to_string()));
     }
     let said = if output.is_empty() { output } else { format!("; its last output: {output}") };
-    Err(CannotRun::Broken(format!("before any fault, {}{said}", sentence(&objection))))
-}
-
-pub fn sentence(objection: &Objection) -> String {
-    match objection {
-        Objection::Skip(why) | Objection::Broken(why) => why.clone(),
-        Objection::Undecided { what, check } => {
-            format!("{what}: a --check that {check} decides it")
-        }
-        Objection::Fail(finding) => finding.what.clone(),
-    }
+    Err(CannotRun::Broken(format!("before any fault, {objection}{said}")))
 }
 
 /// Carries out a step of a drill, with or without a program.
@@ -66,10 +59,10 @@ pub async fn step(context: &Context, drill: &Drill, step: &Step) -> DrillEvent {
     let Some(program) = context.program.get() else {
         return DrillEvent::Answered(perform::step(context, step).await);
     };
-    let began = Instant::now();
+    program.record(Event::StepBegan);
     match with_program(context, program, drill, step).await {
         Ok(outcome) => DrillEvent::Answered(outcome),
-        Err(objection) => conclude(program, objection, began),
+        Err(objection) => conclude(program, objection),
     }
 }
 
@@ -81,18 +74,20 @@ async fn with_program(
 ) -> Result<StepOutcome, Objection> {
     let mut action = step.action.clone();
     if action.is_fault() {
-        program.before_fault().await?;
+        program.ask(Question::BeforeFault).await?;
     }
     let said = match &mut action {
-        Action::Program(action) => program.perform(*action, step.optional).await?,
+        Action::Program(action) => {
+            program.ask(Question::Perform { action: *action, is_optional: step.optional }).await?
+        }
         Action::Client { action, clients } if context.uses.get().is_none() => {
             program.act(*action, clients).await?
         }
         Action::Check(Condition::Program(conduct)) => {
-            program.expect(*conduct, Duration::ZERO).await?
+            program.ask(Question::Expect { conduct: *conduct, within: Duration::ZERO }).await?
         }
         Action::Await { condition: Condition::Program(conduct), within } => {
-            program.expect(*conduct, within.0).await?
+            program.ask(Question::Expect { conduct: *conduct, within: within.0 }).await?
         }
         Action::CallFault(rule) if drill.is_of_suite() && !step.optional => {
             insist(context, program, rule).await?
@@ -127,16 +122,16 @@ async fn insist(
             return Ok(said);
         }
         tokio::time::sleep(ATTEMPT_EVERY).await;
-        program.before_fault().await?;
+        program.ask(Question::BeforeFault).await?;
     }
     match context.view().await.map_err(Objection::Broken)?.running_leader() {
-        Some(_) => Err(program.unseen(&format!("nothing that {} could hit", rule.fault))),
+        Some(_) => program.ask(Question::NothingToHit(rule.fault)).await,
         None => call_fault(context, rule).await.map_err(Objection::Broken),
     }
 }
 
-/// Notes an objection to something that was awaited since `began`.
-pub fn conclude(program: &Program, objection: Objection, began: Instant) -> DrillEvent {
+/// What an objection means for the course of the drill.
+pub fn conclude(program: &Program, objection: Objection) -> DrillEvent {
     let (ok, said, ended) = match objection {
         Objection::Undecided { what, check } if program.has_check() => {
             return DrillEvent::Answered(StepOutcome {
@@ -147,20 +142,11 @@ pub fn conclude(program: &Program, objection: Objection, began: Instant) -> Dril
             });
         }
         Objection::Undecided { .. } => {
-            let said = sentence(&objection);
-            program.note_undecided(said.clone());
-            return DrillEvent::Answered(StepOutcome { ok: true, said });
+            return DrillEvent::Answered(StepOutcome { ok: true, said: objection.to_string() });
         }
         Objection::Skip(why) => (true, why.clone(), Ended::Skipped(why)),
         Objection::Broken(why) => (false, why.clone(), Ended::Broken(why)),
-        Objection::Fail(mut finding) => {
-            if finding.bug.is_omission() {
-                finding.what += &format!(" (waited {} s)", began.elapsed().as_secs());
-            }
-            let what = finding.what.clone();
-            program.note(finding);
-            (false, what.clone(), Ended::StepFailed(what))
-        }
+        Objection::Fail(finding) => (false, finding.what.clone(), Ended::StepFailed(finding.what)),
     };
     DrillEvent::Concluded(StepOutcome { ok, said }, ended)
 }

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use super::context::Context;
 use super::{RunState, program};
-use crate::format::Step;
 use crate::format::action::Action;
 use crate::format::program::ProgramAction;
+use crate::program::judge::Case;
+use crate::program::judge::record::{Event, Question};
 use crate::program::{Objection, PATIENCE, Program};
 use crate::report::Row;
-use crate::report::program::Bug;
 use crate::state_machine::{DrillEvent, Ended, StepOutcome};
 
 /// The check is repeated this often, until it passes or the program has had its time.
@@ -32,7 +32,10 @@ pub async fn settle(state: &RunState, context: &Context, completed: bool) -> Res
             Ok(_) = stop.wait_for(|is_stopped| *is_stopped) => Err(Ended::Interrupted),
         };
     }
-    program.final_findings().await.into_iter().for_each(|finding| program.note(finding));
+    for question in [Question::StillRuns, Question::NoStorm] {
+        // Only a finding matters now, and the report has it.
+        let _ = program.ask(question).await;
+    }
     *state.program.lock() = Some(program.end().await);
     match result {
         Err(Ended::Broken(why)) => Err(why),
@@ -43,7 +46,7 @@ pub async fn settle(state: &RunState, context: &Context, completed: bool) -> Res
 
 async fn prove(state: &RunState, context: &Context, program: &Program) -> Result<(), Ended> {
     // Only while the rival leads can a check see whether the program still acts as the leader.
-    let checks_first = program.has_rival();
+    let checks_first = program.case(Case::has_rival);
     if checks_first {
         check(state, context).await;
     }
@@ -51,7 +54,7 @@ async fn prove(state: &RunState, context: &Context, program: &Program) -> Result
     let repeats = state.drill.each_member && state.options.cluster.is_none();
     // Twice the members, because a target may move between rounds.
     for round in (2..).take(if repeats { 2 * context.beginning.nodes } else { 0 }) {
-        if program.spared().is_none() {
+        if program.case(Case::spared).is_none() {
             break;
         }
         // The report fills the steps of the first round with these names.
@@ -63,17 +66,8 @@ async fn prove(state: &RunState, context: &Context, program: &Program) -> Result
         repeated?;
         recovers(state, program).await?;
     }
-    let is_judged = |(index, step): (usize, &Step)| {
-        step.action.conduct().is_some() && !state.left_out.lock().contains(&index)
-    };
-    let steps = || state.drill.steps.iter();
-    let is_about_it = state.drill.is_of_suite() || steps().any(|it| it.action.conduct().is_some());
-    if is_about_it && state.regained.lock().is_empty() && !steps().enumerate().any(is_judged) {
-        *state.untested.lock() = Some(program::sentence(
-            &program.unseen("no watch, no leased key and no regular calls"),
-        ));
-    } else if let Some(missed) = program.missed() {
-        program.note_undecided(format!("the fault did not hit {missed}, so this proves nothing: run the drill again, with --load if the program was idle"));
+    if let Err(objection) = program.ask(Question::WasTested).await {
+        *state.untested.lock() = Some(objection.to_string());
     }
     if !checks_first {
         check(state, context).await;
@@ -123,35 +117,38 @@ fn record(state: &RunState, what: &str, expected: &str, event: DrillEvent) -> Re
 
 /// What any program must have again once the cluster is whole.
 async fn recovers(state: &RunState, program: &Program) -> Result<(), Ended> {
-    let began = Instant::now();
+    program.record(Event::StepBegan);
     let judge = |what: &str, expected: &str, result: Result<String, Objection>| {
         let event = match result {
             Ok(said) => DrillEvent::Answered(StepOutcome { ok: true, said }),
-            Err(objection) => program::conclude(program, objection, began),
+            Err(objection) => program::conclude(program, objection),
         };
         record(state, what, expected, event)
     };
-    let limit = match program.release().await {
-        Ok(limit) => limit,
-        Err(objection) => return judge("rollback", "the program runs", Err(objection)),
-    };
+    if let Err(objection) = program.ask(Question::Release).await {
+        return judge("rollback", "the program runs", Err(objection));
+    }
     let regained = |result: Result<String, Objection>| {
         result.inspect(|said| state.regained.lock().push(said.clone()))
     };
     judge(
         "program has-keys",
         "its leased keys are there",
-        regained(program.has_keys(limit).await),
+        regained(program.ask(Question::KeysAreBack).await),
     )?;
     if state.drill.workload.promises_may_break.is_none() {
         judge(
             "program watches",
             "its watches work",
-            regained(program.has_live_watches(limit).await),
+            regained(program.ask(Question::WatchesAreBack).await),
         )?;
     }
-    judge("program calls", "its calls work again", regained(program.has_habits(limit).await))?;
-    judge("program rate", "its rate of calls is ordinary", program.has_usual_rate().await)
+    judge(
+        "program calls",
+        "its calls work again",
+        regained(program.ask(Question::CallsAreBack).await),
+    )?;
+    judge("program rate", "its rate of calls is ordinary", program.ask(Question::RateIsUsual).await)
 }
 
 async fn check(state: &RunState, context: &Context) {
@@ -166,10 +163,9 @@ async fn check(state: &RunState, context: &Context) {
         tokio::time::sleep(CHECK_EVERY).await;
         checked = shell.run(line, &context.clock).await;
     }
-    if let (Err(said), Some(program)) = (&checked, program) {
-        let when = if program.has_rival() { "while the rival led, " } else { "" };
-        let what = format!("{when}the check failed with {said}");
-        program.note(program.finding(Bug::CheckFails, what, |call| call.fault.is_some()));
+    if let Some(program) = program {
+        let (Ok(said) | Err(said)) = checked.clone();
+        program.record(Event::Checked { passed: checked.is_ok(), said });
     }
     state.rows.lock().push(Row::of(line, "it exits with 0", checked));
 }

@@ -1,4 +1,6 @@
 //! Whether the regular calls of the program work again after a fault, and how it retries them.
+//!
+//! Invariant: only what it still did regularly at the first fault is expected again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,7 +8,8 @@ use std::time::Duration;
 use client::FailureKind;
 use protocol::call::{Call, Key};
 
-use super::{Objection, PATIENCE, Program, Wait, traffic};
+use super::rule::{Met, Rule, Ruling, Wait, then};
+use super::{Case, Objection, PATIENCE, traffic};
 use crate::report::program::Bug;
 
 /// A kind of call that has not been tried this long after a fault is not waited for.
@@ -83,15 +86,13 @@ fn may_become_a_storm(calls: &[Call]) -> bool {
     })
 }
 
-impl Program {
-    pub(super) async fn need_login(&self, limit: Duration) -> Result<String, Objection> {
-        let mut wait = Wait::new();
-        while !self.has_logged_in() {
-            if !self.goes_on(&mut wait, limit).await? {
-                return Err(self.no_login());
-            }
+impl Case {
+    pub(super) fn need_login(&self, limit: Duration, wait: &Wait) -> Ruling {
+        if self.has_logged_in() {
+            return Ok(Met::Saying("it has logged in".to_owned()));
         }
-        Ok("it has logged in".to_owned())
+        wait.allow(limit)?;
+        Err(self.no_login().into())
     }
 
     pub fn no_login(&self) -> Objection {
@@ -102,61 +103,56 @@ impl Program {
     }
 
     pub(super) fn habits(&self) -> Vec<Habit> {
-        let fault_us = self.notes.lock().first_fault_us.unwrap_or_else(super::now_us);
-        habits(self.traffic.lock().before(), fault_us)
+        let fault_us = self.notes.first_fault_us.unwrap_or(self.now.unix_us);
+        habits(self.traffic.before(), fault_us)
     }
 
-    pub(super) async fn calls(&self, limit: Duration) -> Result<String, Objection> {
-        let (habits, mut wait) = (self.habits(), Wait::new());
+    pub(super) fn calls_work(&self, limit: Duration) -> Rule {
+        let (habits, hangs) = (self.habits(), self.hangs());
+        Rule::new(move |case, wait| case.resumes(&habits, hangs, limit, wait))
+    }
+
+    fn resumes(&mut self, habits: &[Habit], hangs: bool, limit: Duration, wait: &Wait) -> Ruling {
         // A client that takes the members in turn meets the one that hangs at a later call.
-        let hangs = self.hangs();
         let needed = if hangs { super::silence::ROUND } else { 1 };
-        loop {
-            let (mut failing, mut missing, mut is_due) = (None, None, false);
-            for habit in &habits {
-                let traffic = self.traffic.lock();
-                let own: Vec<&Call> =
-                    traffic.after_last().iter().filter(|it| habit.includes(it)).collect();
-                match last_attempt(&own) {
-                    Some(last) if last.error.is_some() => failing = Some((habit, last.summary())),
-                    _ if habit.is_steady && own.len() < needed => missing = Some(habit),
-                    None => is_due |= self.counted(&wait) < SILENCE_MAX.min(2 * habit.gap),
-                    Some(_) => {}
-                }
+        let calls = self.traffic.after_last();
+        let (mut failing, mut missing, mut is_due) = (None, None, false);
+        for habit in habits {
+            let own: Vec<&Call> = calls.iter().filter(|call| habit.includes(call)).collect();
+            match last_attempt(&own) {
+                Some(last) if last.error.is_some() => failing = Some((habit, last.summary())),
+                _ if habit.is_steady && own.len() < needed => missing = Some(habit),
+                None => is_due |= wait.counted < SILENCE_MAX.min(2 * habit.gap),
+                Some(_) => {}
             }
-            let works =
-                self.traffic.lock().after_last().iter().any(|call| {
-                    call.error.is_none() && call.revision > 0 && !traffic::is_login(call)
-                });
-            if works && !is_due && failing.is_none() && missing.is_none() {
-                return self.no_call_hung().map(|()| self.calls_work());
-            }
-            let slowest = habits.iter().map(|it| limit + it.gap * needed as u32).max();
-            if self
-                .goes_on(&mut wait, slowest.unwrap_or((limit / 2).min(self.scaled(PATIENCE / 2))))
-                .await?
-            {
-                continue;
-            }
-            let is_refused = self.traffic.lock().after_last().iter().any(refuses_token);
-            return Err(match (self.common_cause(), failing, missing) {
-                (Some(cause), ..) if !habits.is_empty() || is_refused => cause,
-                (_, Some((habit, last)), _) => {
-                    let what =
-                        format!("a regular call of the program has not worked since: {last}");
-                    self.fail(Bug::GivesUp, what, |call| habit.includes(call))
-                }
-                (.., Some(habit)) => self.has_stopped(habit, works, hangs),
-                _ => self.unseen("no regular calls"),
-            });
         }
+        let works = calls
+            .iter()
+            .any(|call| call.error.is_none() && call.revision > 0 && !traffic::is_login(call));
+        if works && !is_due && failing.is_none() && missing.is_none() {
+            self.no_call_hung()?;
+            return Ok(Met::Saying(self.working_calls()));
+        }
+        let slowest = habits.iter().map(|habit| limit + habit.gap * needed as u32).max();
+        wait.allow(slowest.unwrap_or((limit / 2).min(self.scaled(PATIENCE / 2))))?;
+        let is_refused = calls.iter().any(refuses_token);
+        let objection = match (self.common_cause(), failing, missing) {
+            (Some(cause), ..) if !habits.is_empty() || is_refused => cause,
+            (_, Some((habit, last)), _) => {
+                let what = format!("a regular call of the program has not worked since: {last}");
+                self.fail(Bug::GivesUp, what, |call| habit.includes(call))
+            }
+            (.., Some(habit)) => self.has_stopped(habit, works, hangs),
+            _ => self.unseen("no regular calls"),
+        };
+        Err(objection.into())
     }
 
-    fn has_stopped(&self, habit: &Habit, makes_others: bool, hangs: bool) -> Objection {
-        let last = self.traffic.lock().calls.iter().rfind(|it| habit.includes(it)).cloned();
+    fn has_stopped(&mut self, habit: &Habit, makes_others: bool, hangs: bool) -> Objection {
+        let last = self.traffic.calls.iter().rfind(|it| habit.includes(it)).cloned();
         let what = format!("the program has stopped its regular {habit}");
         if hangs {
-            self.notes.lock().stalled = Some(habit.clone());
+            self.notes.stalled = Some(habit.clone());
         } else if !makes_others || last.is_some_and(|it| it.error.is_some()) {
             return self.fail(Bug::GivesUp, what, |call| habit.includes(call));
         }
@@ -167,15 +163,15 @@ impl Program {
     }
 
     /// A habit that stopped during a hang and came back with its end has waited for a response.
-    fn no_call_hung(&self) -> Result<(), Objection> {
-        let Some(habit) = self.notes.lock().stalled.take() else { return Ok(()) };
+    fn no_call_hung(&mut self) -> Result<(), Objection> {
+        let Some(habit) = self.notes.stalled.take() else { return Ok(()) };
         let what = format!("its regular {habit} stood still until the fault was removed");
         Err(self.fail(Bug::CallHangs, what, |call| habit.includes(call)))
     }
 
     /// A call that was never permitted is no habit, so the drill has tested nothing about it.
-    fn calls_work(&self) -> String {
-        let traffic = self.traffic.lock();
+    fn working_calls(&self) -> String {
+        let traffic = &self.traffic;
         let is_denied = |call: &&Call| traffic::failure(call) == Some(FailureKind::Denied);
         match traffic.before().iter().find(is_denied) {
             Some(call) => format!("its calls work, but before any fault: {}", call.summary()),
@@ -186,7 +182,7 @@ impl Program {
     /// The bugs that break all calls: an old token, or a member that is down.
     pub(super) fn common_cause(&self) -> Option<Objection> {
         let (refused, stays, member) = {
-            let traffic = self.traffic.lock();
+            let traffic = &self.traffic;
             let since = traffic.since_first();
             let refused =
                 since.iter().rev().take_while(|call| !traffic::is_login(call)).any(refuses_token);
@@ -197,7 +193,7 @@ impl Program {
                 .after_last()
                 .iter()
                 .any(|call| call.error.is_none() && call.is_request() && call.member != member);
-            (refused, is_faithful && !works && self.outage.lock().members.contains(&member), member)
+            (refused, is_faithful && !works && self.outage.members.contains(&member), member)
         };
         if refused {
             let what = "its token had expired, and the program kept using it".to_owned();
@@ -210,49 +206,51 @@ impl Program {
     }
 
     /// Watches the retries for a while, from when the program has met all the errors that it will.
-    pub(super) async fn is_calm(&self, limit: Duration) -> Result<String, Objection> {
-        let ttl = self.kept_keys().iter().map(|it| it.ttl).max().unwrap_or_default();
-        let count = |is_it: fn(&Call) -> bool| {
-            self.traffic.lock().since_first().iter().filter(|it| is_it(it)).count()
-        };
-        let has_failed = |call: &Call| call.fault.is_some();
-        // Each regular job is to meet a refusal.
-        let habits = self.habits();
-        let is_due = |it: &Habit, wait: &Wait| {
-            wait.began.elapsed() < 2 * it.gap
-                && !self.traffic.lock().since_first().iter().any(|call| it.includes(call))
-        };
-        let longest = habits
-            .iter()
-            .map(|it| 2 * it.gap)
-            .fold(ttl.max(self.scaled(PATIENCE / 2)), Duration::max);
-        let mut wait = Wait::new();
-        while (count(has_failed) == 0
-            || (count(traffic::tells_of_lost_lease) == 0 && !ttl.is_zero())
-            || habits.iter().any(|it| is_due(it, &wait)))
-            && self.goes_on(&mut wait, longest).await?
-        {
-            self.no_storm().await?;
+    pub(super) fn is_calm(&self, limit: Duration) -> Ruling {
+        let (habits, ttl) = (self.habits(), self.longest_ttl());
+        then([
+            Rule::new(move |case, wait| case.meets_refusals(&habits, ttl, wait)),
+            Rule::observing(move |case, wait| case.stays_calm(limit, wait)),
+        ])
+    }
+
+    fn refusals(&self) -> usize {
+        self.traffic.since_first().iter().filter(|call| call.fault.is_some()).count()
+    }
+
+    /// Each regular job is to meet a refusal, and a lease its end.
+    fn meets_refusals(&mut self, habits: &[Habit], ttl: Duration, wait: &Wait) -> Ruling {
+        if wait.looks > 0 {
+            self.no_storm()?;
         }
-        if count(has_failed) == 0 {
-            let seen = "no call that could be refused";
-            return Err(match ttl.is_zero() {
-                true => self.unseen(seen),
-                false => self.skip(
-                    seen,
-                    "It did not try to replace its lease: run lease-lost, or raise --patience",
-                ),
-            });
+        let (calls, is_refused) = (self.traffic.since_first(), self.refusals() > 0);
+        let is_due = |habit: &Habit| {
+            wait.passed < 2 * habit.gap && !calls.iter().any(|call| habit.includes(call))
+        };
+        let trusts_lease = !ttl.is_zero() && !calls.iter().any(traffic::tells_of_lost_lease);
+        if !is_refused || trusts_lease || habits.iter().any(is_due) {
+            let at_least = ttl.max(self.scaled(PATIENCE / 2));
+            wait.allow(habits.iter().map(|habit| 2 * habit.gap).fold(at_least, Duration::max))?;
         }
-        let mut wait = Wait::observing();
+        if is_refused {
+            return Ok(Met::Silently);
+        }
+        let seen = "no call that could be refused";
+        if ttl.is_zero() {
+            return Err(self.unseen(seen).into());
+        }
+        let help = "It did not try to replace its lease: run lease-lost, or raise --patience";
+        Err(self.skip(seen, help).into())
+    }
+
+    fn stays_calm(&mut self, limit: Duration, wait: &Wait) -> Ruling {
+        if wait.looks > 0 {
+            self.no_storm()?;
+        }
         // On a busy machine a storm needs longer to show itself.
-        let longest = || {
-            if may_become_a_storm(self.traffic.lock().since_first()) { 5 * limit } else { limit }
-        };
-        while self.goes_on(&mut wait, longest()).await? {
-            self.no_storm().await?;
-        }
-        Ok(format!("{} refused, and no storm of retries", text::count(count(has_failed), "call")))
+        wait.allow(if may_become_a_storm(self.traffic.since_first()) { 5 * limit } else { limit })?;
+        let calls = text::count(self.refusals(), "call");
+        Ok(Met::Saying(format!("{calls} refused, and no storm of retries")))
     }
 }
 

@@ -3,18 +3,19 @@
 use client::FailureKind;
 use protocol::call::{Call, Key, KeyAction, KeySpan, KeyUse, WatchStep};
 use protocol::call_fault::CallFault;
+use serde::{Deserialize, Serialize};
 
 use super::traffic::{self, Traffic, Watch};
 use crate::report::program::Bug;
 
 /// A range that an instance watches for good.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Watched {
     pub client: String,
     pub span: KeySpan,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Change {
     pub of: Watched,
     pub key: Key,
@@ -80,7 +81,7 @@ impl Change {
     }
 
     /// How often the program was told of it. `works` says whether events can reach an open watch now.
-    pub fn tellings(
+    pub(super) fn tellings(
         &self,
         traffic: &Traffic,
         now_us: u64,

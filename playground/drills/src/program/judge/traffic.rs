@@ -178,9 +178,11 @@ pub fn leased(calls: &[Call]) -> Vec<Leased> {
             ttls.insert(lease, Duration::from_secs(ttl as u64));
             renewed.extend((call.method == "LeaseKeepAlive").then_some(lease));
         }
-        for it in keys.values_mut().filter(|_| call.method == "LeaseRevoke") {
-            it.is_revoked |= call.lease == Some(it.lease);
-            it.is_deleted |= it.is_revoked;
+        if call.method == "LeaseRevoke" {
+            for key in keys.values_mut() {
+                key.is_revoked |= call.lease == Some(key.lease);
+                key.is_deleted |= key.is_revoked;
+            }
         }
         for used in call.keys.iter().filter(|it| it.action == KeyAction::Compare) {
             if let Some(it) = keys.get_mut(&(call.client.as_str(), used.span.key.family())) {

@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use protocol::Request;
 use protocol::call::{Call, Fingerprint, Key, KeyAction, KeyUse};
-use protocol::call_fault::{CallFault, CallRule};
+use protocol::call_fault::CallFault;
 use text::order::Order as _;
 
-use super::{Objection, PATIENCE, Program, Wait, listed, traffic};
+use super::rule::{Met, Rule, Ruling, Wait, then};
+use super::{Case, Objection, Order, PATIENCE, listed, traffic};
 use crate::report::program::Bug;
 
 /// Kinds of writes that are tried.
@@ -137,9 +137,9 @@ impl Lost {
     }
 }
 
-impl Program {
+impl Case {
     fn regular_writes(&self) -> BTreeMap<Key, Duration> {
-        let traffic = self.traffic.lock();
+        let traffic = &self.traffic;
         let puts = |call| {
             traffic::writes(call)
                 .filter(|it| it.action == KeyAction::Put)
@@ -148,118 +148,103 @@ impl Program {
         traffic::regular(traffic.before(), puts)
     }
 
-    pub(super) async fn need_writes(&self, limit: Duration) -> Result<String, Objection> {
-        let (mut wait, usual) = (Wait::observing(), limit.min(self.scaled(PATIENCE / 2)));
-        // A slower kind of write shows itself later, and a rhythm needs three.
-        let is_known = || {
-            let mut counts = BTreeMap::<Key, usize>::new();
-            for family in self.traffic.lock().calls.iter().flat_map(traffic::plain_writes) {
-                *counts.entry(family).or_default() += 1;
-            }
-            !self.regular_writes().is_empty() && counts.values().all(|count| *count >= 3)
-        };
-        while (!is_known() || self.counted(&wait) < usual / 3)
-            && self
-                .goes_on(&mut wait, if self.regular_writes().is_empty() { limit } else { usual })
-                .await?
-        {}
-        match self.regular_writes() {
-            none if none.is_empty() => Err(self.unseen("no regular writes")),
-            writes => Ok(format!("it regularly writes {}", listed(writes.keys()))),
+    pub(super) fn need_writes(&self, limit: Duration, wait: &Wait) -> Ruling {
+        let writes = self.regular_writes();
+        if writes.is_empty() {
+            wait.allow(limit)?;
+            return Err(self.unseen("no regular writes").into());
         }
+        let mut counts = BTreeMap::<Key, usize>::new();
+        for family in self.calls().iter().flat_map(traffic::plain_writes) {
+            *counts.entry(family).or_default() += 1;
+        }
+        // A slower kind of write shows itself later, and a rhythm needs three.
+        let usual = limit.min(self.scaled(PATIENCE / 2));
+        wait.allow(if counts.values().all(|count| *count >= 3) { usual / 3 } else { usual })?;
+        Ok(Met::Saying(format!("it regularly writes {}", listed(writes.keys()))))
     }
 
     /// Loses an answer of each kind of write.
-    pub(super) async fn lose_answers(&self) -> Result<String, Objection> {
+    pub(super) fn lose_answers(&mut self) -> Ruling {
         let mut writes: Vec<(Key, Duration)> = self.regular_writes().into_iter().collect();
         writes.order_by_key(|(_, rhythm)| *rhythm);
         if writes.len() > FAMILIES_MAX {
             let spared = listed(writes.split_off(FAMILIES_MAX).iter().map(|it| &it.0));
-            self.report.lock().remarks.push(format!("No response was lost for {spared}."));
+            self.report.remarks.push(format!("No response was lost for {spared}."));
         }
-        let mut count = 0;
+        let (mut rules, earlier) = (Vec::new(), self.notes.lost.len());
         for (family, rhythm) in writes {
-            if let Some(lost) = self.lose_answer(&family, rhythm).await? {
-                self.notes.lock().lost.push(lost);
-                count += 1;
-            }
+            rules.push(Rule::new(move |case, _| case.lose_answer(family.clone(), rhythm)));
         }
-        match count {
-            0 => Err(self.unseen("no write after one whose response was lost")),
+        rules.push(Rule::new(move |case, _| match case.notes.lost.len() - earlier {
+            0 => Err(case.unseen("no write after one whose response was lost").into()),
             count => {
-                Ok(format!("{} applied and reported as a timeout", text::count(count, "write")))
+                let writes = text::count(count, "write");
+                Ok(Met::Saying(format!("{writes} applied and reported as a timeout")))
             }
-        }
+        }));
+        then(rules)
     }
 
-    /// `None` if the program does not write this any more.
-    async fn lose_answer(&self, family: &Key, rhythm: Duration) -> Result<Option<Lost>, Objection> {
+    fn lose_answer(&self, family: Key, rhythm: Duration) -> Ruling {
         let prefix = family.0.split(|byte| *byte == b'*').next().map(|start| Key(start.to_vec()));
-        let rule = CallRule { prefix, times: Some(1), ..CallRule::new(CallFault::LoseAnswer) };
-        let since = self.traffic.lock().calls.len();
-        self.supervisor.perform(Request::CallFault(rule)).await?;
+        let since = self.calls().len();
+        then([
+            Rule::Do(Order::LoseAnswer(prefix)),
+            Rule::new(move |case, wait| case.meets_loss(since, &family, rhythm, wait)),
+        ])
+    }
+
+    /// Waits for the write whose answer is lost. The program may not write this any more.
+    fn meets_loss(&self, since: usize, family: &Key, rhythm: Duration, wait: &Wait) -> Ruling {
         let is_lost = |call: &&Call| call.fault == Some(CallFault::LoseAnswer);
-        let mut wait = Wait::new();
-        let lost = loop {
-            if let Some(lost) = self.traffic.lock().calls[since..].iter().find(is_lost) {
-                break lost.clone();
-            }
-            if !self.goes_on(&mut wait, 3 * rhythm + self.scaled(PATIENCE / 5)).await? {
-                self.supervisor.perform(Request::Heal).await?;
-                return Ok(None);
-            }
+        let Some(lost) = self.calls()[since..].iter().find(is_lost).cloned() else {
+            wait.allow(3 * rhythm + self.scaled(PATIENCE / 5))?;
+            return then([Rule::Do(Order::Heal)]);
         };
         // Other kinds of writes may have the same prefix.
-        let hit = self.regular_writes().into_iter().filter(|(it, _)| put_of(&lost, it).is_some());
-        match hit.min_by_key(|(it, _)| it != family) {
-            Some((family, rhythm)) => self.next_write(lost, family, rhythm).await,
-            None => Ok(None),
-        }
+        let hit =
+            self.regular_writes().into_iter().filter(|(kind, _)| put_of(&lost, kind).is_some());
+        let Some((family, rhythm)) = hit.min_by_key(|(kind, _)| kind != family) else {
+            return Ok(Met::Silently);
+        };
+        then([Rule::new(move |case, wait| case.writes_again(&lost, &family, rhythm, wait))])
     }
 
-    /// Waits for the write that follows a lost one. `None` if none has to follow.
-    async fn next_write(
-        &self,
-        lost: Call,
-        family: Key,
-        rhythm: Duration,
-    ) -> Result<Option<Lost>, Objection> {
-        let is_later = |it: &Call| it.seq > lost.seq && put_of(it, &family).is_some();
-        let mut wait = Wait::new();
-        loop {
-            {
-                let calls = &self.traffic.lock().calls;
-                if let Some(next) = calls.iter().find(|it| is_later(it) && it.client == lost.client)
-                {
-                    return Ok(Some(Lost { family, call: lost, next: next.clone() }));
-                }
-            }
-            if !self.goes_on(&mut wait, 3 * rhythm + self.scaled(PATIENCE)).await? {
-                break;
-            }
+    /// Waits for the write that follows a lost one, if one has to follow.
+    fn writes_again(&mut self, lost: &Call, family: &Key, rhythm: Duration, wait: &Wait) -> Ruling {
+        let calls = &self.traffic.calls;
+        let is_later = |call: &Call| call.seq > lost.seq && put_of(call, family).is_some();
+        if let Some(next) = calls.iter().find(|call| is_later(call) && call.client == lost.client) {
+            self.notes.lost.push(Lost {
+                family: family.clone(),
+                call: lost.clone(),
+                next: next.clone(),
+            });
+            return Ok(Met::Silently);
         }
+        wait.allow(3 * rhythm + self.scaled(PATIENCE))?;
         // Another instance may have taken the job over.
-        if self.traffic.lock().calls.iter().any(is_later) {
-            return Ok(None);
+        if calls.iter().any(is_later) {
+            return Ok(Met::Silently);
         }
         let what = format!("after one lost response the program never wrote {family} again");
-        if !keeps_time(&self.traffic.lock().calls, &lost, &family, rhythm) {
+        if !keeps_time(calls, lost, family, rhythm) {
             let remark = format!("{what}. It may write that only when something has changed.");
-            self.report.lock().remarks.push(remark.replacen("after", "After", 1));
-            return Ok(None);
+            self.report.remarks.push(remark.replacen("after", "After", 1));
+            return Ok(Met::Silently);
         }
-        Err(self.fail(Bug::GivesUp, what, |call| {
-            call.keys.iter().any(|it| it.span.key.family() == family)
-        }))
+        let is_about = |call: &Call| call.keys.iter().any(|used| used.span.key.family() == *family);
+        Err(self.fail(Bug::GivesUp, what, is_about).into())
     }
 
     pub(super) fn writes_once(&self) -> Result<String, Objection> {
-        let lost = self.notes.lock().lost.clone();
-        let before = self.traffic.lock().before().to_vec();
+        let lost = &self.notes.lost;
+        let before = self.traffic.before();
         let copied =
-            lost.iter().filter(|it| it.is_copied(&before)).find_map(|it| Some((it, it.puts()?)));
+            lost.iter().filter(|it| it.is_copied(before)).find_map(|it| Some((it, it.puts()?)));
         let Some((guilty, (one, next))) = copied else {
-            let is_blind = |it: &&Lost| it.is_blind(&before, self.traffic.lock().since_first());
+            let is_blind = |it: &&Lost| it.is_blind(before, self.traffic.since_first());
             let blind = listed(lost.iter().filter(is_blind).map(|it| &it.family));
             let doubt = "its calls cannot show whether that was the same job again";
             return match blind.is_empty() {
