@@ -4,6 +4,7 @@ mod calls;
 mod habits;
 mod leadership;
 mod leases;
+mod libraries;
 mod lost_answers;
 mod proofs;
 mod script;
