@@ -12,9 +12,18 @@ use serde::de::DeserializeOwned;
 
 /// `~/.config/etcd-tui`, or the same below `XDG_CONFIG_HOME`.
 pub fn path() -> anyhow::Result<PathBuf> {
-    let project = directories::ProjectDirs::from("", "", "etcd-tui")
-        .context("there is no home directory for settings: set HOME")?;
-    Ok(project.config_dir().to_owned())
+    xdg_directory("XDG_CONFIG_HOME", ".config")
+        .context("there is no home directory for settings: set HOME")
+}
+
+/// This program's directory below the one that `variable` names, or else below `default` in the home
+/// directory. It is the same on macOS, where command-line tools do not use `~/Library`.
+pub fn xdg_directory(variable: &str, default: &str) -> Option<PathBuf> {
+    let base = match std::env::var_os(variable).map(PathBuf::from) {
+        Some(named) if named.is_absolute() => named,
+        _ => directories::BaseDirs::new()?.home_dir().join(default),
+    };
+    Some(base.join("etcd-tui"))
 }
 
 /// Reads a file; `None` if there is none.

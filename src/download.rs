@@ -14,11 +14,11 @@ use client::snapshot::{Download, PART_WITHIN};
 use client::{Failure, FailureKind, Wire};
 use futures::future::BoxFuture;
 use node::backup::{self, Progress, Status};
+use os::Reopenable;
 
 use tui::{ReportStep, SaveSnapshot, SaveStep, SavedSnapshot};
 
 use crate::output;
-use crate::snapshot_file::path_of;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -31,7 +31,7 @@ pub enum Existing {
 
 /// A file under its temporary name, which is deleted when this is dropped.
 pub struct Part {
-    pub file: File,
+    pub file: Reopenable,
     path: PathBuf,
     target: PathBuf,
     existing: Existing,
@@ -59,12 +59,12 @@ impl Part {
             bail!("another process is writing {}", path.display());
         }
         file.set_len(0)?;
-        Ok(Self { file, path, target: target.to_owned(), existing })
+        Ok(Self { file: Reopenable::new(file, &path), path, target: target.to_owned(), existing })
     }
 
     /// Copies a snapshot into it, and verifies that.
     pub fn fill_from(&self, snapshot: &Path) -> anyhow::Result<Status> {
-        std::io::copy(&mut File::open(snapshot)?, &mut &self.file)
+        std::io::copy(&mut File::open(snapshot)?, &mut &*self.file)
             .with_context(|| format!("cannot write to {}", self.path.display()))?;
         Ok(backup::verify(&self.path, &Progress::default())?)
     }
@@ -130,11 +130,11 @@ pub async fn fetch(
 }
 
 /// Verifies a download, on another thread.
-pub async fn verify(file: &File, report: &ReportStep) -> anyhow::Result<Status> {
-    let (file, total) = (file.try_clone()?, 3 * file.metadata()?.len().max(1));
+pub async fn verify(file: &Reopenable, report: &ReportStep) -> anyhow::Result<Status> {
+    let (file, total) = (file.clone(), 3 * file.metadata()?.len().max(1));
     let progress = CancelOnDrop(Progress::default());
     let counted = progress.0.clone();
-    let mut work = tokio::task::spawn_blocking(move || backup::verify(&path_of(&file), &counted));
+    let mut work = tokio::task::spawn_blocking(move || backup::verify(file.path(), &counted));
     let verified = loop {
         report(SaveStep::Verifying { percent: (progress.0.bytes() * 100 / total).min(100) });
         if let Ok(verified) = tokio::time::timeout(REPORT_INTERVAL, &mut work).await {

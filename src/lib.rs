@@ -51,6 +51,14 @@ pub fn main() -> ExitCode {
     let mut arguments = std::env::args_os();
     let program = arguments.next().unwrap_or_default();
     let mut arguments: Vec<OsString> = arguments.collect();
+    if arguments.first().is_some_and(|first| first == playground::engine::command::GUARD) {
+        return guard::run(&arguments[1..]);
+    }
+    if arguments.first().is_some_and(|first| first == playground::engine::command::KEEPER) {
+        return commands::keeper::run(&arguments[1..]);
+    }
+    // The two above start other programs, which must not inherit this.
+    os::descriptors::raise_limit();
     if node::is_etcd_name(&program) {
         return node::run(arguments);
     }
@@ -64,15 +72,10 @@ pub fn main() -> ExitCode {
     if let Some(named) = proxy::named(&arguments) {
         return proxy::run(named, &arguments[1..]);
     }
-    if arguments.first().is_some_and(|first| first == playground::engine::command::GUARD) {
-        return guard::run(&arguments[1..]);
-    }
-    if arguments.first().is_some_and(|first| first == playground::engine::command::KEEPER) {
-        return commands::keeper::run(&arguments[1..]);
-    }
     let outcome = match supervise::cluster(&arguments) {
         Some(cluster) => {
-            playground::launch::close_inherited();
+            // Otherwise the caller's pipes would stay open and its locks held while the cluster runs.
+            os::descriptors::close_inherited();
             block_on(supervise::run(cluster))
         }
         // In a script, the command line asks for a command.

@@ -55,7 +55,7 @@ fn own_program() -> String {
 }
 
 fn working_directory(pid: u32) -> Option<String> {
-    Some(std::fs::read_link(format!("/proc/{pid}/cwd")).ok()?.display().to_string())
+    Some(os::process::working_directory(pid)?.display().to_string())
 }
 
 impl LocalControl {

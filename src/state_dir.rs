@@ -16,11 +16,8 @@ pub fn open() -> anyhow::Result<Home> {
     let named = std::env::var_os("ETCD_TUI_HOME").filter(|home| !home.is_empty());
     let path = match named {
         Some(path) => PathBuf::from(path),
-        None => {
-            let project = directories::ProjectDirs::from("", "", "etcd-tui")
-                .context("there is no home directory: set ETCD_TUI_HOME to a directory")?;
-            project.state_dir().unwrap_or_else(|| project.data_local_dir()).to_owned()
-        }
+        None => crate::config_dir::xdg_directory("XDG_STATE_HOME", ".local/state")
+            .context("there is no home directory: set ETCD_TUI_HOME to a directory")?,
     };
     // The supervisor has another working directory, so the path must be absolute.
     let path = std::path::absolute(&path)

@@ -26,6 +26,7 @@ const SOURCES: &[&str] = &[
     "node/etcd-log/src",
     "node/text/src",
     "node/net/src",
+    "node/os/src",
     "node/src",
     "node/proto/src",
     "node/state/src",
@@ -46,35 +47,52 @@ const SOURCES: &[&str] = &[
 
 /// Crates of the workspace that each crate may depend on.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
+    ("node/os", &[]),
     ("node/proto", &[]),
-    ("node/net", &["text"]),
-    ("node/backup-store", &["client", "node", "proto", "protocol", "text"]),
+    ("node/net", &["os", "text"]),
+    ("node/backup-store", &["client", "node", "os", "proto", "protocol", "text"]),
     ("node/bbolt", &[]),
     ("node/etcd-log", &[]),
-    ("node", &["bbolt", "etcd_log", "net", "proto", "state", "text"]),
+    ("node", &["bbolt", "etcd_log", "net", "os", "proto", "state", "text"]),
     ("node/state", &["proto"]),
     ("node/proxy", &["node", "proto"]),
     ("node/client", &["net", "proto", "text"]),
     ("node/text", &[]),
-    ("playground", &["advice", "client", "health", "link-proxies", "proto", "protocol", "text"]),
+    (
+        "playground",
+        &["advice", "client", "health", "link-proxies", "os", "proto", "protocol", "text"],
+    ),
     (
         "playground/client-proxy",
-        &["client", "link-proxies", "node", "playground", "proto", "protocol", "proxy", "text"],
+        &[
+            "client",
+            "link-proxies",
+            "node",
+            "os",
+            "playground",
+            "proto",
+            "protocol",
+            "proxy",
+            "text",
+        ],
     ),
-    ("playground/bench", &["advice", "client", "playground", "proto", "protocol", "text"]),
+    ("playground/bench", &["advice", "client", "os", "playground", "proto", "protocol", "text"]),
     (
         "playground/drills",
-        &["advice", "client", "health", "history", "playground", "proto", "protocol", "text"],
+        &["advice", "client", "health", "history", "os", "playground", "proto", "protocol", "text"],
     ),
     ("playground/health", &[]),
     ("playground/history", &[]),
     ("playground/links", &["protocol"]),
     ("playground/protocol", &["advice", "health", "text"]),
     ("tui", &["advice", "client", "health", "operations", "proto", "protocol", "text"]),
-    ("tui/hosts", &["bbolt", "etcd_log", "net", "protocol", "text"]),
+    ("tui/hosts", &["bbolt", "etcd_log", "net", "os", "protocol", "text"]),
     (
         "tui/operations",
-        &["advice", "bbolt", "client", "etcd_log", "health", "hosts", "proto", "protocol", "text"],
+        &[
+            "advice", "bbolt", "client", "etcd_log", "health", "hosts", "os", "proto", "protocol",
+            "text",
+        ],
     ),
 ];
 
@@ -94,6 +112,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "net",
     "node",
     "operations",
+    "os",
     "playground",
     "proto",
     "protocol",
@@ -207,6 +226,13 @@ const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
 
 /// The only place that knows which store holds the applied state.
 const SLED_PLACE: &str = "node/src/storage";
+
+/// The only place that knows the operating system of this machine.
+const OS_PLACE: &str = "node/os/src";
+
+/// These write scripts for managed hosts, which run Linux. They may name `/proc`, and do not read files.
+const HOST_SCRIPTS: &[&str] =
+    &["tui/hosts/src/access.rs", "tui/hosts/src/commands", "tui/hosts/src/trial"];
 
 /// A source file, its lines, and where they are.
 struct Source {
@@ -435,6 +461,25 @@ fn one_module_uses_sled() {
     assert_none(mentions.collect());
 }
 
+/// The first sign that a file depends on the operating system of this machine.
+fn system_dependence(source: &Source) -> Option<String> {
+    let writes_scripts = HOST_SCRIPTS.iter().any(|place| source.path.starts_with(place));
+    let files = if writes_scripts { "fs::" } else { "/proc" };
+    [files, "target_os", "target_vendor", "os::linux", "consts::OS"].iter().find_map(|word| {
+        Some(format!("{}:{}: {word} belongs in {OS_PLACE}", source.path, source.mention(word)?))
+    })
+}
+
+#[test]
+fn one_crate_knows_the_operating_system() {
+    assert!(sources(OS_PLACE).iter().any(|source| source.mention("/proc").is_some()));
+    let places = SOURCES.iter().chain(&["playground/client-proxy/src"]);
+    let others = places.filter(|place| **place != OS_PLACE).flat_map(|place| sources(place));
+    let product =
+        others.filter(|source| !is_test_file(&source.path) && source.path != "src/tidy.rs");
+    assert_none(product.filter_map(|source| system_dependence(&source)).collect());
+}
+
 #[test]
 fn every_module_opens_with_its_essay() {
     let without = SOURCES
@@ -481,6 +526,16 @@ mod reading {
         let text = "//! tokio\nuse a; // tokio\n#[cfg(test)]\nmod tests {\n    use tokio;\n}\n";
         assert_eq!(source(text).mention("tokio"), None);
         assert_eq!(source(&format!("{text}use tokio::net;\n")).mention("tokio"), Some(7));
+    }
+
+    #[test]
+    fn a_dependence_on_the_system_is_noticed() {
+        let lines =
+            [r#"read("/proc/stat")"#, r#"#[cfg(target_os = "linux")]"#, r#"get("/process")"#];
+        assert_eq!(
+            lines.map(|line| system_dependence(&source(line)).is_some()),
+            [true, true, false]
+        );
     }
 
     #[test]

@@ -32,4 +32,4 @@ pub use state;
 
 /// The allocator of the whole program. It stands here because the root crate is not optimised.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: os::Allocator = os::Allocator;

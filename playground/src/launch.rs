@@ -534,19 +534,6 @@ pub fn detach() {
     let _ = nix::unistd::setsid();
 }
 
-/// Closes the descriptors that this process has inherited, except the standard ones. Otherwise the
-/// caller's pipes would stay open and its locks held while the cluster runs. The process must not
-/// have opened anything yet.
-pub fn close_inherited() {
-    let entries = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
-    let open: Vec<std::os::fd::RawFd> =
-        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
-    for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
-        // That of the listing itself is closed already.
-        let _ = nix::unistd::close(descriptor);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use protocol::{

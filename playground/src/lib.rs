@@ -36,15 +36,14 @@ pub mod ownership;
 pub mod ports;
 pub mod probe;
 mod process;
-pub mod process_tree;
 mod socket;
 pub mod spec;
 pub mod supervisor;
-pub mod tcp_table;
 pub mod user_program;
 pub mod users;
 
 pub use client::Client;
 pub use dirs::Home;
 pub use error::PlaygroundError;
+pub use os::{process_tree, tcp_table};
 pub use spec::{Engine, Settings};

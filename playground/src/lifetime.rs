@@ -18,7 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Ties a cluster to this process.
 pub(crate) fn tie(dirs: &ClusterDirs) -> Result<(), PlaygroundError> {
     let process = ProcessIdentity::of(std::process::id());
-    let process = process.ok_or_else(|| io::Error::other("/proc does not show this process"));
+    let process = process.ok_or_else(|| io::Error::other("the system does not show this process"));
     let json = process.and_then(|process| Ok(serde_json::to_vec(&process)?));
     write_atomically(&dirs.tie(), &json.map_err(PlaygroundError::file("write", dirs.tie()))?)
 }

@@ -63,7 +63,11 @@ impl Ownership {
 impl CurrentUser {
     fn now() -> Self {
         let uid = getuid();
-        Self { uid: uid.as_raw(), private_group: private_group(uid), outside: outside() }
+        Self {
+            uid: uid.as_raw(),
+            private_group: private_group(uid),
+            outside: os::process::overflow_user(),
+        }
     }
 
     /// Why a path is not safe. `above` is set for parent directories.
@@ -92,16 +96,6 @@ fn private_group(uid: Uid) -> Option<u32> {
     let group = Group::from_gid(user.gid).ok()??;
     let alone = group.mem.iter().all(|member| *member == user.name);
     (group.name == user.name && alone).then(|| group.gid.as_raw())
-}
-
-/// In a user namespace, files of the root outside appear to belong to the overflow user.
-fn outside() -> Option<u32> {
-    let map = fs::read_to_string("/proc/self/uid_map").ok()?;
-    let whole = ["0", "0", "4294967295"];
-    if map.split_whitespace().eq(whole) {
-        return None;
-    }
-    fs::read_to_string("/proc/sys/kernel/overflowuid").ok()?.trim().parse().ok()
 }
 
 /// Checks a path that exists or will be created, and every directory above it.

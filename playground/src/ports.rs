@@ -7,12 +7,10 @@
 //! The ports stay bound while the plan is made, so that two launchers cannot choose the same.
 
 use std::{
-    collections::BTreeMap,
-    fs, io,
+    io,
     net::{Ipv4Addr, TcpListener},
 };
 
-use crate::tcp_table::{self, Socket};
 use crate::{
     PlaygroundError,
     spec::{NODES_MAX, PORTS_PER_NODE, SECOND_PORT},
@@ -113,8 +111,7 @@ fn candidates(floor: u16) -> impl Iterator<Item = u16> {
 }
 
 fn ephemeral_floor() -> u16 {
-    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
-    let floor = range.split_whitespace().next().and_then(|number| number.parse().ok());
+    let floor = os::socket::first_ephemeral_port();
     // On some machines nearly all ports are ephemeral. Then any port will do.
     floor.filter(|floor| *floor >= LOWEST + BLOCK).unwrap_or(EPHEMERAL_FALLBACK)
 }
@@ -141,34 +138,9 @@ fn held_by(port: u16) -> String {
 }
 
 fn holder(port: u16) -> Option<(u32, String)> {
-    let inodes = listening_inodes();
-    let inode = *inodes.get(&port)?;
-    let wanted = format!("socket:[{inode}]");
-    for entry in fs::read_dir("/proc").ok()?.flatten() {
-        let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
-            continue;
-        };
-        // The descriptors of other users' processes are not readable.
-        let Ok(descriptors) = fs::read_dir(entry.path().join("fd")) else { continue };
-        let holds = descriptors
-            .flatten()
-            .filter_map(|descriptor| fs::read_link(descriptor.path()).ok())
-            .any(|target| target.as_os_str() == wanted.as_str());
-        if holds {
-            let program = fs::read_link(entry.path().join("exe"));
-            return Some((pid, program.map_or_else(|_| "?".into(), |it| it.display().to_string())));
-        }
-    }
-    None
-}
-
-/// Maps the port of every listening socket to its inode.
-fn listening_inodes() -> BTreeMap<u16, u64> {
-    tcp_table::all()
-        .into_iter()
-        .filter(Socket::is_listening)
-        .map(|it| (it.port, it.inode))
-        .collect()
+    let pid = os::tcp_table::listener(port)?;
+    let program = os::process::program(pid).unwrap_or_else(|| "?".into());
+    Some((pid, program.display().to_string()))
 }
 
 #[cfg(test)]

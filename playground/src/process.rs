@@ -9,12 +9,15 @@
 //!
 //! Pids are reused. So a process is identified by pid, start time, boot and program
 //! ([`ProcessIdentity`]), and only a process that matches all four receives a signal.
+//!
+//! Without Linux, all nodes share the process group of a [`Lifeline`], which kills them when the supervisor
+//! ends. A process is known only by its pid there, which can prove its end but never justifies a signal.
 
 use std::{
-    fs::{self, OpenOptions},
+    fs::OpenOptions,
     io,
     os::unix::{fs::OpenOptionsExt, process::CommandExt, process::ExitStatusExt},
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, ExitStatus, Stdio},
     sync::mpsc,
 };
@@ -23,12 +26,12 @@ use nix::{
     sys::signal::{Signal as UnixSignal, kill},
     unistd::Pid,
 };
+use os::lifeline::Lifeline;
+use os::process::{boot_id, program, start_time};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::{exit_reason::Exit, nodes::Signal};
-
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// What to start.
 #[derive(Debug)]
@@ -57,10 +60,11 @@ impl Spawner {
     /// Starts the thread. It ends, and every node with it, when this value is dropped.
     pub fn new() -> io::Result<Self> {
         let (jobs, inbox) = mpsc::channel::<SpawnRequest>();
+        let lifeline = if os::is_linux() { None } else { Some(Lifeline::for_processes()?) };
         std::thread::Builder::new().name("spawner".to_owned()).spawn(move || {
             for (launch, reply) in inbox {
                 // The receiver is gone when the supervisor is ending.
-                let _ = reply.send(spawn(&launch));
+                let _ = reply.send(spawn(&launch, lifeline.as_ref()));
             }
         })?;
         Ok(Self { jobs })
@@ -75,7 +79,7 @@ impl Spawner {
     }
 }
 
-fn spawn(launch: &Launch) -> io::Result<Child> {
+fn spawn(launch: &Launch, lifeline: Option<&Lifeline>) -> io::Result<Child> {
     let log = OpenOptions::new().append(true).create(true).mode(0o600).open(&launch.log)?;
     let mut command = Command::new(&launch.program);
     command
@@ -85,6 +89,9 @@ fn spawn(launch: &Launch) -> io::Result<Child> {
         .stdout(log.try_clone()?)
         .stderr(log)
         .process_group(0);
+    if let Some(lifeline) = lifeline {
+        lifeline.tie(&mut command);
+    }
     for (name, _) in std::env::vars_os() {
         if name.to_str().is_none_or(is_foreign) {
             command.env_remove(name);
@@ -117,6 +124,7 @@ pub struct ProcessIdentity {
     /// Its pid, which may be reused later.
     pub pid: u32,
     start_time: u64,
+    /// Empty if only the pid is known.
     boot: String,
     program: PathBuf,
 }
@@ -124,29 +132,41 @@ pub struct ProcessIdentity {
 impl ProcessIdentity {
     /// The identity of the process that has this pid now; `None` if there is none.
     pub fn of(pid: u32) -> Option<Self> {
-        let boot = fs::read_to_string(BOOT_ID).ok()?;
-        Some(Self {
-            pid,
-            start_time: start_time(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)?,
-            boot: boot.trim().to_owned(),
-            program: program(pid)?,
-        })
+        if os::is_linux() {
+            Some(Self {
+                pid,
+                start_time: start_time(pid)?,
+                boot: boot_id()?,
+                program: program(pid)?,
+            })
+        } else if os::process::has_ended(pid) {
+            None
+        } else {
+            Some(Self::of_pid_alone(pid))
+        }
     }
 
-    /// Whether the process still runs. A zombie does not.
+    fn of_pid_alone(pid: u32) -> Self {
+        Self { pid, start_time: 0, boot: String::new(), program: PathBuf::new() }
+    }
+
+    /// Whether the process certainly still runs. A zombie does not.
     pub fn is_alive(&self) -> bool {
-        Self::of(self.pid).as_ref() == Some(self)
+        !self.boot.is_empty() && Self::of(self.pid).as_ref() == Some(self)
     }
 
     /// Whether the process has certainly ended. A process that cannot be examined now has not, and
     /// neither has one whose program was renamed.
     pub fn has_ended(&self) -> bool {
-        let boot = fs::read_to_string(BOOT_ID);
-        boot.is_ok_and(|boot| boot.trim() != self.boot)
-            || match fs::read_to_string(format!("/proc/{}/stat", self.pid)) {
-                Ok(stat) => start_time(&stat) != Some(self.start_time),
-                Err(error) => error.kind() == io::ErrorKind::NotFound,
-            }
+        os::process::has_ended(self.pid) || self.has_lost_its_pid()
+    }
+
+    fn has_lost_its_pid(&self) -> bool {
+        if self.boot.is_empty() {
+            return false;
+        }
+        boot_id().is_some_and(|boot| boot != self.boot)
+            || start_time(self.pid).is_some_and(|time| time != self.start_time)
     }
 
     /// Signals the process if it still runs. Returns false if it is gone.
@@ -171,37 +191,20 @@ fn send(pid: u32, signal: Signal) -> bool {
     i32::try_from(pid).is_ok_and(|pid| pid > 1 && kill(Pid::from_raw(pid), signal).is_ok())
 }
 
-/// The path of the program. The kernel appends ` (deleted)` when a build has replaced the file.
-fn program(pid: u32) -> Option<PathBuf> {
-    let path = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
-    let text = path.to_str()?;
-    Some(Path::new(text.strip_suffix(" (deleted)").unwrap_or(text)).to_owned())
-}
-
-/// Field 22 of `/proc/<pid>/stat`. Field 2, the name, may contain anything and ends at the last `)`.
-fn start_time(stat: &str) -> Option<u64> {
-    let (_, rest) = stat.rsplit_once(')')?;
-    let mut fields = rest.split_whitespace();
-    // The field after the name is number 3, the state.
-    let state = fields.next()?;
-    if state == "Z" || state == "X" {
-        return None;
-    }
-    fields.nth(22 - 4)?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
-    fn the_start_time_is_read_past_a_hostile_name() {
-        let mut fields = vec!["S".to_owned()];
-        fields.extend((4..=52).map(|number| number.to_string()));
-        let stat = format!("7 (a) Z 1 2 (b)) {}", fields.join(" "));
-        assert_eq!(start_time(&stat), Some(22));
-        assert_eq!(start_time("7 (a) Z 1 2 3"), None);
-        assert_eq!(start_time("nonsense"), None);
+    fn a_pid_alone_proves_an_end_and_gets_no_signal() {
+        let mut child = Command::new("/bin/sleep").arg("600").spawn().unwrap();
+        let process = ProcessIdentity::of_pid_alone(child.id());
+        assert!(!process.signal(Signal::Kill) && !process.has_ended());
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert!(process.has_ended());
     }
 
     #[test]

@@ -10,15 +10,9 @@ use std::{
     process::Command,
 };
 
-use crate::{Home, certificates::Certificates, engine::command::KEEPER, launch, spec::ClusterSpec};
+pub use os::keeper::Daemons;
 
-/// Whether processes that a program has detached from its session end with it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the names say it")]
-pub enum Daemons {
-    End,
-    Stay,
-}
+use crate::{Home, certificates::Certificates, engine::command::KEEPER, launch, spec::ClusterSpec};
 
 /// etcdctl's variables for a cluster.
 pub fn variables(home: &Home, spec: &ClusterSpec) -> BTreeMap<&'static str, String> {
@@ -78,6 +72,7 @@ pub fn command(
     for (name, _) in std::env::vars_os().filter(|(name, _)| is_for_another_cluster(name)) {
         command.env_remove(name);
     }
+    os::descriptors::pass_original_limit(&mut command);
     command.envs(variables(home, spec));
     command.env(launch::NAME_VARIABLE, &spec.name).env("ETCD_TUI_HOME", home.path());
     // Tests call this program to inject faults, also if it is not installed.

@@ -2,7 +2,8 @@
 //! then executes the program.
 //!
 //! The supervisor starts an unmodified etcd in this way, and the keeper its program. The request survives
-//! `exec`, and the pid stays the same, so for signals and in the process list it is that program.
+//! `exec`, and the pid stays the same, so for signals and in the process list it is that program. Only Linux
+//! takes such a request; elsewhere the parent has an [`os::lifeline`].
 
 use std::{
     ffi::OsString,

@@ -4,15 +4,11 @@
 //! (`playground::lifetime`), and the command is started through the keeper. Standard output belongs to
 //! the command alone.
 
-use std::{
-    ffi::OsString,
-    os::{fd::AsFd as _, unix::process::ExitStatusExt as _},
-    process::ExitCode,
-    task::Poll,
-};
+use std::{ffi::OsString, os::unix::process::ExitStatusExt as _, process::ExitCode, task::Poll};
 
 use clap::Args;
-use nix::{sys::signal::Signal, unistd};
+use nix::unistd;
+use os::keeper::{PASSED_ON, comes_from_the_terminal};
 use playground::{
     Home, PlaygroundError,
     launch::{self, UpRequest},
@@ -32,14 +28,6 @@ use crate::output;
 
 /// The exit code if the cluster did not start, as with `env` and `timeout`.
 const NOT_STARTED: u8 = 125;
-pub const PASSED_ON: [Signal; 6] = [
-    Signal::SIGINT,
-    Signal::SIGQUIT,
-    Signal::SIGTERM,
-    Signal::SIGHUP,
-    Signal::SIGUSR1,
-    Signal::SIGUSR2,
-];
 
 #[derive(Debug, Args)]
 #[command(
@@ -89,7 +77,8 @@ async fn start(home: &Home, order: &Order) -> anyhow::Result<ClusterSpec> {
 /// Runs the command to its end, and passes signals on to it.
 async fn execute(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut signals = Vec::new();
-    for kind in PASSED_ON.into_iter().filter(|kind| !is_ignored(*kind)) {
+    // The command inherits that a signal is ignored, unless this process handles it.
+    for kind in PASSED_ON.into_iter().filter(|kind| !os::process::ignores(*kind)) {
         signals.push((kind, signal(SignalKind::from_raw(kind as i32))?));
     }
     let command =
@@ -117,22 +106,4 @@ async fn execute(home: &Home, spec: &ClusterSpec, words: &[OsString]) -> anyhow:
     }
     let code = status.code().or(status.signal().map(|signal| 128 + signal));
     Ok(code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))
-}
-
-/// Whether the caller ignores the signal, as `nohup` does. The command inherits that, unless this
-/// process handles the signal.
-fn is_ignored(signal: Signal) -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (signal as i32 - 1)) != 0)
-}
-
-/// A terminal sends the signals of its keys to the command, too. Many programs take a second Ctrl-C
-/// as the order to skip their cleanup.
-fn comes_from_the_terminal(signal: Signal) -> bool {
-    let in_front =
-        |terminal: std::fs::File| unistd::tcgetpgrp(terminal.as_fd()) == Ok(unistd::getpgrp());
-    matches!(signal, Signal::SIGINT | Signal::SIGQUIT)
-        && std::fs::File::open("/dev/tty").is_ok_and(in_front)
 }

@@ -8,6 +8,7 @@ use std::io::{self, BufReader, Read, Seek, Write};
 use std::path::Path;
 
 use flate2::read::MultiGzDecoder;
+use os::Reopenable;
 
 use super::extracted::{self, Extracted};
 use super::kind::{HEAD_BYTES, Kind};
@@ -25,7 +26,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 pub enum Contents {
     /// It is no archive.
     Itself,
-    Database(File),
+    Database(Reopenable),
     Directory(Extracted),
 }
 
@@ -44,7 +45,7 @@ pub fn contents(
         Kind::Other(what) => return Err(Error::Other(what)),
         // The reader of databases tells what is wrong with an unknown file.
         Kind::Database | Kind::Unknown if is_file => return Ok(Contents::Itself),
-        Kind::Zip if is_file => search.zip(file, 0)?,
+        Kind::Zip if is_file => search.zip(&file, 0)?,
         _ => search.stream(&mut head.chain(file), "", 0)?,
     }
     match (search.found, search.directory) {
@@ -67,8 +68,7 @@ fn head(file: &mut dyn Read) -> io::Result<Vec<u8>> {
 
 /// The bytes that a user may still write on the disk of a directory.
 pub fn free_bytes(directory: &Path) -> io::Result<u64> {
-    let disk = nix::sys::statvfs::statvfs(directory)?;
-    Ok(disk.blocks_available() as u64 * disk.fragment_size() as u64)
+    Ok(os::disk::Space::at(directory)?.free)
 }
 
 /// Looks for the one database in a packed file.
@@ -77,7 +77,7 @@ struct Search<'a> {
     is_cancelled: &'a dyn Fn() -> bool,
     bytes: u64,
     /// With its name in the archive.
-    found: Option<(String, File)>,
+    found: Option<(String, Reopenable)>,
     directory: Option<Extracted>,
     outermost: Option<&'static str>,
 }
@@ -124,7 +124,7 @@ impl Search<'_> {
             }
             Kind::Zip => {
                 let saved = self.save(file)?;
-                self.zip(saved, depth)?;
+                self.zip(&saved, depth)?;
             }
             Kind::Tar => {
                 self.tar(file, depth)?;
@@ -162,7 +162,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    fn zip(&mut self, mut file: File, depth: usize) -> Result<(), Error> {
+    fn zip(&mut self, mut file: &File, depth: usize) -> Result<(), Error> {
         self.outermost.get_or_insert("zip");
         let failed = |error: zip::result::ZipError| Error::Damaged {
             packing: "zip",
@@ -191,8 +191,8 @@ impl Search<'_> {
         Error::Write { directory: self.room.to_owned(), cause }
     }
 
-    fn save(&mut self, file: &mut dyn Read) -> Result<File, Error> {
-        let saved = tempfile::tempfile_in(self.room).map_err(|error| self.unwritable(error))?;
+    fn save(&mut self, file: &mut dyn Read) -> Result<Reopenable, Error> {
+        let saved = Reopenable::temporary(self.room).map_err(|error| self.unwritable(error))?;
         let mut sparing = Sparing { file: saved, room: self.room };
         self.copy(file, &mut sparing)?;
         Ok(sparing.file)
@@ -215,7 +215,7 @@ impl Search<'_> {
 
 /// A file that does not fill its disk.
 pub struct Sparing<'a> {
-    pub file: File,
+    pub file: Reopenable,
     pub room: &'a Path,
 }
 

@@ -12,10 +12,11 @@ use node::backup::rebuild::{self, Rebuilt};
 use node::backup::salvage::{Evidence, salvage};
 use node::backup::{self, Progress};
 use node::doctor::{self, Engine};
+use os::Reopenable;
 
 use super::archive::Sparing;
 use super::extracted::Extracted;
-use super::{Error, SnapshotFile, Source, free_bytes, path_of};
+use super::{Error, SnapshotFile, Source, free_bytes};
 
 /// How often a database is copied at most. A copy during which a member wrote to it is of no use.
 const COPIES_MAX: u32 = 5;
@@ -35,12 +36,12 @@ fn check_room(room: &Path, bytes: u64) -> io::Result<()> {
 }
 
 /// Copies a database that another process may have open, at one of its transactions.
-pub fn stable_copy(from: &Path, room: &Path) -> Result<File, Error> {
+pub fn stable_copy(from: &Path, room: &Path) -> Result<Reopenable, Error> {
     check_room(room, from.metadata().map_err(Error::Read)?.len()).map_err(unwritable(room))?;
     for _ in 0..COPIES_MAX {
         let before = file::transaction(from)?;
-        let mut copy = tempfile::tempfile_in(room).map_err(unwritable(room))?;
-        io::copy(&mut File::open(from).map_err(Error::Read)?, &mut copy)
+        let copy = Reopenable::temporary(room).map_err(unwritable(room))?;
+        io::copy(&mut File::open(from).map_err(Error::Read)?, &mut &*copy)
             .map_err(unwritable(room))?;
         if file::transaction(from)? == before {
             return Ok(copy);
@@ -60,7 +61,7 @@ impl Reading<'_> {
         // The log is read after the database, so that it continues that of a running member too.
         let copy =
             doctor::is_locked(&database)?.then(|| stable_copy(&database, self.room)).transpose()?;
-        let database = copy.as_ref().map_or(database, path_of);
+        let database = copy.as_ref().map_or(database, |copy| copy.path().to_owned());
         let files = MemberFiles { wal, snap: member.join("snap") };
         if self.source.salvage {
             return self.salvage(&database, Evidence::Log(&files), Vec::new());
@@ -100,7 +101,7 @@ impl Reading<'_> {
         mut losses: Vec<String>,
     ) -> Result<SnapshotFile, Error> {
         losses.extend(rebuilt.findings.flaws.iter().map(ToString::to_string));
-        let file = tempfile::tempfile_in(self.room).map_err(unwritable(self.room))?;
+        let file = Reopenable::temporary(self.room).map_err(unwritable(self.room))?;
         let mut out = Sparing { file, room: self.room };
         rebuilt.write(&mut BufWriter::with_capacity(1 << 20, &mut out), self.progress)?;
         let log = tui::LogTail {
@@ -132,7 +133,7 @@ impl Reading<'_> {
             revision: Some(exported.revision),
             log,
             is_ours: true,
-            ..SnapshotFile::of_copy(File::open(file).map_err(Error::Read)?)
+            ..SnapshotFile::of_copy(Reopenable::adopt(&file, self.room).map_err(Error::Read)?)
         })
     }
 }

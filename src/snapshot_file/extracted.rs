@@ -1,17 +1,18 @@
-//! A data directory from an archive: a temporary directory of links to files without names.
+//! A data directory from an archive: a temporary directory of links to temporary files.
 //!
 //! Invariant: whatever an archive calls its files, only links below that directory are created.
 
 use std::collections::BTreeMap;
-use std::fs::{DirBuilder, File, Permissions};
+use std::fs::{DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, symlink};
 use std::path::Path;
 
 use node::doctor::SegmentName;
+use os::Reopenable;
 
+use super::Error;
 use super::archive::Contents;
-use super::{Error, path_of};
 
 /// Each file stays open.
 const FILES_MAX: usize = 500;
@@ -20,7 +21,7 @@ const DATABASE: &str = "snap/db";
 pub struct Extracted {
     root: tempfile::TempDir,
     /// By their paths below `member`, with their names in the archive.
-    files: BTreeMap<String, (String, File)>,
+    files: BTreeMap<String, (String, Reopenable)>,
 }
 
 /// The path below `member` of a file that belongs to a member. A log may lie anywhere.
@@ -66,7 +67,7 @@ impl Extracted {
         self.files.contains_key(DATABASE)
     }
 
-    pub fn add(&mut self, name: &str, file: File) -> Result<(), Error> {
+    pub fn add(&mut self, name: &str, file: Reopenable) -> Result<(), Error> {
         let Some(place) = place(name) else { return Ok(()) };
         if let Some((first, _)) = self.files.get(&place) {
             return Err(Error::Several(first.clone(), name.to_owned()));
@@ -81,7 +82,7 @@ impl Extracted {
             .parent()
             .map_or(Ok(()), |it| DirBuilder::new().recursive(true).mode(0o700).create(it));
         created
-            .and_then(|()| symlink(path_of(&file), &link))
+            .and_then(|()| symlink(file.path(), &link))
             .map_err(|cause| Error::Write { directory: self.path().to_owned(), cause })?;
         self.files.insert(place, (name.to_owned(), file));
         Ok(())
@@ -89,12 +90,9 @@ impl Extracted {
 
     /// Adds a hard link. The snapshots of our member share files with its store.
     pub fn link(&mut self, name: &str, target: &str) -> Result<(), Error> {
-        let file = self
-            .files
-            .values()
-            .find(|(known, _)| known == target)
-            .map(|(_, file)| file.try_clone());
-        file.map_or(Ok(()), |file| self.add(name, file.map_err(Error::Read)?))
+        let file =
+            self.files.values().find(|(known, _)| known == target).map(|(_, file)| file.clone());
+        file.map_or(Ok(()), |file| self.add(name, file))
     }
 
     /// A database without a log counts as a file.

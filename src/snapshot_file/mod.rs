@@ -13,7 +13,6 @@ mod kind;
 mod tests;
 mod zstd;
 
-use std::fs::File;
 use std::io;
 
 use std::path::{Path, PathBuf};
@@ -21,10 +20,10 @@ use std::path::{Path, PathBuf};
 use backup_store::{At, Selection, Store};
 use client::key_range::KeyRange;
 use node::backup::{self, Progress, file::Hash};
+use os::Reopenable;
 
 pub use archive::free_bytes;
 use archive::{Contents, DEPTH_MAX, UNPACKED_BYTES_MAX};
-pub use backup_store::path_of;
 
 /// Why a file is no snapshot that can be read.
 #[derive(Debug, thiserror::Error)]
@@ -126,7 +125,7 @@ impl Source {
 pub struct SnapshotFile {
     /// Other programs of this user can open it as well, while this value exists.
     pub path: PathBuf,
-    unpacked: Option<File>,
+    unpacked: Option<Reopenable>,
     /// The revision, if the file was made from a directory or by a salvage.
     pub revision: Option<i64>,
     /// What the log of a directory has added and left out.
@@ -198,7 +197,7 @@ impl SnapshotFile {
         backup::file::Backup::open(&latest.path, latest.hash()?, progress)?;
         let (file, remark) = backup_store::rewind(&latest.path, revision, room, progress)?;
         Ok(Self {
-            path: path_of(&file),
+            path: file.path().to_owned(),
             unpacked: Some(file),
             revision: Some(revision),
             remarks: Vec::from_iter(remark),
@@ -222,7 +221,7 @@ impl SnapshotFile {
                     error => error.into(),
                 }
             })?;
-        Ok(Self { path: path_of(&file), unpacked: Some(file), ..self })
+        Ok(Self { path: file.path().to_owned(), unpacked: Some(file), ..self })
     }
 
     fn open_latest(source: &Source, room: &Path, progress: &Progress) -> Result<Self, Error> {
@@ -251,8 +250,8 @@ impl SnapshotFile {
         Ok(file)
     }
 
-    fn of_copy(file: File) -> Self {
-        Self { path: path_of(&file), unpacked: Some(file), ..Self::default() }
+    fn of_copy(file: Reopenable) -> Self {
+        Self { path: file.path().to_owned(), unpacked: Some(file), ..Self::default() }
     }
 
     /// What the user must know about the contents.

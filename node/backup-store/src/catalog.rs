@@ -4,11 +4,11 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io::{self, Read, Seek as _, Write};
 use std::path::Path;
 
 use node::backup::progress::{Counted, Progress};
+use os::Reopenable;
 use ring::digest::{Context, SHA256};
 
 use crate::encryption::Keys;
@@ -238,12 +238,12 @@ impl Store {
         snapshot: &Snapshot,
         room: &Path,
         progress: &Progress,
-    ) -> Result<File> {
+    ) -> Result<Reopenable> {
         let name = snapshot.name();
         let mut stored = match self.storage.directory() {
             Some(directory) => {
                 self.copy_snapshot(snapshot, &mut io::sink(), progress)?;
-                File::open(directory.join(&name)).map_err(Error::io("read", &name))?
+                Reopenable::open(&directory.join(&name)).map_err(Error::io("read", &name))?
             }
             None => {
                 let mut copy = storage::temporary(room, snapshot.bytes)?;

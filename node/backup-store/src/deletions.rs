@@ -11,7 +11,7 @@ use protocol::time_axis::{Point, PointKind, Removed};
 
 use crate::catalog::{Catalog, Store};
 use crate::format::{self, Block, Change, ChangesName, Snapshot};
-use crate::{At, Error, Request, Result, path_of};
+use crate::{At, Error, Request, Result};
 
 /// What happens within this time before a deletion may be part of it.
 const PRELUDE_MS: u64 = 60_000;
@@ -183,7 +183,7 @@ impl Store {
         request.progress.expect(snapshot.bytes.saturating_mul(4));
         let (file, mut is_there) =
             (self.plain_snapshot(snapshot, request.room, request.progress)?, false);
-        rows::read::<Error>(&path_of(&file), request.progress, &mut |row| {
+        rows::read::<Error>(file.path(), request.progress, &mut |row| {
             if keys.iter().any(|key| *key == row.pair.key) {
                 is_there =
                     is_live(&Change { is_deletion: row.is_deletion, pair: row.pair, seen_ms: 0 });

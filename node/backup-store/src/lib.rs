@@ -40,7 +40,7 @@ pub use origin::Origin;
 pub use replay::{Selection, excerpt, rewind};
 pub use restore::{Request, Restored};
 pub use status::{Latest, Status};
-pub use storage::{is_store, is_store_file, path_of};
+pub use storage::{is_store, is_store_file};
 
 /// Why a store cannot be written or read.
 #[derive(Debug, thiserror::Error)]

@@ -4,7 +4,6 @@
 //! Memory holds one block, and a hash for each key.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -13,12 +12,13 @@ use client::key_range::KeyRange;
 use node::backup::Progress;
 use node::backup::rows::{self, Row, Sink, Tables};
 use node::backup::salvage::ASSUMED_TTL;
+use os::Reopenable;
 use prost::Message as _;
 use proto::mvccpb::KeyValue;
 
 use crate::catalog::{Catalog, Store};
 use crate::format::{self, Change, ChangesName, Snapshot};
-use crate::storage::{self, path_of};
+use crate::storage;
 use crate::{Error, Result};
 
 /// For a lease that had ended before its TTL was queried.
@@ -50,7 +50,7 @@ pub fn excerpt(
     selection: &Selection,
     room: &Path,
     progress: &Progress,
-) -> Result<File> {
+) -> Result<Reopenable> {
     let file = storage::temporary(room, 0)?;
     let mut unchecked = 0;
     let mut keep = |pair: &KeyValue| {
@@ -69,12 +69,12 @@ pub fn excerpt(
 
 /// A snapshot, and a local copy of the changes after it.
 pub struct Replay<'a> {
-    pub base: File,
+    pub base: Reopenable,
     pub base_revision: i64,
     /// The last revision that is applied.
     pub revision: i64,
     selection: Option<&'a Selection>,
-    spool: File,
+    spool: Reopenable,
     blocks: Vec<Spooled>,
     leases: BTreeMap<i64, i64>,
     progress: &'a Progress,
@@ -150,7 +150,7 @@ impl Store {
 impl<'a> Replay<'a> {
     /// Leaves all other keys out.
     pub fn select(&mut self, selection: &'a Selection, room: &Path) -> Result<()> {
-        self.base = excerpt(&path_of(&self.base), selection, room, self.progress)?;
+        self.base = excerpt(self.base.path(), selection, room, self.progress)?;
         self.selection = Some(selection);
         Ok(())
     }
@@ -194,7 +194,7 @@ impl<'a> Replay<'a> {
     }
 
     fn rows(&self, sink: Sink<'_, Error>) -> Result<()> {
-        rows::read(&path_of(&self.base), self.progress, &mut |row| {
+        rows::read(self.base.path(), self.progress, &mut |row| {
             if row.revision <= self.revision { sink(row) } else { Ok(()) }
         })?;
         let (mut revision, mut sub) = (0, 0);
@@ -239,7 +239,7 @@ impl<'a> Replay<'a> {
 
     /// Writes the result as a snapshot; returns a note about leases too. The history can exceed etcd's quota,
     /// so it is kept only for viewing.
-    pub fn write(self, with_history: bool, room: &Path) -> Result<(File, Option<String>)> {
+    pub fn write(self, with_history: bool, room: &Path) -> Result<(Reopenable, Option<String>)> {
         let (hashers, mut live) = ([RandomState::new(), RandomState::new()], HashMap::new());
         let (mut count, mut all_bytes) = (0_usize, 0);
         self.rows(&mut |row| {
@@ -262,7 +262,7 @@ impl<'a> Replay<'a> {
             leases.extend((lease != 0).then_some(lease));
             live_bytes += bytes;
         }
-        let (mut tables, mut assumed) = (Tables::read(&path_of(&self.base))?, 0);
+        let (mut tables, mut assumed) = (Tables::read(self.base.path())?, 0);
         for lease in leases {
             let ttl = self.leases.get(&lease).map(|ttl| if *ttl > 0 { *ttl } else { ENDED_TTL });
             assumed +=
@@ -308,7 +308,7 @@ pub fn rewind(
     revision: i64,
     room: &Path,
     progress: &Progress,
-) -> Result<(File, Option<String>)> {
+) -> Result<(Reopenable, Option<String>)> {
     let first = Tables::read(snapshot)?.compacted().max(1);
     let last = rows::read::<Error>(snapshot, progress, &mut |_| Ok(()))?.max(first);
     if !(first..=last).contains(&revision) {
@@ -317,7 +317,7 @@ pub fn rewind(
         )));
     }
     let (base, spool) = (
-        File::open(snapshot).map_err(Error::io("read", snapshot.display()))?,
+        Reopenable::open(snapshot).map_err(Error::io("read", snapshot.display()))?,
         storage::temporary(room, 0)?,
     );
     Replay {

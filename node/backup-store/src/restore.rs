@@ -2,10 +2,10 @@
 //!
 //! Invariant: the result is exactly that revision, or an error. Only a salvage settles for less, and says so.
 
-use std::fs::File;
 use std::path::Path;
 
 use node::backup::Progress;
+use os::Reopenable;
 
 use crate::at::{At, now_ms, time_text, zone_text};
 use crate::catalog::{Catalog, Store};
@@ -28,7 +28,7 @@ pub struct Request<'a> {
 }
 
 pub struct Restored {
-    pub file: File,
+    pub file: Reopenable,
     pub origin: crate::Origin,
     pub timeline: u64,
     pub revision: i64,

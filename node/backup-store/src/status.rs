@@ -11,7 +11,6 @@ use crate::at::{now_ms, time_text, zone_text};
 use crate::catalog::{Catalog, Store, noting};
 use crate::coverage::{Span, Stretch, difference};
 use crate::format::{FORMAT, Flaw, Proof, Snapshot};
-use crate::storage::path_of;
 use crate::{Error, Origin, Result, clock};
 
 /// A snapshot of a large database may take this long.
@@ -89,7 +88,7 @@ impl Store {
                 }) {
                     match self
                         .plain_snapshot(snapshot, room, &Progress::default())
-                        .and_then(|file| self.prove(snapshot, &path_of(&file), room))
+                        .and_then(|file| self.prove(snapshot, file.path(), room))
                     {
                         Ok(proof) => snapshot.proof = proof,
                         Err(error) if error.is_damage() || matches!(error, Error::NoIdentity) => {

@@ -13,7 +13,7 @@ use crate::at::AtError;
 use crate::follow::recorder::{Break, Recorder};
 use crate::format::{self, Block, ChangesName, Position, Proof, Root};
 use crate::writer::{Changes, Writer};
-use crate::{At, Error, Request, Snapshot, Store, path_of};
+use crate::{At, Error, Request, Snapshot, Store};
 
 fn pair(revision: i64, value: &'static str) -> KeyValue {
     KeyValue {
@@ -60,7 +60,10 @@ impl Scene {
     }
 
     fn snapshot(&self, value: &'static str) -> Proof {
-        let (file, revision) = (tempfile::tempfile().unwrap(), self.recorder.position.revision);
+        let (file, revision) = (
+            os::Reopenable::temporary(&self.writer.room).unwrap(),
+            self.recorder.position.revision,
+        );
         Tables::default()
             .write::<Error>(&file, |sink| {
                 sink(Row { revision, sub: 0, is_deletion: false, pair: pair(revision, value) })
@@ -110,7 +113,7 @@ impl Scene {
             })
             .map_err(|it| it.to_string())?;
         assert_eq!(restored.losses.is_empty(), !salvage);
-        Ok(node::backup::verify(&path_of(&restored.file), progress).unwrap().revision)
+        Ok(node::backup::verify(restored.file.path(), progress).unwrap().revision)
     }
 
     fn at(&self, unix_ms: u64) -> Result<i64, String> {
@@ -426,7 +429,7 @@ fn the_fuzz_corpus_is_accepted_and_restored() {
             progress,
         })
         .unwrap();
-    rows::read::<Error>(&path_of(&restored.file), progress, &mut |it| {
+    rows::read::<Error>(restored.file.path(), progress, &mut |it| {
         keys.push((it.revision, it.pair.key[0], it.is_deletion, it.pair.lease != 0));
         Ok(())
     })

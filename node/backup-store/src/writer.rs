@@ -2,17 +2,17 @@
 //!
 //! Invariant: a file is deleted only after what replaces it is stored, so a kill at any point loses nothing.
 
-use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
 
+use os::Reopenable;
 use parking_lot::Mutex;
 use prost::Message as _;
 
 use crate::catalog::{Catalog, Store, copy_hashed};
 use crate::encryption::{Keys, Recipient};
 use crate::format::{self, Block, ChangesName, FORMAT, Index, Proof, ROOT, Root, Snapshot};
-use crate::storage::{self, path_of};
+use crate::storage;
 use crate::{Error, Result, clock, emptied};
 
 /// So many files of one length become one: seconds a minute, and minutes an hour.
@@ -168,7 +168,7 @@ impl Writer {
     pub fn add_snapshot(
         &self,
         mut snapshot: Snapshot,
-        mut file: File,
+        mut file: Reopenable,
         warn: &dyn Fn(Error),
     ) -> Result<Snapshot> {
         let failed = Error::io("write to", self.room.display());
@@ -176,7 +176,7 @@ impl Writer {
         snapshot.recipients.clone_from(&self.store.keys.names);
         snapshot.proof = self
             .store
-            .prove(&snapshot, &path_of(&file), &self.room)
+            .prove(&snapshot, file.path(), &self.room)
             .map_err(warn)
             .unwrap_or(Proof::NotCompared);
         snapshot.axis = self.store.coarse_axis(&snapshot);

@@ -2,12 +2,9 @@
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
-use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 
-use nix::sys::socket::{
-    self, AddressFamily, Backlog, SockFlag, SockType, SockaddrIn, SockaddrIn6, setsockopt, sockopt,
-};
+use socket2::{Domain, Type};
 use tokio::net::{TcpListener, UnixListener};
 
 use super::address::{AddressError, ListenAddress, SocketAddress, merge};
@@ -93,23 +90,16 @@ fn bind_tcp(address: &str, options: SocketOptions) -> io::Result<std::net::TcpLi
 }
 
 fn bind_address(address: SocketAddr, options: SocketOptions) -> io::Result<std::net::TcpListener> {
-    let family = match address {
-        SocketAddr::V4(_) => AddressFamily::Inet,
-        SocketAddr::V6(_) => AddressFamily::Inet6,
-    };
-    let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-    let socket = socket::socket(family, SockType::Stream, flags, None)?;
+    let socket = socket2::Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
     // Always set, as in Go, so that a restart does not have to wait for old connections to time
     // out. The flag --socket-reuse-address therefore changes nothing.
-    setsockopt(&socket, sockopt::ReuseAddr, &true)?;
+    socket.set_reuse_address(true)?;
     if options.reuse_port {
-        setsockopt(&socket, sockopt::ReusePort, &true)?;
+        socket.set_reuse_port(true)?;
     }
-    match address {
-        SocketAddr::V4(address) => socket::bind(socket.as_raw_fd(), &SockaddrIn::from(address))?,
-        SocketAddr::V6(address) => socket::bind(socket.as_raw_fd(), &SockaddrIn6::from(address))?,
-    }
-    socket::listen(&socket, Backlog::new(BACKLOG)?)?;
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
     Ok(std::net::TcpListener::from(socket))
 }
 
@@ -148,7 +138,7 @@ impl Accepting {
             Accepting::Tcp(listener) => {
                 let (stream, _) = listener.accept().await?;
                 let _ = stream.set_nodelay(true);
-                let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+                os::socket::limit_unsent(&stream, UNSENT_BYTES_MAX);
                 Ok(Socket::Tcp(stream))
             }
             Accepting::Unix(listener, _) => {

@@ -27,15 +27,10 @@ pub fn variables(service: &Service) -> String {
     let variables: [(&str, Value); 4] = [
         ("cmdline", json!(arguments)),
         ("file_descriptor_limit", json!(files)),
-        ("memstats", json!({ "Sys": resident_bytes() })),
+        ("memstats", json!({ "Sys": os::usage::Memory::own().resident.unwrap_or(0) })),
         ("raft.status", raft),
     ];
     let lines: Vec<String> =
         variables.iter().map(|(name, value)| format!("\"{name}\": {value}")).collect();
     format!("{{\n{}\n}}\n", lines.join(",\n"))
-}
-
-fn resident_bytes() -> u64 {
-    let pages = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    pages.split(' ').nth(1).and_then(|count| count.parse::<u64>().ok()).unwrap_or(0) * 4096
 }

@@ -56,7 +56,6 @@ use crate::state::apply::State;
 use crate::state::auth::Tokens;
 use crate::state::lease::Lessor;
 use crate::storage::data_dir::{DataDir, new_directory_id};
-use crate::storage::filesystem;
 use crate::storage::store::StoreOptions;
 use crate::util::client_threads::ClientThreads;
 use crate::util::mailbox::{Receiver, Sender, mailbox};
@@ -99,7 +98,7 @@ impl Server {
         bootstrap::foreign::refuse_etcds(&config.data_dir, config.wal_dir.as_deref())?;
         let directory = DataDir::open(&config.data_dir, config.wal_dir.as_deref())?;
         for path in [directory.root(), &directory.wal()] {
-            if let Some(why) = filesystem::durability_risk(path) {
+            if let Some(why) = os::disk::durability_risk(path) {
                 tracing::warn!(directory = %path.display(), why, "this file system may lose acknowledged writes");
             }
         }

@@ -7,7 +7,6 @@ pub(crate) mod codec;
 pub mod data_dir;
 pub(crate) mod disk;
 pub(crate) mod files;
-pub mod filesystem;
 pub mod record_codec;
 pub mod snapshot_file;
 pub mod snapshots;

@@ -9,7 +9,7 @@
 //! Invariant: a cluster is deleted when its runs are done, also after an interruption; one whose
 //! comparison was killed is deleted by the next comparison.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -245,7 +245,7 @@ async fn when_calm<'a>(
 async fn delete_leftovers(home: &Home) -> Result<(), PlaygroundError> {
     for name in home.cluster_names()? {
         let pid = name.strip_prefix(NAME).and_then(|rest| rest.split_once('-')?.0.parse().ok());
-        if pid.is_some_and(|pid: u32| !Path::new("/proc").join(pid.to_string()).exists()) {
+        if pid.is_some_and(os::process::has_ended) {
             launch::down(home, &name, true, true).await?;
         }
     }

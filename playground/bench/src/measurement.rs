@@ -1,6 +1,7 @@
 //! The state that all clients of a run share.
 
 use client::{Failure, FailureKind};
+use os::usage::stolen_so_far;
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::keys::Keys;
 use crate::pacer::Pacer;
 use crate::progress::{Progress, Stage};
 use crate::recorder::Recorder;
-use crate::usage::{GeneratorTime, MembersUsage, stolen_so_far};
+use crate::usage::{GeneratorTime, MembersUsage};
 use crate::workload::Options;
 
 /// Pause of a client after an error, if no rate sets the pace. A closed port refuses at once, and

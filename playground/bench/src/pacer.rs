@@ -62,8 +62,8 @@ impl Pacer {
     }
 
     fn release(&self, schedule: Schedule) {
-        // The default of 50 µs would count as latency. Without this right, it does.
-        let _ = nix::sys::prctl::set_timerslack(1);
+        // A late timer would count as latency.
+        os::process::sharpen_timers();
         let mut released = 0;
         while !self.is_stopped() {
             let now = self.elapsed();

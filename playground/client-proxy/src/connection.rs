@@ -127,9 +127,10 @@ async fn serve_until_broken(door: Door, connection: Connection) -> Option<()> {
     }
     .unzip();
     let mut faults = hub.connection_faults.subscribe();
-    let client = hub.ledger.lock().connected(caller, &door.member, accepted_us, |pid| {
-        playground::process_tree::parent(pid).is_some()
-    });
+    let client = hub
+        .ledger
+        .lock()
+        .connected(caller, &door.member, accepted_us, |pid| !os::process::has_ended(pid));
     let (accepted_us, pages) = (AtomicU64::new(accepted_us), Mutex::default());
     let (broken, stopping) = (watch::Sender::new(false), Notify::new());
     let common = grpc.as_ref().map(|own| door.common_link(&client, own));

@@ -10,6 +10,7 @@
 
 use crate::format::action::Action;
 use crate::format::condition::Condition;
+use crate::format::recovery::RecoveryAction;
 use protocol::drill::{DrillSummary, Placement};
 use protocol::{ClusterView, LinkFault, NodeAction, NodeState};
 
@@ -67,6 +68,9 @@ pub(super) fn unsupported(drill: &Drill, view: &ClusterView) -> Option<String> {
     if let Some(why) = drill.steps.iter().find_map(|step| not_remotely(&step.action, view)) {
         return Some(why);
     }
+    if let Err(refusal) = fits_this_system(drill) {
+        return Some(refusal.to_string());
+    }
     drill.capabilities().into_iter().find_map(|name| {
         match view.capabilities.iter().find(|it| it.name == name) {
             Some(it) if it.available => None,
@@ -77,6 +81,28 @@ pub(super) fn unsupported(drill: &Drill, view: &ClusterView) -> Option<String> {
             None => Some(format!("this cluster does not support {name}")),
         }
     })
+}
+
+/// Only Linux shows which processes a command has started, and which of them has opened a connection.
+pub(super) fn can_run_commands() -> Result<(), os::NeedsLinux> {
+    os::require_linux("a drill that runs your program or command")
+}
+
+/// Checks that the operating system has what the steps need.
+pub(super) fn fits_this_system(drill: &Drill) -> Result<(), os::NeedsLinux> {
+    if drill.program {
+        can_run_commands()?;
+    }
+    let steps = drill.steps.iter().map(|step| &step.action);
+    steps.chain(drill.rollback.iter().map(|undo| &undo.action)).try_for_each(
+        |action| match action {
+            Action::Run(_) => can_run_commands(),
+            Action::Recovery(RecoveryAction::Recover) => {
+                os::require_linux("`recover` on a local cluster")
+            }
+            _ => Ok(()),
+        },
+    )
 }
 
 pub(super) fn is_remote(view: &ClusterView) -> bool {
@@ -99,8 +125,9 @@ fn not_remotely(action: &Action, view: &ClusterView) -> Option<String> {
         Action::Grow(_) | Action::Shrink(_) | Action::MemberAdd(_) => {
             Some(format!("`{action}` needs other machines"))
         }
-        Action::Recovery(crate::format::recovery::RecoveryAction::Autopilot(_))
-        | Action::Run(_) => Some(format!("`{action}` needs a local cluster")),
+        Action::Recovery(RecoveryAction::Autopilot(_)) | Action::Run(_) => {
+            Some(format!("`{action}` needs a local cluster"))
+        }
         Action::Compact | Action::Recovery(_) => {
             Some(format!("`{action}` would destroy data of others"))
         }

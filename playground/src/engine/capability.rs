@@ -42,6 +42,10 @@ pub fn capabilities(spec: &ClusterSpec) -> Vec<Capability> {
 pub fn missing(engine: Engine, name: &str) -> Option<String> {
     let own_only = |what: &str| Some(format!("etcd cannot simulate {what}: use --engine builtin"));
     match (name, engine) {
+        ("disk.full", Engine::Etcd) => {
+            let refusal = os::require_linux("a full disk for etcd").err()?;
+            Some(format!("{refusal}: use --engine builtin"))
+        }
         ("proc.kill" | "proc.pause" | "learner" | "disk.full" | "corrupt", _)
         | ("link" | "link.oneway", _) => None,
         ("disk.slow" | "disk.error" | "clock" | "power", Engine::Builtin) => None,

@@ -3,20 +3,13 @@
 //! The limit can be changed while the process runs. Go programs get an error from the write ("file too
 //! large"). Our own node would be killed by a signal, so it uses the fault file instead.
 
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
-
 /// Small enough for the next commit to fail (etcd's database is always larger), and large enough for
 /// the last lines in an empty log file.
 const BYTES: u64 = 8 << 10;
 
 /// Sets or removes the limit.
 pub fn limit_files(pid: u32, limited: bool) -> Result<(), String> {
-    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
-    let pid = pid.ok_or_else(|| "there is no such process".to_owned())?;
-    // A lowered hard limit could not be raised again.
-    let limit = Rlimit { current: limited.then_some(BYTES), maximum: None };
-    prlimit(Some(pid), Resource::Fsize, limit)
-        .map(drop)
+    os::process::limit_file_size(pid, limited.then_some(BYTES))
         .map_err(|error| format!("cannot limit the size of its files: {error}"))
 }
 

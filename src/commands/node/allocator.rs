@@ -32,7 +32,8 @@ pub fn configure() {
     let settings = SETTINGS.into_iter().chain(UNDER_LIMIT.into_iter().filter(|_| is_limited));
     let missing = settings.filter(|(name, _)| std::env::var_os(name).is_none());
     let missing: Vec<_> = missing.collect();
-    if missing.is_empty() {
+    // Other systems use their own allocator.
+    if missing.is_empty() || !os::is_linux() {
         return;
     }
     let Ok(program) = std::env::current_exe() else { return };

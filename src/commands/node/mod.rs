@@ -72,6 +72,10 @@ fn run_node(options: NodeOptions) -> ExitCode {
         tracing::error!(target: logging::FATAL, "{reason}");
         return ExitCode::FAILURE;
     }
+    // Only the supervisor of a local cluster passes this flag.
+    if options.die_with_parent.is_some() {
+        os::disk::allow_plain_fsync();
+    }
     if options.member.lock_memory
         && let Err(reason) = service_manager::lock_memory()
     {
@@ -87,21 +91,15 @@ fn run_node(options: NodeOptions) -> ExitCode {
     }
 }
 
-/// Asks the kernel to kill this process when `parent` ends. The parent may have ended before the
+/// Has this process killed when `parent` ends. The parent may have ended before the
 /// request; then this process already has another parent, which is an error.
-#[cfg(target_os = "linux")]
 pub fn tie_to_parent(parent: i32) -> Result<(), String> {
-    nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL)
+    os::process::end_with_parent()
         .map_err(|error| format!("cannot tie this process to its parent: {error}"))?;
     match nix::unistd::getppid().as_raw() {
         actual if actual == parent => Ok(()),
         _ => Err(format!("the process {parent} that started this node has exited")),
     }
-}
-
-#[cfg(not(target_os = "linux"))]
-pub fn tie_to_parent(_: i32) -> Result<(), String> {
-    Err("--die-with-parent works on Linux only".into())
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! The node as a system service: readiness for systemd, and memory that is never swapped out.
 
-use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
@@ -20,7 +19,7 @@ pub fn notify_ready() {
 /// Sends a datagram to a socket file, or to an abstract socket if the name begins with `@`.
 fn send(socket: &[u8], notice: &[u8]) -> std::io::Result<()> {
     let address = match socket.strip_prefix(b"@") {
-        Some(name) => SocketAddr::from_abstract_name(name)?,
+        Some(name) => os::socket::abstract_address(name)?,
         None => SocketAddr::from_pathname(std::ffi::OsStr::from_bytes(socket))?,
     };
     UnixDatagram::unbound()?.send_to_addr(notice, &address).map(drop)
@@ -28,6 +27,7 @@ fn send(socket: &[u8], notice: &[u8]) -> std::io::Result<()> {
 
 /// Locks all present and future memory of this process into RAM.
 pub fn lock_memory() -> Result<(), String> {
+    os::require_linux("--memory-mlock").map_err(|refusal| refusal.to_string())?;
     mlockall(MlockAllFlags::MCL_CURRENT | MlockAllFlags::MCL_FUTURE).map_err(|error| {
         format!("--memory-mlock: cannot lock memory: {error}; raise the limit (ulimit -l)")
     })
@@ -43,7 +43,7 @@ mod tests {
         let path = directory.path().join("notify");
         let by_path = UnixDatagram::bind(&path).unwrap();
         let name = format!("etcd-tui-test-{}", std::process::id());
-        let address = SocketAddr::from_abstract_name(&name).unwrap();
+        let address = os::socket::abstract_address(name.as_bytes()).unwrap();
         let by_name = UnixDatagram::bind_addr(&address).unwrap();
         for (name, socket) in [
             (path.as_os_str().as_bytes().to_vec(), by_path),

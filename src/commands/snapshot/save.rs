@@ -16,6 +16,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use client::keys::{first_current, old_snapshot_warning};
 use client::{FailureKind, Wire};
+use os::Reopenable;
 
 use super::arguments::Save;
 use crate::commands::interrupt::or_interrupted;
@@ -33,11 +34,9 @@ struct Source {
 
 /// Opens standard output, a pipe or a device; `None` for an ordinary file.
 fn stream(path: &Path) -> anyhow::Result<Option<File>> {
-    let is_descriptor =
-        ["/dev/fd", "/dev/stderr", "/proc/self/fd"].iter().any(|it| path.starts_with(it));
     let stream = match path.to_str() {
         Some("-" | "/dev/stdout") => std::io::stdout().as_fd().try_clone_to_owned().map(File::from),
-        _ if is_descriptor
+        _ if os::descriptors::is_descriptor(path)
             || path
                 .metadata()
                 .is_ok_and(|it| it.file_type().is_fifo() || it.file_type().is_char_device()) =>
@@ -57,7 +56,7 @@ fn stream(path: &Path) -> anyhow::Result<Option<File>> {
 /// Downloads and verifies a snapshot; returns the storage version too.
 async fn receive(
     wire: Wire,
-    file: &File,
+    file: &Reopenable,
     target: &Target,
 ) -> anyhow::Result<(String, node::backup::Status)> {
     let report: tui::ReportStep = Arc::new(|_| {});
@@ -79,12 +78,12 @@ pub async fn save(Save { file: path, json, target }: &Save) -> anyhow::Result<()
     let failed = || format!("cannot save a snapshot from {url}");
     let (version, status) = match &mut stream {
         Some(stream) => {
-            let mut spool =
-                tempfile::tempfile().context("cannot create a temporary file: set TMPDIR")?;
+            let mut spool = Reopenable::temporary(&std::env::temp_dir())
+                .context("cannot create a temporary file: set TMPDIR")?;
             let received = receive(wire, &spool, target).await.with_context(failed)?;
             spool
                 .rewind()
-                .and_then(|()| std::io::copy(&mut spool, stream))
+                .and_then(|()| std::io::copy(&mut &*spool, stream))
                 .context("cannot write the snapshot to the pipe")?;
             received
         }

@@ -29,10 +29,14 @@ impl fmt::Display for Holder {
 }
 
 impl Claim {
+    pub(crate) fn hashed_keys(&self) -> Vec<String> {
+        let hash = |key: &String| format!("{:08x}", etcd_log::crc32c::crc32c(key.as_bytes()));
+        self.keys.iter().map(hash).collect()
+    }
+
     /// The marker's `$0`, as `sole_holder` in `functions.sh` reads it.
     pub(crate) fn label(&self, kind: &str) -> String {
-        let hash = |key: &String| format!("{:08x}", etcd_log::crc32c::crc32c(key.as_bytes()));
-        let keys: Vec<String> = self.keys.iter().map(hash).collect();
+        let keys = self.hashed_keys();
         let holder = text::printable(&self.holder);
         format!("etcd-tui-lock {kind} {:x} {} {holder}", self.token, keys.join(","))
     }

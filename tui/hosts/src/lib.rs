@@ -35,6 +35,7 @@ mod stored;
 mod task;
 mod timeout;
 mod trial;
+mod without_scripts;
 
 pub use access::{Access, Source, client_urls_of_peers};
 pub use claim::{Claim, Holder};
@@ -72,4 +73,10 @@ pub enum Error {
     /// Another operator holds the lock, so nothing was tried.
     #[error("{0}")]
     Locked(Holder),
+}
+
+impl From<os::NeedsLinux> for Error {
+    fn from(refusal: os::NeedsLinux) -> Self {
+        Self::Refused(refusal.to_string())
+    }
 }

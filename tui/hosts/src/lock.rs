@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::shell::{Shell, await_zero};
-use crate::{Claim, Error, Site};
+use crate::{Claim, Error, Site, without_scripts};
 
 /// A lock whose holder is silent for this long is free.
 pub const LOCK_EXPIRES_AFTER: Duration = Duration::from_secs(15);
@@ -27,6 +27,14 @@ pub struct Marker(JoinSet<()>);
 impl Marker {
     /// Starts one on the host of `site`.
     pub async fn start(site: &Site, claim: &Claim) -> Result<Self, Error> {
+        if site.ssh.is_none() && !os::is_linux() {
+            let (files, mut holding) = (without_scripts::lock(claim)?, JoinSet::new());
+            holding.spawn(async move {
+                let _locked = files;
+                std::future::pending().await
+            });
+            return Ok(Self(holding));
+        }
         let shell = Shell::at(site.ssh.as_ref())?;
         let script = format!("hold_lock {}", LOCK_EXPIRES_AFTER.as_secs());
         let mut child = shell.spawn_marked(Some(&claim.label("operator")), &script).await?;

@@ -1,16 +1,15 @@
 //! Copies the log of a member to a file of this machine, for what reads the logs of local nodes.
 //!
-//! The file has no name, so it ends with the program.
+//! The file is temporary, so it ends with the program.
 //!
 //! Invariant: the copy is bounded, and a line is not repeated when the log is opened again.
 
 use std::collections::{HashSet, VecDeque};
-use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
-use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use os::Reopenable;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::Child;
 use tokio::task::JoinSet;
@@ -28,7 +27,7 @@ const OPEN_AGAIN_AFTER: Duration = Duration::from_secs(2);
 /// The copy of a log. It grows until it is dropped.
 #[derive(Debug)]
 pub struct Mirror {
-    file: Arc<File>,
+    file: Reopenable,
     _copying: JoinSet<()>,
 }
 
@@ -91,7 +90,7 @@ impl Fleet {
 
     /// Begins to copy the log of the member with this name.
     pub fn mirror(self: &Arc<Self>, name: &str) -> io::Result<Mirror> {
-        let file = Arc::new(tempfile::tempfile()?);
+        let file = Reopenable::temporary(&std::env::temp_dir())?;
         let mut copy = Copy { file: file.clone(), recent: VecDeque::new() };
         let (fleet, name, mut copying) = (self.clone(), name.to_owned(), JoinSet::new());
         copying.spawn(async move {
@@ -128,12 +127,12 @@ impl Fleet {
 impl Mirror {
     /// A path at which this process can read it.
     pub fn path(&self) -> String {
-        format!("/proc/self/fd/{}", self.file.as_raw_fd())
+        self.file.path().display().to_string()
     }
 }
 
 struct Copy {
-    file: Arc<File>,
+    file: Reopenable,
     recent: VecDeque<String>,
 }
 

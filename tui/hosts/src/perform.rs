@@ -8,7 +8,9 @@ use crate::commands::{self, checks, copied_wal, script};
 use crate::managers::ServiceManager;
 use crate::shell::Shell;
 use crate::stored::{examine, examine_ours, read_log, read_members, read_our_log, summary};
-use crate::{Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Site, Task, trial};
+use crate::{
+    Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Site, Task, trial, without_scripts,
+};
 
 /// The flags that a minor version of etcd has removed, for images, which cannot be asked.
 const REMOVED: [((u32, u32), &[&str]); 2] = [
@@ -161,6 +163,13 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
 
 /// Runs the script of a task on the host of `site`.
 pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outcome, Error> {
+    if site.is_local() {
+        match task {
+            Task::Check(need) if !os::is_linux() => return without_scripts::check(site, need),
+            Task::CheckProgram(_) => os::require_linux("`upgrade` on a local cluster")?,
+            _ => {}
+        }
+    }
     let shell = Shell::at(site.ssh.as_ref())?;
     let is_ours = site.data.is_some_and(|ids| ids.is_ours);
     let manager = site.manager();

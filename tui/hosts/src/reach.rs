@@ -40,7 +40,10 @@ impl Reach {
     /// `may_ask`, ssh can use the terminal if it does not get through without.
     pub async fn open(way: &Way, known: &[crate::Site], may_ask: bool) -> Result<Arc<Self>, Error> {
         let (entries, kube) = match way {
-            Way::Here => (Vec::new(), None),
+            Way::Here => {
+                os::require_linux("control of members on this machine, without --ssh or --kube,")?;
+                (Vec::new(), None)
+            }
             Way::Ssh(hosts) => (hosts.clone(), None),
             Way::Kube(place, labels) => {
                 let kube = Kube::open(place, labels.as_deref()).await?;

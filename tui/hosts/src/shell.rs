@@ -45,6 +45,7 @@ impl Shell {
     pub async fn spawn_marked(&self, label: Option<&str>, script: &str) -> Result<Child, Error> {
         let mut command = match self {
             Self::Here => {
+                os::require_linux("running a host's script on this machine")?;
                 let mut shell = child::command("/bin/sh")?;
                 shell.args(["-c", READ_AND_RUN]);
                 shell

@@ -2,13 +2,13 @@
 //!
 //! Invariant: except for one retry, a member spends at most a tenth of its time sending snapshots, whatever triggers them.
 
-use std::fs::File;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::snapshot::{Download, PART_WITHIN};
 use client::{Failure, FailureKind};
 use node::backup::{self, Progress, rows::Tables};
+use os::Reopenable;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::CONNECT_WITHIN;
@@ -16,7 +16,7 @@ use super::{Backup, Event, NOT_RUNNING, Source, on_thread};
 use crate::at::now_ms;
 use crate::catalog::Catalog;
 use crate::format::{Position, Proof, Snapshot};
-use crate::storage::{self, path_of};
+use crate::storage;
 use crate::{Error, Latest, Result, origin};
 
 const TICK: Duration = Duration::from_millis(250);
@@ -69,7 +69,11 @@ async fn note_failure(backup: &Arc<Backup>, error: &Error) {
     );
 }
 
-async fn download(backup: &Backup, source: &Source, reason: &str) -> Result<(Snapshot, File)> {
+async fn download(
+    backup: &Backup,
+    source: &Source,
+    reason: &str,
+) -> Result<(Snapshot, Reopenable)> {
     let (writer, first_changes) = (&backup.writer, backup.stored.borrow().0.last + 1);
     // A connection of its own, so that the watch does not wait behind it.
     let wire = backup.cluster.pool.own_wire(&source.url)?;
@@ -107,12 +111,10 @@ async fn download(backup: &Backup, source: &Source, reason: &str) -> Result<(Sna
     ))
 }
 
-async fn store(backup: &Arc<Backup>, (snapshot, file): (Snapshot, File)) -> Result<Snapshot> {
+async fn store(backup: &Arc<Backup>, (snapshot, file): (Snapshot, Reopenable)) -> Result<Snapshot> {
     let (snapshot, file) = on_thread(move || {
-        let (status, tables) = (
-            backup::verify(&path_of(&file), &Progress::default())?,
-            Tables::read(&path_of(&file))?,
-        );
+        let (status, tables) =
+            (backup::verify(file.path(), &Progress::default())?, Tables::read(file.path())?);
         let (revision, (auth_enabled, auth_revision)) =
             (status.revision.max(tables.compacted()).max(1), tables.auth());
         if revision < snapshot.revision {

@@ -9,10 +9,11 @@ mod s3;
 pub use s3::Rejection;
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, Read};
-use std::os::fd::AsRawFd as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use os::Reopenable;
+use os::disk::Space;
 
 use crate::format::{ChangesName, ROOT, Snapshot};
 use crate::{Error, Result};
@@ -65,9 +66,7 @@ pub fn is_store(place: &Path) -> bool {
 /// Fails unless a twentieth of the disk, or [`RESERVE_BYTES_MAX`], stays free after so many bytes.
 pub fn check_room(directory: &Path, bytes: u64) -> Result<()> {
     let failed = Error::io("write to", directory.display());
-    let disk = nix::sys::statvfs::statvfs(directory).map_err(|it| failed(it.into()))?;
-    let [free, total] =
-        [disk.blocks_available(), disk.blocks()].map(|it| it.saturating_mul(disk.fragment_size()));
+    let Space { free, total } = Space::at(directory).map_err(&failed)?;
     let needed = bytes.saturating_add(RESERVE_BYTES_MAX.min(total / 20));
     // Some network file systems report no size.
     if total == 0 || free >= needed {
@@ -77,13 +76,8 @@ pub fn check_room(directory: &Path, bytes: u64) -> Result<()> {
     Err(failed(io::Error::new(io::ErrorKind::StorageFull, text)))
 }
 
-/// A file without a name, for about so many bytes.
-pub fn temporary(room: &Path, bytes: u64) -> Result<File> {
+/// A temporary file for about so many bytes.
+pub fn temporary(room: &Path, bytes: u64) -> Result<Reopenable> {
     check_room(room, bytes)?;
-    tempfile::tempfile_in(room).map_err(Error::io("write to", room.display()))
-}
-
-/// A path by which an open file is opened again, also by other processes of this user.
-pub fn path_of(unnamed: &File) -> PathBuf {
-    format!("/proc/{}/fd/{}", std::process::id(), unnamed.as_raw_fd()).into()
+    Reopenable::temporary(room).map_err(Error::io("write to", room.display()))
 }

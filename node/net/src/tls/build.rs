@@ -68,8 +68,7 @@ fn verification_rules(options: &TlsOptions) -> Result<(Arc<RootCertStore>, Rules
         }
         // As in Go: without a file, the system's authorities are trusted.
         None => {
-            let system = rustls_native_certs::load_native_certs();
-            roots.add_parsable_certificates(system.certs);
+            roots.add_parsable_certificates(os::authorities::of_system());
         }
     }
     Ok((Arc::new(roots), rules))

@@ -76,7 +76,7 @@ impl Tls {
     pub fn authorities(&self) -> Result<Vec<Validity>, TlsError> {
         let trusted = match &self.options.trusted_ca_file {
             Some(path) => files::certificates(path, &self.options.in_memory)?,
-            None => rustls_native_certs::load_native_certs().certs,
+            None => os::authorities::of_system(),
         };
         Ok(trusted.iter().filter_map(|der| Validity::read(der).ok()).collect())
     }

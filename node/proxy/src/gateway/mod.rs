@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use nix::sys::socket::{setsockopt, sockopt};
 use parking_lot::Mutex;
 use rand::Rng as _;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::OwnedSemaphorePermit;
@@ -32,7 +32,7 @@ const CONNECT: Duration = Duration::from_secs(5);
 /// Pause after a failed accept (too many open files), so that connections can close.
 const PAUSE: Duration = Duration::from_millis(50);
 /// TCP keepalive interval, to detect a dead remote side (Go's value).
-const KEEPALIVE_SECONDS: u32 = 15;
+const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// The flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,10 +135,9 @@ async fn serve(shared: Arc<Shared>, client: Socket, _place: OwnedSemaphorePermit
 }
 
 fn keep_alive(stream: &TcpStream) {
+    let probes = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
     // If this fails, dead connections are only detected later.
-    let _ = setsockopt(stream, sockopt::KeepAlive, &true);
-    let _ = setsockopt(stream, sockopt::TcpKeepIdle, &KEEPALIVE_SECONDS);
-    let _ = setsockopt(stream, sockopt::TcpKeepInterval, &KEEPALIVE_SECONDS);
+    let _ = SockRef::from(stream).set_tcp_keepalive(&probes);
 }
 
 async fn dial(address: &str) -> std::io::Result<TcpStream> {

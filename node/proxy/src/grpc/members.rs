@@ -48,8 +48,8 @@ struct Named {
 }
 
 fn host_name() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    name.trim().to_owned()
+    let system = nix::sys::utsname::uname();
+    system.map(|system| system.nodename().display().to_string()).unwrap_or_default()
 }
 
 /// Encodes a registration.

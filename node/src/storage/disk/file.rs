@@ -10,9 +10,9 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use nix::errno::Errno;
-use nix::fcntl::{PosixFadviseAdvice, posix_fadvise, posix_fallocate};
 use nix::libc::off_t;
 use nix::sys::uio::pwritev;
+use os::disk::Advice;
 
 use super::Throttle;
 #[cfg(test)]
@@ -106,8 +106,7 @@ impl File {
     /// Reserves space for the first `bytes`, and extends a shorter file with zeros. Not every file
     /// system can do it.
     pub(crate) fn allocate(&self, bytes: u64) -> io::Result<()> {
-        let length = bytes.try_into().map_err(|_| io::ErrorKind::FileTooLarge)?;
-        on_backend!(self, |file| Ok(posix_fallocate(file, 0, length)?), file.allocate(bytes))
+        on_backend!(self, |file| os::disk::allocate(file, bytes), file.allocate(bytes))
     }
 
     /// Asks the kernel to write `range` now. Pages that are on disk already leave the page cache. It
@@ -115,25 +114,23 @@ impl File {
     pub(crate) fn start_writeback(&self, range: Range<usize>) {
         // To the kernel, a length of 0 means the rest of the file.
         if !range.is_empty() {
-            self.advise(range, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+            self.advise(range, Advice::Release);
         }
     }
 
     /// The same for the first `bytes`; 0 stands for all.
     pub(crate) fn uncache(&self, bytes: usize) {
-        self.advise(0..bytes, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+        self.advise(0..bytes, Advice::Release);
     }
 
     /// Asks the kernel to read `range` into the page cache, and does not wait for it.
     pub(crate) fn start_reading(&self, range: Range<usize>) {
-        self.advise(range, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
+        self.advise(range, Advice::ReadAhead);
     }
 
-    fn advise(&self, range: Range<usize>, advice: PosixFadviseAdvice) {
+    fn advise(&self, range: Range<usize>, advice: Advice) {
         match &self.0 {
-            Backend::Real(file) => {
-                let _ = posix_fadvise(file, range.start as _, range.len() as _, advice);
-            }
+            Backend::Real(file) => os::disk::advise(file, range, advice),
             #[cfg(test)]
             Backend::Simulated(_) => {}
         }
@@ -141,12 +138,12 @@ impl File {
 
     /// Makes contents and metadata durable, but not the name.
     pub(crate) fn sync_all(&self) -> io::Result<()> {
-        self.after_sync(on_backend!(self, |file| file.sync_all(), file.sync()))
+        self.after_sync(on_backend!(self, |file| os::disk::sync_all(file), file.sync()))
     }
 
     /// Makes contents and length durable, but not the name.
     pub(crate) fn sync_data(&self) -> io::Result<()> {
-        self.after_sync(on_backend!(self, |file| file.sync_data(), file.sync()))
+        self.after_sync(on_backend!(self, |file| os::disk::sync_data(file), file.sync()))
     }
 
     /// After a failure, a later sync may succeed although bytes were lost, also in a later process.

@@ -117,15 +117,13 @@ pub(crate) fn remove_dir_all(directory: &Path) -> io::Result<()> {
 /// Makes created, renamed and removed names in `directory` durable.
 pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
     if_simulated!(directory, |disk| disk.sync_directory(directory));
-    fs::File::open(directory)?.sync_all()
+    os::disk::sync_all(&fs::File::open(directory)?)
 }
 
 /// How much an unprivileged process may still write to the file system of `path`.
 pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
     if_simulated!(path, |disk| disk.free_bytes(path));
-    let space = nix::sys::statvfs::statvfs(path)?;
-    let bytes = u128::from(space.blocks_available()) * u128::from(space.fragment_size());
-    Ok(u64::try_from(bytes).unwrap_or(u64::MAX))
+    Ok(os::disk::Space::at(path)?.free)
 }
 
 /// Whether `path` is on a simulated disk, where only the functions of this module can reach it.

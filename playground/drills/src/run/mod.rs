@@ -275,6 +275,7 @@ fn begin(
 async fn prepare(state: &RunState, started: Instant) -> Result<RunningLoad, CannotRun> {
     let broken = |error: PlaygroundError| CannotRun::Broken(error.to_string());
     let (options, drill) = (&state.options, &state.drill);
+    fits_this_system(drill, options).map_err(|why| CannotRun::Skipped(why.to_string()))?;
     one_application(drill, options)?;
     let temporary = options.cluster.is_none();
     let mut mark = RunRecord {
@@ -383,6 +384,13 @@ fn skipped(drill: &Drill, view: &ClusterView, temporary: bool) -> Option<String>
         Some(format!("{why}: run it without {flag}"))
     };
     placement::unsupported(drill, view).or_else(elsewhere)
+}
+
+fn fits_this_system(drill: &Drill, options: &RunOptions) -> Result<(), os::NeedsLinux> {
+    if options.extras.user_program.is_some() || options.extras.check.is_some() {
+        placement::can_run_commands()?;
+    }
+    placement::fits_this_system(drill)
 }
 
 /// Checks that the requested application does not replace that of the drill, and that a drill for

@@ -1,19 +1,18 @@
 //! A clock that counts only the time in which the machine ran this program and the processes it
 //! watches.
 //!
-//! Time is lost while a thread of theirs waits for a processor or for the disk, as `/proc` shows, and
+//! Time is lost while a thread of theirs waits for a processor or for the disk, which only Linux shows, and
 //! while this program is suspended. A process that sleeps, hangs or was paused loses no time.
 //!
 //! # Invariant
 //! Every wait ends: on a machine that is too slow, after four times its length and [`PATIENCE`].
 
 use std::collections::{BTreeSet, HashMap};
-use std::fs;
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use history::record::Nanos;
+use os::usage::Thread;
 use parking_lot::Mutex;
 
 use super::LostTime;
@@ -83,7 +82,7 @@ impl Clock {
     pub fn watch(&self, pid: u32) {
         let Some(measured) = &self.0 else { return };
         if measured.lock().processes.insert(pid) {
-            measured.lock().processes.extend(playground::process_tree::parent(pid));
+            measured.lock().processes.extend(os::process_tree::parent(pid));
         }
     }
 
@@ -147,23 +146,23 @@ impl Clock {
 }
 
 fn measure(measured: &Weak<Mutex<Measured>>) {
-    let mut before: HashMap<PathBuf, ThreadTimes> = HashMap::new();
+    let mut before: HashMap<Thread, ThreadTimes> = HashMap::new();
     while let Some(measured) = measured.upgrade() {
         let processes = measured.lock().processes.clone();
         let (mut now, mut thread, mut process) = (HashMap::new(), Duration::ZERO, Duration::ZERO);
         for pid in processes {
-            let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else {
+            let Some(threads) = Thread::all_of(pid) else {
                 measured.lock().processes.remove(&pid);
                 continue;
             };
             let (mut waited, mut has_run) = (Duration::ZERO, false);
-            for path in threads.flatten().map(|thread| thread.path()) {
-                let Some(times) = ThreadTimes::read(&path) else { continue };
-                let is_held = || matches!(state(&path), Some('R' | 'D'));
+            for task in threads {
+                let Some(times) = ThreadTimes::read(&task) else { continue };
+                let is_held = || task.wants_to_run();
                 let since = |before: &ThreadTimes| times.waited_since(*before, is_held);
-                waited = waited.max(before.get(&path).map(since).unwrap_or_default());
-                has_run |= before.get(&path).is_none_or(|before| before.ran != times.ran);
-                now.insert(path, times);
+                waited = waited.max(before.get(&task).map(since).unwrap_or_default());
+                has_run |= before.get(&task).is_none_or(|before| before.ran != times.ran);
+                now.insert(task, times);
             }
             thread = thread.max(waited);
             if !has_run {
@@ -188,11 +187,8 @@ struct ThreadTimes {
 }
 
 impl ThreadTimes {
-    fn read(thread: &Path) -> Option<Self> {
-        let text = fs::read_to_string(thread.join("schedstat")).ok()?;
-        let mut numbers = text.split_whitespace().map(|word| word.parse().ok());
-        // A kernel that does not count shows zeros.
-        Some(Self { ran: numbers.next()?.filter(|ran| *ran > 0)?, waited: numbers.next()?? })
+    fn read(thread: &Thread) -> Option<Self> {
+        thread.ran_and_waited().map(|(ran, waited)| Self { ran, waited })
     }
 
     /// The kernel adds a wait for a processor when it ends, and none for the disk. So a thread
@@ -203,12 +199,6 @@ impl ThreadTimes {
             false => Duration::from_nanos(self.waited.saturating_sub(before.waited)),
         }
     }
-}
-
-/// The state of a thread, which follows its name in `stat`.
-fn state(thread: &Path) -> Option<char> {
-    let text = fs::read_to_string(thread.join("stat")).ok()?;
-    text.rsplit_once(')')?.1.trim_start().chars().next()
 }
 
 #[cfg(test)]
@@ -256,6 +246,6 @@ mod tests {
         assert_eq!(times(9, 70).waited_since(times(5, 30), || true).as_nanos(), 40);
         assert_eq!(times(5, 30).waited_since(times(5, 30), || false), Duration::ZERO);
         assert!(times(5, 30).waited_since(times(5, 30), || true) >= TICK);
-        assert_eq!(state(Path::new("/proc/thread-self")), Some('R'));
+        assert!(Thread::calling().wants_to_run());
     }
 }

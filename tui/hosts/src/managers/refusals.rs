@@ -16,6 +16,11 @@ impl Site {
         }
     }
 
+    /// Why it can take no part in a recovery, all of whose steps are scripts.
+    pub fn recovery_refusal(&self) -> Option<os::NeedsLinux> {
+        if self.is_local() { os::require_linux("`recover` on a local cluster").err() } else { None }
+    }
+
     /// Why an action cannot be done to a member that runs like this one.
     pub fn refusal(&self, action: NodeAction) -> Option<String> {
         if let Err(why) = self.known() {

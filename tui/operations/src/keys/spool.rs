@@ -49,9 +49,7 @@ impl Spool {
         }
         let file = self.overflow.as_mut()?;
         if self.allowance < bytes.len() {
-            let disk = nix::sys::statvfs::fstatvfs(&*file).ok()?;
-            if disk.blocks_available().saturating_mul(disk.fragment_size()) < 4 * FILE_BYTES as u64
-            {
+            if os::disk::Space::around(file).ok()?.free < 4 * FILE_BYTES as u64 {
                 return None;
             }
             self.allowance = FILE_BYTES;

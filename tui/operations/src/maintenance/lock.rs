@@ -92,18 +92,16 @@ struct Record {
 }
 
 fn machine() -> Option<String> {
-    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    let namespace = std::fs::read_link("/proc/self/ns/pid").ok()?;
-    Some(format!("{} {} {}", boot.trim(), namespace.display(), nix::unistd::getuid()))
+    Some(format!("{} {}", os::process::pid_space()?, nix::unistd::getuid()))
 }
 
 impl Record {
     /// Whether its holder is proven to be gone, so that the lease need not expire first.
     fn is_abandoned(&self) -> bool {
-        let is_gone = match self.pid == std::process::id() {
-            true => !HELD.lock().contains(&self.token),
-            false => std::fs::read_link(format!("/proc/{}/exe", self.pid))
-                .is_err_and(|it| it.kind() == std::io::ErrorKind::NotFound),
+        let is_gone = if self.pid == std::process::id() {
+            !HELD.lock().contains(&self.token)
+        } else {
+            os::process::has_ended(self.pid)
         };
         is_gone && self.machine.is_some() && self.machine == machine()
     }

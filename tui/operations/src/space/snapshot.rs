@@ -33,8 +33,7 @@ pub async fn receive(
         Failure::local(format!("no file can be written in {} ({error})", directory.display()))
     };
     let file = temporary_file(directory).map_err(unwritten)?;
-    let disk = nix::sys::statvfs::fstatvfs(&file).map_err(|errno| unwritten(errno.into()))?;
-    let free = disk.blocks_available() as u64 * disk.fragment_size() as u64;
+    let free = os::disk::Space::around(&file).map_err(unwritten)?.free;
     let mut file = BufWriter::with_capacity(BUFFER_BYTES, tokio::fs::File::from_std(file));
 
     let failed = |it: Failure| Failure::new(it.kind, format!("{url} did not send one ({it})"));

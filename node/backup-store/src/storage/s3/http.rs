@@ -21,16 +21,14 @@ pub fn variable(names: &[&str]) -> Option<String> {
 
 pub fn agent() -> Result<ureq::Agent> {
     let roots = match variable(&["AWS_CA_BUNDLE"]) {
-        Some(file) => {
-            Some(rustls_native_certs::load_certs_from_paths(Some(file.as_ref()), None).certs)
-                .filter(|it| !it.is_empty())
-                .ok_or_else(|| {
-                    Error::Refused(format!(
-                        "AWS_CA_BUNDLE names {file}, which has no readable certificate"
-                    ))
-                })?
-        }
-        None => rustls_native_certs::load_native_certs().certs,
+        Some(file) => Some(os::authorities::in_file(file.as_ref()))
+            .filter(|it| !it.is_empty())
+            .ok_or_else(|| {
+                Error::Refused(format!(
+                    "AWS_CA_BUNDLE names {file}, which has no readable certificate"
+                ))
+            })?,
+        None => os::authorities::of_system(),
     };
     let roots = roots.iter().map(|it| Certificate::from_der(it).to_owned()).collect();
     let tls = TlsConfig::builder()

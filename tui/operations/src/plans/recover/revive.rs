@@ -80,6 +80,9 @@ impl Step for StartStopped {
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
+        if let Some(refusal) = seen.cluster.sites.iter().find_map(Site::recovery_refusal) {
+            return Check::Blocked(format!("{refusal}: start its nodes, or restore a backup"));
+        }
         if let Some(row) = seen.cluster.rows().iter().find(|row| row.has_no_route()) {
             return Check::Blocked(
                 row.failure.as_ref().map(ToString::to_string).unwrap_or_default(),

@@ -1,23 +1,17 @@
-//! The processes of this machine and their parents, from `/proc`.
+//! The processes of this machine and their parents. Without Linux none is known.
 //!
 //! Invariant: a process that has ended is not listed, also while its parent has not waited for it.
 
-use std::fs;
+use crate::procfs::{self, Stat};
 
 /// The pids of all processes, in ascending order.
 pub fn all() -> Vec<u32> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
+    procfs::path("").and_then(|root| procfs::numbered(&root)).unwrap_or_default()
 }
 
-/// The parent of a process; `None` if it has ended.
+/// The parent of a process; `None` if it has ended or is unknown.
 pub fn parent(pid: u32) -> Option<u32> {
-    let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
-    // The name before the state may contain anything.
-    let mut fields =
-        str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?.split_whitespace();
-    fields.next().filter(|state| !matches!(*state, "Z" | "X"))?;
-    fields.next()?.parse().ok()
+    Stat::of(pid).filter(|stat| !stat.has_ended()).map(|stat| stat.parent)
 }
 
 /// The children of a process, their children, and so on. Parents come first.
