@@ -25,6 +25,7 @@ mod node_command;
 mod open;
 mod plans;
 mod playground;
+mod portable;
 mod programs;
 mod proxies;
 mod run;
