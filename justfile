@@ -78,6 +78,10 @@ advisories:
     .ci/install install_checkers
     target/tools/checkers/bin/cargo-deny --locked check advisories
 
+# Compile and link the program for macOS on arm64, without running it.
+macos:
+    .ci/check-macos
+
 # Generate the code of node/proto anew, after a change of a .proto file.
 proto:
     UPDATE_GOLDENS=1 cargo test -p etcd-tui-proto --test generated

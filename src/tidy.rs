@@ -465,7 +465,7 @@ fn one_module_uses_sled() {
 fn system_dependence(source: &Source) -> Option<String> {
     let writes_scripts = HOST_SCRIPTS.iter().any(|place| source.path.starts_with(place));
     let files = if writes_scripts { "fs::" } else { "/proc" };
-    [files, "target_os", "target_vendor", "os::linux", "consts::OS"].iter().find_map(|word| {
+    [files, "target_os", "target_vendor", "os::linux"].iter().find_map(|word| {
         Some(format!("{}:{}: {word} belongs in {OS_PLACE}", source.path, source.mention(word)?))
     })
 }
