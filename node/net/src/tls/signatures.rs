@@ -5,7 +5,6 @@
 
 use std::sync::LazyLock;
 
-use p521::FieldBytes;
 use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
 use p521::ecdsa::{Signature, VerifyingKey};
 use ring::digest;
@@ -54,11 +53,8 @@ impl SignatureVerificationAlgorithm for P521 {
     ) -> Result<(), InvalidSignature> {
         let key = VerifyingKey::from_sec1_bytes(public_key).map_err(|_| InvalidSignature)?;
         let signature = Signature::from_der(signature).map_err(|_| InvalidSignature)?;
-        // The hash is a big-endian number. Without the zeros, the crate refuses SHA-256 as too short.
-        let mut hash = FieldBytes::default();
-        let zeros = hash.len() - self.hash.output_len();
-        hash[zeros..].copy_from_slice(digest::digest(self.hash, message).as_ref());
-        key.verify_prehash(&hash, &signature).map_err(|_| InvalidSignature)
+        let hash = digest::digest(self.hash, message);
+        key.verify_prehash(hash.as_ref(), &signature).map_err(|_| InvalidSignature)
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
