@@ -71,7 +71,7 @@ pub fn sees_file(pid: u32, path: &str) -> bool {
     procfs::path(&format!("{pid}/cwd")).is_some_and(|directory| directory.join(path).is_file())
 }
 
-/// In a user namespace, the user to whom the files of the root outside appear to belong.
+/// Inside a user namespace, the host's root has no id, so its files show this owner instead.
 pub fn overflow_user() -> Option<u32> {
     let whole = ["0", "0", "4294967295"];
     if procfs::read("self/uid_map")?.split_whitespace().eq(whole) {

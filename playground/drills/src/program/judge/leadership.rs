@@ -327,7 +327,7 @@ impl Case {
         Ok(false)
     }
 
-    /// Waits until the leader is told of its loss, and then watches its work.
+    /// Waits until etcd tells the former leader that its lease is gone, and then watches its writes.
     pub(super) fn stops_leading(&self, at_least: Duration, wait: &Wait) -> Ruling {
         let Some(leader) = self.notes.leader.clone() else {
             return Err(Objection::Skip("no leader was deposed".to_owned()).into());
