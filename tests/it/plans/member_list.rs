@@ -34,6 +34,9 @@ fn the_data_of_each_etcd_names_its_members_although_a_file_is_damaged() {
         let client = cluster.client(0);
         (0..12).for_each(|_| drop(client.put("key", "")));
         grow(&mut cluster);
+        // A hash commits the database, whose index then covers the entry with the new member's name.
+        client.put("key", "").unwrap();
+        client.hash().unwrap();
         let members = eventually("a voter", || Ok(client.add_member("http://127.0.0.1:1", false)?));
         let mut expected: Vec<_> =
             members.into_iter().map(|member| (member.id, member.name, member.is_learner)).collect();

@@ -61,7 +61,12 @@ async fn of_etcd(log: &LogDirectory<'_>, snap: &str) -> Result<StoredMembers, Er
     let segments = segments?;
     let has_first_segment = segments.first().is_some_and(|(name, _)| name.sequence == 0);
     let beginnings = [has_first_segment.then(Membership::default), snap_file, database.clone()];
-    let best = beginnings.into_iter().flatten().max_by_key(|list| (!list.is_doubtful, list.index));
+    let best = beginnings.into_iter().flatten().max_by_key(|list| {
+        // etcd 3.5.1 may leave the name of a member out of its database, as if that had never started.
+        let may_lack_name = Some(list) == database.as_ref()
+            && list.members.values().any(|member| member.name.is_empty());
+        (!list.is_doubtful, !may_lack_name, list.index)
+    });
     let mut list = best.ok_or_else(unreadable)?;
     let first = segments.iter().rposition(|(name, _)| name.first_index <= list.index);
     let part = log.read(&segments[first.unwrap_or(0)..]).await?;
