@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use portable_pty::{CommandBuilder, PtySize, native_pty_system};
 
 /// Only a program that hangs reaches this limit.
-const LIMIT: Duration = Duration::from_secs(30);
+/// It only ends a test that hangs. A plan may work for 20 s before its prompt.
+const LIMIT: Duration = Duration::from_secs(120);
 
 pub struct Terminal {
     screen: vt100::Parser,

@@ -141,6 +141,21 @@ has_log() {
     for segment in "$1"/*.wal; do [ -e "$segment" ] || return 1; done
 }
 
+# Prints the number of zeros that it leaves out at the end of the log segment $1, and the rest compressed.
+# Much of a segment is only allocated, and comparing that is far cheaper than compressing it.
+pack_segment() {
+    size=$(stat -Lc %s "$1")
+    for used in 1048576 8388608 33554432; do
+        if [ "$used" -lt "$size" ] && cmp -s -i "$used:0" -n $((size - used)) "$1" /dev/zero 2>/dev/null; then
+            echo $((size - used))
+            head -c "$used" "$1" | gzip -1c
+            return
+        fi
+    done
+    echo 0
+    gzip -1c <"$1"
+}
+
 # After a first start that has failed: blocks further starts in $1 unless the log $2 exists. $3 is the plan.
 fail_to_join() {
     has_log "$2" || { move_aside "$1/member" "$3/unfinished" && block_start "$1" "$3"; } 2>/dev/null

@@ -5,7 +5,7 @@
 mod members;
 mod remote_file;
 
-use std::io::Read as _;
+use std::io::{self, Read};
 
 use etcd_log::{MemberEntry, SegmentName};
 use text::shell::quote;
@@ -86,11 +86,10 @@ impl LogDirectory<'_> {
         let Self { shell, before, path } = self;
         let (mut reader, mut part) = (etcd_log::Reader::default(), LogPart::default());
         for (_, name) in segments {
-            let packed = shell.run(&format!("{before}\ngzip -1c <{path}/{name}")).await?;
+            let packed = shell.run(&format!("{before}\npack_segment {path}/{name}")).await?;
             let name = name.clone();
             let read = tokio::task::spawn_blocking(move || {
-                // A segment has 64 MB, and one entry more.
-                let segment = flate2::read::GzDecoder::new(&packed[..]).take(1 << 30);
+                let segment = unpack_segment(&packed);
                 reader.read_segment(&name, segment, |entry| part.take(entry))?;
                 Ok::<_, etcd_log::Error>((reader, part))
             });
@@ -104,6 +103,15 @@ impl LogDirectory<'_> {
         let segments = self.segments().await?;
         self.read(&segments[segments.len().saturating_sub(2)..]).await
     }
+}
+
+/// The segment from the output of `pack_segment`.
+fn unpack_segment(output: &[u8]) -> impl Read {
+    let mut parts = output.splitn(2, |byte| *byte == b'\n');
+    let zeros = String::from_utf8_lossy(parts.next().unwrap_or_default()).parse().unwrap_or(0);
+    let beginning = flate2::read::GzDecoder::new(parts.next().unwrap_or_default());
+    // A segment has 64 MB, and one entry more.
+    beginning.chain(io::repeat(0).take(zeros)).take(1 << 30)
 }
 
 fn failed(cause: impl std::error::Error) -> Error {
@@ -149,5 +157,27 @@ pub async fn read_our_log(shell: &Shell, site: &Site) -> Result<Outcome, Error> 
             checksum: None,
         })),
         _ => Err(Error::Failed("its binary's `doctor` cannot read its log".to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_segment_arrives_whole_wherever_its_last_byte_is() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let script = format!("pack_segment {}", quote(&file.path().display().to_string()));
+        for (size, last) in
+            [(9, 0), (3 << 20, (1 << 20) - 1), (3 << 20, 1 << 20), (3 << 20, (3 << 20) - 1)]
+        {
+            let (mut segment, mut read) = (vec![0; size], Vec::new());
+            segment[last] = 1;
+            std::fs::write(&file, &segment).unwrap();
+            unpack_segment(&Shell::Here.run(&script).await.unwrap())
+                .read_to_end(&mut read)
+                .unwrap();
+            assert!(read == segment, "{last} of {size}");
+        }
     }
 }
