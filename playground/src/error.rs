@@ -32,6 +32,10 @@ pub enum PlaygroundError {
         down = advice::down_now(.0)
     )]
     Silent(String),
+    #[error(
+        "the supervisor does not respond, and cannot be identified for certain: if `ps -p {0}` shows etcd-tui, run `kill -9 {0}`, which ends the nodes too"
+    )]
+    UnprovenSupervisor(u32),
     /// A file of the state directory cannot be used.
     #[error(
         "cannot {action} {}: {source}; ETCD_TUI_HOME names another state directory",

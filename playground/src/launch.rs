@@ -404,7 +404,7 @@ pub async fn down(
         Ok(client) => client.perform(Request::Down { now }).await?,
         Err(PlaygroundError::NotRunning(_)) => vec![format!("cluster {name} was not running")],
         Err(PlaygroundError::Silent(_) | PlaygroundError::Protocol(_)) if now => {
-            supervisor::end_by_force(&dirs);
+            supervisor::end_by_force(&dirs).map_err(PlaygroundError::UnprovenSupervisor)?;
             vec![format!("the supervisor of cluster {name} did not respond and was killed")]
         }
         Err(error) => return Err(error),

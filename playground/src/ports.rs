@@ -85,9 +85,20 @@ fn hold_requested(
     })
 }
 
+/// On BSD, binding the loopback address succeeds beside a listener on all addresses, and takes its traffic.
+fn bind(port: u16) -> io::Result<TcpListener> {
+    let address = (Ipv4Addr::LOCALHOST, port).into();
+    if !os::is_linux()
+        && std::net::TcpStream::connect_timeout(&address, std::time::Duration::from_secs(1)).is_ok()
+    {
+        return Err(io::ErrorKind::AddrInUse.into());
+    }
+    TcpListener::bind(address)
+}
+
 /// Why a port of an existing plan cannot be used now; `None` if it can.
 pub fn busy(port: u16) -> Option<String> {
-    match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
+    match bind(port) {
         Ok(_) => None,
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => Some(format!(
             "{}; stop that process, the ports of a cluster never change",
@@ -122,7 +133,7 @@ fn bind_block(base: u16, count: usize) -> Result<ReservedPorts, (u16, io::Error)
     for slot in 0..count as u16 {
         let client = base + slot * PORTS_PER_NODE;
         for port in [client, client + 1, client + SECOND_PORT, client + 3] {
-            let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+            let bound = bind(port);
             listeners.push(bound.map_err(|error| (port, error))?);
         }
     }

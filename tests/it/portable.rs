@@ -199,6 +199,18 @@ fn plans_work_or_are_refused_before_any_change() {
 }
 
 #[test]
+fn a_supervisor_that_hangs_is_named_by_its_pid() {
+    let Some(machine) = portable(HARD_LIMIT) else { return };
+    expect(&machine, "up -d --nodes 1", 0, "healthy");
+    let (nodes, supervisor) = (node_pids(&machine, "default"), machine.supervisor("default"));
+    signal::kill(Pid::from_raw(supervisor as i32), Signal::SIGSTOP).unwrap();
+    let (status, said) = machine.run(&["down", "--now"]);
+    kill(supervisor);
+    assert!(status == 1 && said.contains(&format!("kill -9 {supervisor}")), "{said}");
+    await_end(&nodes);
+}
+
+#[test]
 fn a_paused_etcd_ends_with_a_killed_supervisor() {
     let Some(machine) = portable(HARD_LIMIT) else { return };
     if !tools::has_etcd37() {

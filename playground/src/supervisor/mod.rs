@@ -348,11 +348,16 @@ pub(crate) fn end_leftovers(dirs: &ClusterDirs) {
     state::end_leftovers(&state::load(&dirs.state()), &dirs.state());
 }
 
-/// Kills a supervisor that does not answer, and its nodes.
-pub(crate) fn end_by_force(dirs: &ClusterDirs) {
+/// Kills a supervisor that does not answer, and its nodes. Fails with its pid where the system cannot
+/// prove that this is still the supervisor's.
+pub(crate) fn end_by_force(dirs: &ClusterDirs) -> Result<(), u32> {
     let known = state::load(&dirs.state());
-    if let Some(supervisor) = &known.supervisor {
-        supervisor.signal(Signal::Kill);
+    if let Some(supervisor) = &known.supervisor
+        && !supervisor.signal(Signal::Kill)
+        && !supervisor.has_ended()
+    {
+        return Err(supervisor.pid);
     }
     state::end_leftovers(&known, &dirs.state());
+    Ok(())
 }
