@@ -99,12 +99,14 @@ pub fn sameness(answers: &[MemberHash], revision: i64) -> (Sameness, String) {
         let why = answers.iter().find_map(|it| it.hash.as_ref().err()).map_or("", String::as_str);
         return (Sameness::Unknown, format!("no member has responded with a hash: {why}"));
     };
-    if known.iter().any(|(_, (_, compacted))| *compacted != common.1) {
+    // A member that began with a snapshot may report another compaction for the same keys.
+    let are_equal = known.iter().all(|(_, (hash, _))| *hash == common.0);
+    if !are_equal && known.iter().any(|(_, (_, compacted))| *compacted != common.1) {
         let text = "the members have not compacted to the same revision: try again soon";
         return (Sameness::Unknown, format!("{text}{unknown}"));
     }
     let names = |equal: bool| -> Vec<&str> {
-        known.iter().filter(|(_, it)| (*it == common) == equal).map(|(name, _)| *name).collect()
+        known.iter().filter(|(_, it)| (it.0 == common.0) == equal).map(|(name, _)| *name).collect()
     };
     let (same, different) = (names(true), names(false));
     let at = text::number(revision.max(0) as u64);
@@ -200,6 +202,15 @@ mod tests {
             hash: hash.map(|hash| (hash, 5)).ok_or_else(|| "no answer".to_owned()),
         };
         hashes.iter().enumerate().map(answer).collect()
+    }
+
+    #[test]
+    fn another_compaction_explains_only_another_hash() {
+        for (hash, expected) in [(1, Sameness::Same), (2, Sameness::Unknown)] {
+            let mut all = answers(&[Some(1); 3]);
+            all[2].hash = Ok((hash, -1));
+            assert_eq!(sameness(&all, 9).0, expected);
+        }
     }
 
     #[test]
