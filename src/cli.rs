@@ -9,9 +9,8 @@ use crate::client_arguments;
 use crate::commands::check::Check;
 use crate::commands::diff::Diff;
 use crate::commands::free_space::FreeSpace;
-use crate::commands::node_action::Members;
 use crate::commands::report::Report;
-use crate::commands::{edits, put_back, rescue};
+use crate::commands::{edits, put_back, renew, rescue, resize, restore};
 use clap::parser::ValueSource;
 use clap::{
     Arg, ArgMatches, Args as _, Command as Definition, CommandFactory, FromArgMatches, Parser,
@@ -19,7 +18,7 @@ use clap::{
 };
 
 use crate::commands::attach::Attach;
-use crate::commands::backup::{Backup, Restore};
+use crate::commands::backup::Backup;
 use crate::commands::clients::{ClientFault, Clients, trace::Trace};
 use crate::commands::completions::Completions;
 use crate::commands::connect::Connect;
@@ -35,7 +34,7 @@ use crate::commands::login::Login;
 use crate::commands::logs::Logs;
 use crate::commands::ls::Ls;
 use crate::commands::man::Man;
-use crate::commands::membership::Resize;
+use crate::commands::membership::Replace;
 use crate::commands::node_action::NodeAction;
 use crate::commands::open::Open;
 use crate::commands::ps::Ps;
@@ -86,24 +85,26 @@ pub enum Command {
     Down(Down),
     /// Back up any etcd, once or continuously
     Backup(Box<Backup>),
-    /// Restore a whole local cluster from a snapshot
-    Restore(Restore),
+    /// Roll a cluster back to a backup, or rebuild it on new hosts
+    Restore(restore::Restore),
     /// Give the supervisor a user, for an etcd with authentication on
     Login(Login),
     #[command(flatten)]
     NodeAction(NodeAction),
     /// Replace nodes by new members with empty data directories
-    Replace(Members),
+    Replace(Replace),
     /// Restart the members one at a time, the leader last
     RollingRestart(rescue::Rolling),
     /// Restart the members one at a time with a new etcd
     Upgrade(rescue::Upgrade),
     /// Get a lost quorum back, from the best survivor or a snapshot
     Recover(rescue::Recover),
-    /// Add nodes, as learners first
-    Grow(Resize),
-    /// Remove the nodes added last
-    Shrink(Resize),
+    /// Sign the members' certificates again, without a restart
+    Renew(renew::Renew),
+    /// Add members, as learners first
+    Grow(resize::Grow),
+    /// Remove members
+    Shrink(resize::Shrink),
     #[command(flatten)]
     NetworkFault(NetworkFault),
     /// Make the disk, clock, speed or power of nodes fail
@@ -120,7 +121,7 @@ pub enum Command {
     Connect(Connect),
     /// Save remote clusters under names, list them, delete them
     Context(Context),
-    /// Check a cluster once, with the exit codes of monitoring plugins
+    /// Check a cluster, and name the cause and the next step
     Check(Check),
     /// Write a health report, without keys or secrets
     Report(Report),
@@ -184,19 +185,22 @@ pub struct EtcdFlags {
 
 /// The groups of `--help`, each with its most used commands first.
 const GROUPS: &[(&str, &[&str])] = &[
-    (
-        "Local clusters",
-        &["up", "attach", "env", "ls", "down", "grow", "shrink", "restore", "login"],
-    ),
+    ("Local clusters", &["up", "attach", "env", "ls", "down", "login"]),
     (
         "Keys, on any etcd",
         &["get", "put", "del", "watch", "undo", "export", "import", "diff", "put-back"],
     ),
     ("Inspect any etcd", &["connect", "context", "ps", "logs", "check", "report", "du", "bench"]),
-    ("Maintain any etcd", &["free-space", "rolling-restart", "upgrade", "recover"]),
+    (
+        "Maintain any etcd",
+        &["free-space", "rolling-restart", "upgrade", "renew", "recover", "restore"],
+    ),
     (
         "Members, local or over --ssh or --kube",
-        &["kill", "start", "stop", "restart", "pause", "resume", "replace", "wipe"],
+        &[
+            "kill", "start", "stop", "restart", "pause", "resume", "replace", "wipe", "grow",
+            "shrink",
+        ],
     ),
     ("Backups and data directories", &["backup", "snapshot", "open", "doctor"]),
     ("Tests of your application", &["run", "wait", "clients", "trace", "client"]),
@@ -251,13 +255,14 @@ pub fn parse() -> Cli {
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit(&error))
 }
 
-/// `backup` and `open` connect only with a flag. Without it, a malformed `ETCDCTL_*` must not fail them.
+/// These commands connect only with a flag. Without it, a malformed `ETCDCTL_*` must not fail them.
 fn without_unused_variables(definition: Definition) -> Definition {
     let words: Vec<String> =
         command_line::words().map(|it| it.to_string_lossy().into_owned()).collect();
     let (command, flags): (_, &[&str]) = match words.get(1).map(String::as_str) {
         Some(name @ "backup") => (name, &["--to"]),
         Some(name @ "open") => (name, &help::NAMING_FLAGS),
+        Some(name @ ("grow" | "shrink" | "restore")) => (name, &["--write", "--dry-run"]),
         _ => return definition,
     };
     if words

@@ -1,20 +1,16 @@
-//! `backup` and `restore`: snapshots of a whole cluster on this machine.
+//! `backup`: a snapshot of a whole cluster on this machine.
 //!
-//! The supervisor does both, because it knows the nodes, their data directories and the tools of
+//! The supervisor saves it, because it knows the nodes, their data directories and the tools of
 //! their engine. `snapshot` ([`super::snapshot`]) handles files of other clusters. `backup --to` is in
 //! [`super::backup_to`].
 
-use std::{path::PathBuf, process::ExitCode};
+use std::process::ExitCode;
 
 use clap::Args;
-use playground::{Home, PlaygroundError};
 use protocol::Request;
 
 use super::{
-    arguments::ClusterOption,
     backup_to::{self, StoreFlags},
-    open::Moment,
-    perform,
     target::Target,
 };
 
@@ -30,21 +26,6 @@ pub struct Backup {
     json: bool,
     #[command(flatten)]
     target: Target,
-}
-
-#[derive(Debug, Args)]
-#[command(mut_arg("at", |it| it.visible_alias("revision").alias("rev").requires("file")))]
-pub struct Restore {
-    /// Snapshot file, data directory or backup store [default: the latest backup of the cluster]
-    pub file: Option<PathBuf>,
-    #[command(flatten)]
-    pub moment: Moment,
-    /// Raise the revision by N, so that clients never see one twice; older revisions count as
-    /// compacted
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub bump_revision: u64,
-    #[command(flatten)]
-    pub of: ClusterOption,
 }
 
 pub async fn backup(Backup { name, store, json, target }: &Backup) -> anyhow::Result<ExitCode> {
@@ -68,19 +49,4 @@ pub async fn backup(Backup { name, store, json, target }: &Backup) -> anyhow::Re
     }
     warnings.iter().for_each(|line| crate::output::print_error(line));
     Ok(ExitCode::SUCCESS)
-}
-
-pub async fn restore(home: &Home, arguments: Restore) -> anyhow::Result<ExitCode> {
-    if let Some(file) = arguments.file.as_ref().filter(|it| !backup_store::is_store(it)) {
-        file.metadata().map_err(|error| {
-            PlaygroundError::Usage(format!("cannot read {}: {error}", file.display()))
-        })?;
-    }
-    let plain = arguments
-        .file
-        .map(|it| super::snapshot::Plain::of(&arguments.moment.source(&it)))
-        .transpose()?;
-    let file = plain.as_ref().map(|it| it.path.clone());
-    let request = Request::Restore { file, bump_revision: arguments.bump_revision };
-    perform(home, &arguments.of.cluster, request, arguments.of.json).await
 }

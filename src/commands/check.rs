@@ -6,14 +6,16 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use futures::future::join_all;
 use operations::checks::{self, CHECKS, Finding, Survey, Verdict};
+use operations::diagnosis::Fault;
 use playground::launch;
 use serde::Serialize;
 use text::order::Order as _;
 
-use super::target::{Found, Target};
-use crate::contexts::{self, Contexts};
+use super::next_step::{self, NextStep};
+use super::target::{Found, POLL_EVERY, Target};
+use crate::contexts::{self, Contexts, RouteDown};
 use crate::output::{self, Meter};
-use crate::state_dir;
+use crate::{local_control, state_dir};
 
 #[derive(Debug, Args)]
 #[command(
@@ -44,7 +46,7 @@ pub struct Check {
 /// What `check` and `report` ask.
 #[derive(Debug, Args)]
 pub struct Scope {
-    /// Checks to leave out; hashes reads the whole database of each member
+    /// Checks to leave out; hashes reads the whole database of each member, and hosts logs in to each host
     #[arg(long, value_name = "CHECK,…", value_delimiter = ',', value_parser = PossibleValuesParser::new(&CHECKS[1..]))]
     pub skip: Vec<String>,
     /// Where members serve /metrics, if not at their client URLs (their --listen-metrics-urls)
@@ -58,38 +60,74 @@ pub struct Checked {
     pub cluster: String,
     pub status: Verdict,
     pub findings: Vec<Finding>,
+    /// What to do now, and what is known to be left after that.
+    next: Option<NextStep>,
+    later: Vec<NextStep>,
+    notes: Vec<String>,
 }
 
 impl Scope {
     pub async fn examine(&self, mut found: Found) -> (Checked, Survey) {
         let wants = |check: &str| !self.skip.iter().any(|it| it == check);
         found.credentials.metrics_urls.clone_from(&self.metrics_urls);
+        if let Some(connection) = &mut found.connection {
+            connection.credentials.metrics_urls.clone_from(&self.metrics_urls);
+        }
+        let connection = found.connection.as_ref().filter(|_| wants("hosts"));
+        let remote = connection.and_then(|connection| connection.supervise(POLL_EVERY));
         // Also of a local cluster: what its supervisor has said is old when an election ends.
-        let observer = found.observer();
-        // Only a name stands for one cluster: URLs may be those of a tunnel.
+        let observer = remote.as_ref().map_or_else(|| found.observer(), |remote| remote.observer());
+        let mut context = match &remote {
+            Some(remote) => remote.context.clone(),
+            None => contexts::edit_context(found.known_as(), observer.pool.clone()),
+        };
+        if found.view.is_some() {
+            if let Ok(home) = state_dir::open()
+                && let Ok(control) = local_control::start(&home, &found.title, Vec::new()).await
+            {
+                context.means.control = Some(control);
+            }
+        } else if remote.is_none() && !contexts::is_name(&found.title) {
+            // Nothing is remembered of bare URLs, which may be those of a tunnel.
+            context.means.state_directory = None;
+        }
         let is_saved = found.view.is_none() && contexts::is_name(&found.title);
-        let memory =
-            is_saved.then(|| contexts::edit_context(found.known_as(), observer.pool.clone()));
-        let remembered = memory.as_ref().map(|it| it.remembered()).unwrap_or_default();
-        let survey = checks::survey(observer, found.view.is_some(), &remembered, wants).await;
-        memory.inspect(|it| {
-            it.remember(&survey.cluster, survey.rivals.is_empty() && survey.doubt.is_none())
-        });
-        (Checked::new(found.title, checks::findings(&survey, wants)), survey)
+        let survey = checks::survey(observer, &context, remote.as_deref(), is_saved, wants).await;
+        if found.view.is_none() {
+            context.remember(
+                &survey.cluster,
+                is_saved && survey.examination.rivals.is_empty() && survey.doubt.is_none(),
+            );
+        }
+        let mut steps = next_step::all(&survey.faults, &found.naming).into_iter();
+        let checked = Checked::new(found.title, checks::findings(&survey, wants));
+        (
+            Checked {
+                next: steps.next(),
+                later: steps.collect(),
+                notes: survey.notes.clone(),
+                ..checked
+            },
+            survey,
+        )
     }
 }
 
 impl Checked {
     fn new(cluster: String, findings: Vec<Finding>) -> Self {
         let status = findings.iter().map(|it| it.status).max().unwrap_or(Verdict::Unknown);
-        Self { cluster, status, findings }
+        Self { cluster, status, findings, next: None, later: Vec::new(), notes: Vec::new() }
     }
 
     /// Of a cluster that could not be asked.
     fn unknown(cluster: &str, error: &anyhow::Error) -> Self {
         let finding =
             Finding { check: CHECKS[0], status: Verdict::Unknown, text: output::sentence(error) };
-        Self::new(cluster.to_owned(), vec![finding])
+        let mut checked = Self::new(cluster.to_owned(), vec![finding]);
+        if let Some(down) = error.downcast_ref::<RouteDown>() {
+            checked.next = Some(NextStep::of(&Fault::without_route(down.to_string()), &[]));
+        }
+        checked
     }
 
     /// The first of the worst findings.
@@ -103,8 +141,12 @@ impl Checked {
             vec![format!("  {}", it.status.label()), it.check.to_owned(), it.text.clone()]
         };
         let rows: Vec<Vec<String>> = self.findings.iter().map(row).collect();
+        let mut lines: Vec<String> =
+            self.notes.iter().map(|note| format!("Note:  {note}.")).collect();
+        lines.extend(next_step::lines(&[self.next.as_slice(), &self.later].concat()));
+        let advice: String = lines.iter().map(|line| format!("{line}\n")).collect();
         format!(
-            "{} {}: {}\n{}",
+            "{} {}: {}\n{}{advice}",
             self.status.label(),
             self.cluster,
             self.summary(),
@@ -127,23 +169,25 @@ pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
         Err(error) => (Checked::unknown(&name, &error), None),
     };
     let mut checked = Vec::new();
-    for (Checked { cluster, mut findings, .. }, responding) in
-        join_all(clusters.into_iter().map(check)).await
-    {
+    for (mut one, responding) in join_all(clusters.into_iter().map(check)).await {
         if let Some(place) = &arguments.backup {
             let is_confirmed = arguments.target.route.same_cluster;
-            findings.push(
+            let finding =
                 super::backup_to::finding(place, arguments.backup_age, responding, is_confirmed)
-                    .await,
-            );
+                    .await;
+            one.status = one.status.max(finding.status);
+            one.findings.push(finding);
         }
-        checked.push(Checked::new(cluster, findings));
+        checked.push(one);
     }
     drop(meter);
     checked.order_by_key(|it| std::cmp::Reverse(it.status));
     let status = checked.first().map_or(Verdict::Unknown, |it| it.status);
+    let next = checked.first().and_then(|worst| worst.next.as_ref());
     match arguments.json {
-        true => output::print_json(&serde_json::json!({ "status": status, "clusters": checked }))?,
+        true => output::print_json(
+            &serde_json::json!({ "status": status, "next": next, "clusters": checked }),
+        )?,
         false => output::print(&checked.iter().map(Checked::text).collect::<String>())?,
     }
     Ok(ExitCode::from(status.exit_code()))

@@ -39,6 +39,5 @@ pub async fn run(arguments: &FreeSpace) -> anyhow::Result<ExitCode> {
         Some(PlanError::Invalid(why)) => usage(why),
         _ => error,
     })?;
-    plan::run(plan, &found.title, arguments.flags, "the members finish the step that had begun")
-        .await
+    plan::run(plan, &found, arguments.flags, "the members finish the step that had begun").await
 }

@@ -1,43 +1,46 @@
-//! `replace`, `grow`, `shrink`: membership changes of a cluster.
+//! `replace`, and what it shares with `grow` and `shrink`.
 //!
-//! They take a while, so the events of the cluster are printed to standard error meanwhile.
+//! A change takes a while, so the events of a local cluster are printed to standard error meanwhile.
 
 use operations::cluster::member_row::MemberRow;
 use operations::cluster::saved_plan::{Choices, Replacement};
 use operations::plans::{NodePlan, PlanKind};
+use operations::remote::Remote;
 use playground::PlaygroundError;
 use protocol::selector::Eligible;
 use protocol::{NodeState, NodeView, Role};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::Args;
 use playground::Home;
-use playground::spec::ClusterSpec;
 use protocol::selector::Selector;
 use protocol::{ClusterView, Request};
 
-use super::arguments::ClusterName;
 use super::interrupt::or_interrupted;
 use super::node_action::Members;
 use super::plan::{self, PlanFlags};
 use super::rescue::GOES_ON;
 use super::supervisor;
-use super::target::POLL_EVERY;
+use super::target::{Found, POLL_EVERY, usage};
 use crate::output;
 
+pub const NO_HOSTS: &str =
+    "a local cluster has no hosts: leave out --on, or name a remote cluster with --cluster";
+
 #[derive(Debug, Args)]
-pub struct Resize {
+pub struct Replace {
+    /// Put the new member on this host, where etcd is installed and configured
+    #[arg(long, value_name = "[USER@]HOST", value_delimiter = ',')]
+    on: Vec<String>,
     #[command(flatten)]
-    pub cluster: ClusterName,
-    /// Number of nodes after the change [default: the next odd number]
-    #[arg(short, long, value_name = "N", allow_negative_numbers = true)]
-    pub nodes: Option<usize>,
-    /// Print JSON
-    #[arg(long)]
-    pub json: bool,
+    members: Members,
 }
 
-pub async fn replace(home: &Home, members: Members) -> anyhow::Result<ExitCode> {
+pub async fn replace(home: &Home, Replace { on, members }: Replace) -> anyhow::Result<ExitCode> {
+    if !on.is_empty() && members.target.local_name(None)?.is_some() {
+        return Err(usage(NO_HOSTS.to_owned()));
+    }
     let local = match members.json && members.permission.dry_run {
         // The plan is the only document.
         true => members.target.local_name(None)?,
@@ -54,7 +57,7 @@ pub async fn replace(home: &Home, members: Members) -> anyhow::Result<ExitCode> 
             )
             .await
         }
-        None => replace_remotely(&members).await,
+        None => replace_remotely(&members, on).await,
     }
 }
 
@@ -69,7 +72,7 @@ async fn rehearse_locally(members: &Members, cluster: &str) -> anyhow::Result<Ex
     for name in names.map_err(PlaygroundError::from)? {
         let plan =
             plan::open(&found, &PlanKind::Nodes(NodePlan::Replace(name)), None, false).await?;
-        let status = plan::run(plan, cluster, flags, GOES_ON).await?;
+        let status = plan::run(plan, &found, flags, GOES_ON).await?;
         if status != ExitCode::SUCCESS {
             return Ok(status);
         }
@@ -77,19 +80,21 @@ async fn rehearse_locally(members: &Members, cluster: &str) -> anyhow::Result<Ex
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs the plan for each member. Where its host is not reached, the user starts the new one.
-async fn replace_remotely(members: &Members) -> anyhow::Result<ExitCode> {
-    let found = members.target.find(None).await?;
-    found.permits(members.permission)?;
+/// Members of a remote cluster, and what controls their hosts.
+pub struct Selection {
+    remote: Option<Arc<Remote>>,
+    pub ids: Vec<u64>,
+}
+
+/// Finds members by a selector, or by their ids: one that has never started has no name.
+pub async fn select(found: &Found, selector: &str) -> anyhow::Result<Selection> {
     let mut observer = found.observer();
     let remote = found.supervisor(POLL_EVERY).await;
     match &remote {
         // It may be one that a recovery has left out.
         Some(remote) => {
             remote.search_members().await;
-            remote
-                .await_members(&members.selector.split(',').map(str::to_owned).collect::<Vec<_>>())
-                .await
+            remote.await_members(&selector.split(',').map(str::to_owned).collect::<Vec<_>>()).await
         }
         None => observer.survey().await,
     }
@@ -109,49 +114,73 @@ async fn replace_remotely(members: &Members) -> anyhow::Result<ExitCode> {
     };
     // An interrupted replacement may have removed the member that it is about.
     for saved in found.edits(observer.pool.clone())?.saved_plans() {
-        if let Choices::Replace(Replacement { name, old, .. }) = saved.choices
-            && view.node(&name).is_none()
-        {
-            let node = NodeView::new(&name, NodeState::Removed, Role::Unknown);
-            view.nodes.push(NodeView {
-                member_id: Some(old.id),
-                host: Some(Default::default()),
-                ..node
-            });
+        let leaving = match saved.choices {
+            Choices::Replace(Replacement { name, old, .. }) => vec![(name, old)],
+            Choices::Resize(resizing) => resizing.leaving,
+            _ => continue,
+        };
+        for (name, old) in leaving {
+            if view.node(&name).is_none() {
+                let node = NodeView::new(&name, NodeState::Removed, Role::Unknown);
+                view.nodes.push(NodeView {
+                    member_id: Some(old.id),
+                    host: Some(Default::default()),
+                    ..node
+                });
+            }
         }
     }
-    let names = Selector::parse_for(&members.selector, &view.nodes)?.resolve(&view, Eligible::Any);
+    let by_id = |word: &str| {
+        view.nodes.iter().filter_map(|node| node.member_id).find(|id| format!("{id:x}") == word)
+    };
+    if let Some(ids) = selector.split(',').map(by_id).collect() {
+        return Ok(Selection { remote, ids });
+    }
+    let names = Selector::parse_for(selector, &view.nodes)?.resolve(&view, Eligible::Any);
+    let id = |name: &String| view.node(name).and_then(|node| node.member_id).unwrap_or(0);
+    Ok(Selection { remote, ids: names.map_err(PlaygroundError::from)?.iter().map(id).collect() })
+}
+
+impl Selection {
+    /// Runs these plans, until one does not succeed.
+    pub async fn run(
+        &self,
+        found: &Found,
+        kinds: Vec<PlanKind>,
+        flags: PlanFlags,
+    ) -> anyhow::Result<ExitCode> {
+        for kind in kinds {
+            let plan = match &self.remote {
+                Some(remote) => remote.plan(&kind, None, false).await?,
+                None => plan::open(found, &kind, None, false).await?,
+            };
+            let status = plan::run(plan, found, flags, GOES_ON).await?;
+            if status != ExitCode::SUCCESS {
+                return Ok(status);
+            }
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Without new hosts, the user starts a member whose own host is not reached.
+async fn replace_remotely(members: &Members, hosts: Vec<String>) -> anyhow::Result<ExitCode> {
+    let found = members.target.find(None).await?;
+    found.permits(members.permission)?;
+    let selection = select(&found, &members.selector).await?;
+    let leaving = selection.ids.clone();
+    let kinds = match hosts.len() {
+        0 => leaving.into_iter().map(PlanKind::Replace).collect(),
+        count if count == leaving.len() => vec![PlanKind::Resize { hosts, leaving }],
+        _ => return Err(usage("--on needs one host for each member that is replaced".to_owned())),
+    };
     let flags =
         PlanFlags { force: members.force, json: members.json, permission: members.permission };
-    for name in names.map_err(PlaygroundError::from)? {
-        let id = view.node(&name).and_then(|node| node.member_id).unwrap_or(0);
-        let kind = PlanKind::Replace(id);
-        let plan = match &remote {
-            Some(remote) => remote.plan(&kind, None, false).await?,
-            None => plan::open(&found, &kind, None, false).await?,
-        };
-        let status = plan::run(plan, &found.title, flags, GOES_ON).await?;
-        if status != ExitCode::SUCCESS {
-            return Ok(status);
-        }
-    }
-    Ok(ExitCode::SUCCESS)
-}
-
-pub async fn grow(home: &Home, arguments: Resize) -> anyhow::Result<ExitCode> {
-    let Resize { cluster, nodes, json } = arguments;
-    nodes.map(ClusterSpec::check_count).transpose()?;
-    change(home, cluster.name(), Request::Grow { nodes }, json).await
-}
-
-pub async fn shrink(home: &Home, arguments: Resize) -> anyhow::Result<ExitCode> {
-    let Resize { cluster, nodes, json } = arguments;
-    nodes.map(ClusterSpec::check_count).transpose()?;
-    change(home, cluster.name(), Request::Shrink { nodes }, json).await
+    selection.run(&found, kinds, flags).await
 }
 
 /// Performs a membership change and prints its progress.
-async fn change(
+pub async fn change(
     home: &Home,
     cluster: &str,
     request: Request,

@@ -118,7 +118,7 @@ async fn remotely(action: protocol::NodeAction, members: &Members) -> anyhow::Re
         permission: members.permission,
     };
     if members.permission.dry_run {
-        return plan::run(remote.action(action, &nodes).await?, &found.title, flags, "").await;
+        return plan::run(remote.action(action, &nodes).await?, &found, flags, "").await;
     }
     if !matches!(action, protocol::NodeAction::Start | protocol::NodeAction::Resume) {
         output::print_error(&effect.sentence);

@@ -5,11 +5,13 @@ use std::process::ExitCode;
 use clap::Args;
 use futures::future::BoxFuture;
 use operations::cluster::risk::{self, Risk};
+use operations::diagnosis;
 use operations::observer::Observer;
 use operations::plan_run::{Operator, PlanRun, StepReport, StepState};
 use operations::plans::{Argument, Consent, Finding, NodePlan, PlanKind, Status};
 
 use super::interrupt::{Interrupted, or_interrupted};
+use super::next_step;
 use super::target::{Found, POLL_EVERY, Permission};
 use crate::output::{self, Meter};
 use crate::{local_control, state_dir};
@@ -167,11 +169,11 @@ pub async fn open(
 /// Runs the steps that are left, or shows them. `interrupted` says what Ctrl-C leaves behind.
 pub async fn run(
     mut plan: PlanRun,
-    title: &str,
+    found: &Found,
     flags: PlanFlags,
     interrupted: &str,
 ) -> anyhow::Result<ExitCode> {
-    let dry_run = flags.permission.dry_run;
+    let (title, dry_run) = (&found.title, flags.permission.dry_run);
     let mut terminal = Terminal::new(title, flags);
     if let Some(next) = plan.next().filter(|_| plan.is_resumed()) {
         terminal
@@ -214,6 +216,12 @@ pub async fn run(
         output::print_lines(&Vec::from_iter(
             plan.way_on().map(|it| text::capitalized(&format!("{it}."))),
         ))?;
+        if has(StepState::Failed) && diagnosis::is_suspect(plan.cluster()) {
+            output::print_lines(&next_step::lines(&next_step::all(
+                &plan.diagnose().await,
+                &found.naming,
+            )))?;
+        }
     }
     let is_refused = plan.findings().iter().any(|it| it.status == Status::Failed);
     Ok(ExitCode::from(match (is_refused || has(StepState::Failed), has(StepState::LeftOut)) {

@@ -4,10 +4,12 @@ use crate::contexts;
 use std::process::ExitCode;
 
 use clap::Args;
+use operations::diagnosis;
 use playground::{Client, Engine, Home, launch};
 use protocol::{ClusterView, LinkFault, LinkView, NodeState, NodeView, Role};
 use serde::Serialize;
 
+use super::next_step::{self, NextStep};
 use super::target::{Fallback, Found, POLL_EVERY, Target};
 use crate::output;
 
@@ -91,16 +93,16 @@ impl<'a> PsDocument<'a> {
 pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
     let target = arguments.target.with_cluster(arguments.name.as_deref())?;
     let mut call_faults = Vec::new();
-    let (view, is_lost) = match target.local_name(None)? {
+    let (view, steps) = match target.local_name(None)? {
         Some(name) => {
             let view = launch::view(home, name).await?;
             if view.clients.is_some() {
                 let rules = Client::connect(home, name).await?.clients().await?.faults;
                 call_faults.extend(rules.iter().map(ToString::to_string));
             }
-            (view, false)
+            (view, Vec::new())
         }
-        None => remote_view(&target.find(None).await?).await?,
+        None => remote_view(&target.find(None).await?, !arguments.json).await?,
     };
     if arguments.json {
         output::print_json(&PsDocument { call_faults, ..PsDocument::of(&view) })?;
@@ -117,13 +119,7 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
         for rule in call_faults {
             output::print(&format!("fault of calls: {rule}\n"))?;
         }
-        if is_lost {
-            let command = match contexts::is_name(&view.cluster) {
-                true => advice::recover(&view.cluster),
-                false => "the command `recover`".to_owned(),
-            };
-            output::print(&format!("{command} gets a quorum back\n"))?;
-        }
+        output::print_lines(&next_step::lines(&steps))?;
         if let Some(advice) = view.login_advice() {
             output::print(&format!("{advice}\n"))?;
         }
@@ -131,18 +127,30 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The view, and whether the quorum is lost. Without a route, nothing is known about processes.
-async fn remote_view(found: &Found) -> anyhow::Result<(ClusterView, bool)> {
+/// The view, and with `advises` the next steps. Without a route, nothing is known about processes.
+async fn remote_view(found: &Found, advises: bool) -> anyhow::Result<(ClusterView, Vec<NextStep>)> {
+    let (view, cluster, context);
     if found.connection.as_ref().is_some_and(|it| it.fleet.is_some()) {
-        let cluster = found.controlled(POLL_EVERY).await?.cluster();
-        return Ok((cluster.judged_view(), cluster.has_lost_quorum()));
+        let remote = found.controlled(POLL_EVERY).await?;
+        (cluster, context) = (remote.cluster(), remote.context.clone());
+        view = cluster.judged_view();
+    } else {
+        let mut observer = found.observer();
+        observer.survey().await;
+        if let Some(failure) = observer.cluster.unreachable() {
+            anyhow::bail!("cannot reach {}: {failure}", found.title);
+        }
+        (cluster, context) =
+            (observer.cluster, contexts::edit_context(found.known_as(), observer.pool));
+        view = cluster.view_of_members(&found.title);
     }
-    let mut observer = found.observer();
-    observer.survey().await;
-    if let Some(failure) = observer.cluster.unreachable() {
-        anyhow::bail!("cannot reach {}: {failure}", found.title);
+    if !advises || !diagnosis::is_suspect(&cluster) && context.saved_plans().is_empty() {
+        return Ok((view, Vec::new()));
     }
-    Ok((observer.cluster.view_of_members(&found.title), observer.cluster.has_lost_quorum()))
+    Ok((
+        view,
+        next_step::all(&diagnosis::examine_and_diagnose(&context, cluster).await, &found.naming),
+    ))
 }
 
 /// The `--json` of a command that changes a cluster: the document of `ps`, and what was done.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use operations::diagnosis::{Remedy, Repair};
 use operations::plans::{Argument, PlanKind};
 
 use super::plan::{self, PlanFlags};
@@ -78,7 +79,7 @@ impl Rolling {
         argument: Option<Argument>,
     ) -> anyhow::Result<ExitCode> {
         let plan = plan::open(found, &kind, argument, self.anew).await?;
-        plan::run(plan, &found.title, self.flags, GOES_ON).await
+        plan::run(plan, found, self.flags, GOES_ON).await
     }
 }
 
@@ -112,5 +113,18 @@ pub async fn recover(arguments: &Recover) -> anyhow::Result<ExitCode> {
     let (snapshot, member) = (plain.as_ref().map(|it| it.path.clone()), arguments.from.clone());
     let source =
         (snapshot.is_some() || member.is_some()).then_some(Argument::Source { snapshot, member });
-    arguments.plan.run(&found, PlanKind::Recover, source).await
+    let (is_plain, flags) = (source.is_none(), arguments.plan.flags);
+    let plan = plan::open(&found, &PlanKind::Recover, source, arguments.plan.anew).await?;
+    if is_plain
+        && plan.is_needless()
+        && plan.cluster().sites.iter().any(hosts::Site::is_configured_elsewhere)
+    {
+        // With a quorum, changed addresses need only a change of the member list.
+        let mut repairs = plan.diagnose().await.into_iter().map(|fault| fault.remedy);
+        if repairs.any(|remedy| matches!(remedy, Remedy::Run(Repair::Readdress))) {
+            drop(plan);
+            return arguments.plan.run(&found, PlanKind::Readdress, None).await;
+        }
+    }
+    plan::run(plan, &found, flags, GOES_ON).await
 }

@@ -107,9 +107,11 @@ pub struct Found {
     pub view: Option<ClusterView>,
     /// The connection to a remote one.
     pub connection: Option<Connection>,
+    /// The flags that name it in a command that is recommended.
+    pub naming: Vec<String>,
 }
 
-fn usage(text: String) -> anyhow::Error {
+pub fn usage(text: String) -> anyhow::Error {
     PlaygroundError::Usage(text).into()
 }
 
@@ -228,9 +230,9 @@ impl Target {
             Named::Local(name) => self.local(name).await,
             Named::Context(name) => self.saved(name).await,
             Named::Endpoints(urls) => {
-                Connection::open(None, self.client_for(urls), &self.route.context())
-                    .await
-                    .map(Found::from)
+                let connection =
+                    Connection::open(None, self.client_for(urls), &self.route.context()).await?;
+                Ok(Found { naming: self.address_flags(urls), ..connection.into() })
             }
         }
     }
@@ -253,7 +255,9 @@ impl Target {
     }
 
     pub async fn saved(&self, name: &str) -> anyhow::Result<Found> {
-        Connection::of_context_with(name, &self.client).await.map(Found::from)
+        let mut found = Found::from(Connection::of_context_with(name, &self.client).await?);
+        found.naming.extend(self.login_flags());
+        Ok(found)
     }
 
     /// As the user of the command line, or else with the rights of the cluster's owner.
@@ -273,7 +277,16 @@ impl Target {
 impl From<Connection> for Found {
     fn from(connection: Connection) -> Self {
         let Connection { title, endpoints, credentials, separator, .. } = connection.clone();
-        Self { title, endpoints, credentials, separator, view: None, connection: Some(connection) }
+        let naming = vec!["--context".to_owned(), title.clone()];
+        Self {
+            title,
+            naming,
+            endpoints,
+            credentials,
+            separator,
+            view: None,
+            connection: Some(connection),
+        }
     }
 }
 
@@ -288,6 +301,7 @@ impl Found {
             endpoints: view.endpoints(),
             credentials: Credentials { session, connector, ..Credentials::default() },
             separator: None,
+            naming: vec!["--cluster".to_owned(), view.cluster.clone()],
             view: Some(view),
             connection: None,
         }

@@ -71,6 +71,15 @@ impl Connection {
 
     /// The same with the user and the timeouts of the command line. Variables name no other user.
     pub async fn of_context_with(name: &str, given: &ClientArguments) -> anyhow::Result<Self> {
+        Self::with_new_hosts(name, given, &[]).await
+    }
+
+    /// The same for a restore on these hosts, which needs none of the old ones.
+    pub async fn with_new_hosts(
+        name: &str,
+        given: &ClientArguments,
+        hosts: &[String],
+    ) -> anyhow::Result<Self> {
         if let Some(flag) = OF_CONTEXTS.into_iter().find(|flag| given.has_typed(flag)) {
             let (flag, change) = (flag.replace('_', "-"), advice::context_add(name));
             let text =
@@ -79,6 +88,7 @@ impl Connection {
         }
         let mut context = Contexts::open()?.load(name)?;
         let mut client = context.arguments().with_timeouts_of(given);
+        context.new_hosts = hosts.to_vec();
         context.read_key |= given.has_typed("read_key");
         if given.has_typed("user") {
             client.user.clone_from(&given.user);

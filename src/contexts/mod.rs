@@ -8,6 +8,7 @@
 
 mod connection;
 mod import;
+mod members;
 mod memory;
 mod password;
 mod route;
@@ -28,7 +29,7 @@ use tui::{ContextColor, ContextFields};
 pub use connection::{Connection, edit_context};
 pub use import::{Found, KUBERNETES_DIRECTORY, found};
 pub use password::PasswordSource;
-pub use route::{Opening, RouteArguments, is_allowed};
+pub use route::{Opening, RouteArguments, RouteDown, is_allowed};
 
 use crate::client_arguments::{ClientArguments, without_user};
 use crate::{config_dir, settings};
@@ -87,6 +88,9 @@ pub struct SavedContext {
     pub read_key: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub control: hosts::ControlSettings,
+    /// The hosts of a restore, which are the route if all others are gone.
+    #[serde(skip)]
+    pub new_hosts: Vec<String>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -154,9 +154,14 @@ pub struct Opened {
     pub doubt: Option<String>,
 }
 
+/// No host of a route responds, in the words of ssh or kubectl.
+#[derive(Debug, thiserror::Error)]
+#[error("the route is down: {0}")]
+pub struct RouteDown(String);
+
 fn down(why: hosts::Error) -> anyhow::Error {
     match why {
-        hosts::Error::Route(why) => anyhow::anyhow!("the route is down: {why}"),
+        hosts::Error::Route(why) => RouteDown(why).into(),
         other => other.into(),
     }
 }
@@ -186,7 +191,7 @@ impl<'a> Opening<'a> {
         // kubectl says which cluster this is, whereas ssh needs what is remembered of the cluster.
         let pods = match &way {
             Some(way @ Way::Kube(..)) => {
-                Some(Reach::open(way, &[], self.may_ask).await.map_err(down)?)
+                Some(Reach::open(way, &[], &[], self.may_ask).await.map_err(down)?)
             }
             _ => None,
         };
@@ -212,7 +217,9 @@ impl<'a> Opening<'a> {
                 memory.as_ref().map(Memory::load).transpose()?.unwrap_or_default();
             let reach = match pods {
                 Some(reach) => reach,
-                None => Reach::open(way, &known, self.may_ask).await.map_err(down)?,
+                None => Reach::open(way, &known, &self.context.new_hosts, self.may_ask)
+                    .await
+                    .map_err(down)?,
             };
             fleet = self.find_members(client, reach, memory, known).await?;
         }
@@ -305,8 +312,14 @@ impl<'a> Opening<'a> {
             }
         }
         let settings = self.context.control.clone();
-        Ok((settings.kind != Some(ControlKind::None))
-            .then(|| Fleet::new(reach, settings, memory, known)))
+        if settings.kind == Some(ControlKind::None) {
+            return Ok(None);
+        }
+        let fleet = Fleet::new(reach, settings, memory, known);
+        if is_name(self.title) {
+            fleet.context.get_or_init(|| (self.title.to_owned(), super::members::update));
+        }
+        Ok(Some(fleet))
     }
 
     async fn complete(

@@ -19,9 +19,7 @@ const ONLY_LOCAL: &[(&[&str], &str)] = &[
     (&["up", "attach", "learn"], "`connect` opens any etcd"),
     (&["down"], "`stop all` stops the members of a remote cluster"),
     (&["env"], "etcdctl cannot use contexts and routes, but `get`, `put`, `del` and `watch` can"),
-    (&["restore"], "`recover --snapshot FILE` restores a remote cluster"),
     (&["login"], "commands log in to a remote cluster with --user"),
-    (&["grow", "shrink"], "add and remove remote members in the UI, with `connect --write`"),
     (&["wait"], "its conditions need the supervisor, but `check` tests any etcd"),
     (
         &["clients", "client"],

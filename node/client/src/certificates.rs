@@ -4,7 +4,7 @@
 
 use crate::{Connector, Failure};
 pub use net::Url;
-pub use net::tls::Validity;
+pub use net::tls::{Certificate, Renewal, Validity};
 use std::path::PathBuf;
 
 /// The certificates of a file.

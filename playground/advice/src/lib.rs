@@ -61,7 +61,6 @@ commands! {
     salvage(path) => "`etcd-tui snapshot export salvaged.db --data-dir {path} --salvage`";
     salvage_with_log(path, log) => "`etcd-tui snapshot export salvaged.db --data-dir {path} --wal-dir {log} --salvage`";
     restore(cluster) => "`etcd-tui restore --cluster {cluster}`";
-    recover(context) => "`etcd-tui recover {context} --write`";
     drill_list() => "`etcd-tui drill list`";
     /// Shows a drill that is right.
     drill_example() => "`etcd-tui drill show kill-leader --toml`";

@@ -125,6 +125,7 @@ pub async fn with_file_and_origin(
     let worked = async {
         let (endpoints, credentials) = (vec![viewer.url()], viewer.credentials()?);
         let shown = Found {
+            naming: Vec::new(),
             title: title(named),
             endpoints,
             credentials,

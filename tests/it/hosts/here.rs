@@ -35,7 +35,7 @@ fn a_quorum_comes_back_by_a_start_or_from_the_survivor() {
     let mut staging = Staging::start(Machine::new(), Engine::Ours, &[]);
     staging.cluster.client(2).put("kept", "1").unwrap();
     staging.says(2, "kill n1", "--write");
-    let (_, said) = staging.machine.run(&["grow", "staging"]);
+    let (_, said) = staging.machine.run(&["heal", "staging"]);
     assert!(said.contains("staging is a saved context"), "{said}");
     staging.says(1, "kill n1,n2 --write", "writes stop; --force");
     staging.says(0, "kill n1,n2 --write --force", "n2 is killed");

@@ -178,6 +178,26 @@ fn debian() {
         .run(UNIT, ("/opt/etcd-3.5.1/etcd", Ok("3.5.1")));
 }
 
+/// The host is as after `apt install`, with its configuration written and its etcd not restarted.
+#[test(Hosts)]
+fn new_host_with_debians_package() {
+    let matrix = Matrix::start("debian", "machine/root/usr/bin");
+    let install = "set -e; systemctl stop etcd; rm -r /var/lib/etcd/default; mv /etc/default/etcd /tmp; \
+        systemctl start etcd; mv /tmp/etcd /etc/default";
+    matrix.assert_whole();
+    matrix.on_machine(install);
+    matrix.lab.says(1, "check prod --skip metrics", "replace cp1 --on cp1 --context prod --write");
+    matrix.works("replace cp1 --on cp1 --force", "package starts at its installation");
+
+    matrix.on_machine(install);
+    let backup = matrix.lab.directory.path().join("backup.db").display().to_string();
+    matrix.etcdctl(2, &format!("snapshot save {backup}"));
+    matrix.works(
+        &format!("restore {backup} --on cp1,cp2,cp3 --force"),
+        "package starts at its installation",
+    );
+}
+
 #[test(Hosts)]
 fn dynamic() {
     Matrix::start("dynamic", "etcd36")

@@ -140,6 +140,6 @@ fn no_learner_is_added_at_a_dead_host_without_consent() {
     lab.lose(3);
     let said =
         lab.says(1, "replace cp3 --context prod --write", "the host of cp3 does not respond");
-    assert!(said.contains("etcdctl member remove"), "{said}");
+    assert!(said.contains("etcd-tui replace cp3 --on HOST --context prod --write"), "{said}");
     assert_eq!(lab.etcdctl(1, "member list"), before);
 }

@@ -3,5 +3,6 @@
 mod crashes;
 mod member_list;
 mod model;
+mod rehearsal;
 mod rules;
 mod saved;

@@ -8,8 +8,9 @@ use crate::support::ports;
 const ANY_CLUSTER: &str = "get k, put k v, del k, watch k, undo, export k.json, import k.json, diff --revision 1, \
     put-back k --revision 1, connect --frame 120x36 cluster, ps, logs, check, report, du, bench put, free-space, \
     rolling-restart, upgrade --to x, recover, kill n1, start n1, stop n1, restart n1, pause n1, resume n1, \
-    replace n1, wipe n1, snapshot save s.db, backup --to store, open s.db --frame 120x36 keys, trace";
-const ONLY_LOCAL: &str = "attach, env, down, grow, shrink, restore, login --user a:b, wait healthy, \
+    replace n1, wipe n1, snapshot save s.db, backup --to store, open s.db --frame 120x36 keys, trace, \
+    grow --on h, shrink --remove n1, restore s.db, renew";
+const ONLY_LOCAL: &str = "attach, env, down, login --user a:b, wait healthy, \
     clients, client lose-answer, partition n1|rest, isolate n1, heal, fault n1 none, link n1>n2 ok, \
     bridge n1 n2 via n3, app run lock";
 /// They create a local cluster of any name.

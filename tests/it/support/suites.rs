@@ -35,6 +35,7 @@ const KEPT: &[&str] = &[
     "hosts::here::an_upgrade_is_rehearsed",
     "hosts::ssh::no_learner_is_added",
     "links::commands_change_links",
+    "plans::rehearsal::",
     "plans::saved::a_plan_that_cannot_be_saved",
     "programs::drills::a_lost_registration_is_named",
 ];

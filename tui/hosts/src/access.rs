@@ -56,7 +56,7 @@ pub struct Access {
     pub root_password: Option<Source>,
 }
 
-fn initial_members(launch: &Launch) -> Vec<Member> {
+pub fn initial_members(launch: &Launch) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
     for (name, url) in launch.urls("initial-cluster").iter().filter_map(|it| it.split_once('=')) {
         match members.iter_mut().find(|member| member.name == name) {
@@ -69,6 +69,12 @@ fn initial_members(launch: &Launch) -> Vec<Member> {
         }
     }
     let peer_urls = launch.urls("initial-advertise-peer-urls");
+    // After a change of addresses, `--initial-cluster` often keeps the old ones.
+    if let Some(own) =
+        members.iter_mut().find(|member| member.name == launch.name() && !peer_urls.is_empty())
+    {
+        own.peer_urls.clone_from(&peer_urls);
+    }
     if members.is_empty() && !peer_urls.is_empty() {
         members.push(Member { name: launch.name(), peer_urls, ..Member::default() });
     }
@@ -96,7 +102,7 @@ fn like(own: &str, launch: &Launch, members: &[Member]) -> Vec<String> {
 }
 
 /// The certificates that may do for a client, each with its key, the most fitting first.
-fn pairs(launch: &Launch) -> Vec<(String, String)> {
+pub fn pairs(launch: &Launch) -> Vec<(String, String)> {
     let Some(authority) = launch.get("trusted-ca-file") else { return Vec::new() };
     let of_etcdctl = launch.variable("ETCDCTL_CERT").zip(launch.variable("ETCDCTL_KEY"));
     let directory = authority.rsplit_once('/').map_or(".", |(directory, _)| directory);
@@ -230,6 +236,7 @@ impl Reach {
         // The hosts that have answered come first, so that a dead one is not waited for.
         let is_up = |host: &Destination| ssh::Master::of(host).is_ok_and(|master| master.is_up());
         hosts.sort_by_cached_key(|(at, _)| !at.as_ref().is_none_or(is_up));
+        hosts.extend(self.new_hosts.iter().map(|host| (Some(Destination::named(host)), None)));
         hosts
     }
 
@@ -263,6 +270,7 @@ impl Reach {
                 it.process.is_some()
                     || it.data.is_some()
                     || it.launch.get("initial-cluster").is_some()
+                    || it.launch.get("initial-advertise-peer-urls").is_some()
             };
             let found = host.candidates.into_iter().filter(is_member);
             if let Some(best) = found.min_by_key(|it| (!serves(it), it.process.is_none())) {

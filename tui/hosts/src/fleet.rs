@@ -3,21 +3,21 @@
 //! Invariant: a host that does not answer delays no other, and a look never replaces a later one.
 
 use crate::commands::is_secret;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use text::order::Order as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::assignment::{assign_sites, settle_names};
 use crate::inspect::{Candidate, Freshness, host_of, inspect, is_loopback};
 use crate::ssh::{self, Destination, Master};
 use crate::{
-    Claim, ControlKind, ControlSettings, Error, Launch, Member, Memory, Process, Ran, Reach, Runs,
-    Site, Task,
+    Claim, ControlKind, ControlSettings, Error, Launch, Member, Memory, NewHost, Process, Ran,
+    Reach, Runs, Site, Task,
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -40,6 +40,22 @@ pub trait Control: Send + Sync {
     /// Inspects all hosts now, at the same time.
     fn inspect(self: Arc<Self>) -> BoxFuture<'static, Vec<Site>>;
 
+    /// Finds the etcd that the user has prepared on a host, and gives it a site.
+    fn add_host(self: Arc<Self>, _host: String) -> BoxFuture<'static, Result<NewHost, Error>> {
+        let why = "a local cluster has no hosts: leave out --on";
+        Box::pin(async { Err(Error::Refused(why.to_owned())) })
+    }
+
+    /// The members that run on the hosts that the user has named, whatever the member list says.
+    fn named_members(self: Arc<Self>) -> BoxFuture<'static, Vec<Site>> {
+        Box::pin(async { Vec::new() })
+    }
+
+    /// Makes the saved context lead to the present members. Returns whether it has changed.
+    fn update_context(&self) -> Result<bool, Error> {
+        Ok(false)
+    }
+
     /// Carries out a task for the member with this name, unless another operator's claim conflicts.
     fn perform(
         self: Arc<Self>,
@@ -49,10 +65,14 @@ pub trait Control: Send + Sync {
     ) -> BoxFuture<'static, Ran>;
 }
 
+/// The name of a saved context, and the function that makes it lead to these sites.
+pub type UpdateContext = (String, fn(&str, &[Site]) -> Result<bool, Error>);
+
 /// The members of a remote cluster on their hosts.
 #[derive(Debug)]
 pub struct Fleet {
-    reach: Arc<Reach>,
+    pub(crate) reach: Arc<Reach>,
+    pub context: std::sync::OnceLock<UpdateContext>,
     pub(crate) settings: ControlSettings,
     memory: Option<Memory>,
     sites: watch::Sender<Vec<Site>>,
@@ -74,8 +94,18 @@ impl Fleet {
         known: Vec<Site>,
     ) -> Arc<Self> {
         let (sites, look_now) = (watch::Sender::new(known), watch::Sender::new(()));
-        let (looked, owners, changed) = Default::default();
-        Arc::new(Self { reach, settings, memory, sites, looked, look_now, owners, changed })
+        let (looked, owners, changed, context) = Default::default();
+        Arc::new(Self {
+            reach,
+            context,
+            settings,
+            memory,
+            sites,
+            looked,
+            look_now,
+            owners,
+            changed,
+        })
     }
 
     /// Changes whenever a site does.
@@ -95,12 +125,33 @@ impl Fleet {
 
     /// For a cluster in which no member answers: the flags of one say where to look for the others.
     pub async fn seed(self: &Arc<Self>, endpoints: &[String]) {
-        if let Ok(access) = self.reach.discover(endpoints, &[], false).await {
+        if !self.reach.new_hosts.is_empty() {
+            return;
+        }
+        if let Ok(mut access) = self.reach.discover(endpoints, &[], false).await {
+            // The flags of one member may have the old addresses of the others.
+            for own in
+                crate::new_host::on_named_hosts(self).await.into_iter().map(|site| site.member)
+            {
+                if let Some(member) =
+                    access.members.iter_mut().find(|member| member.name == own.name)
+                    && !own.peer_urls.is_empty()
+                {
+                    member.peer_urls = own.peer_urls;
+                }
+            }
             self.clone().expect(access.members);
         }
     }
 
-    fn update(&self, change: impl FnOnce(&mut Vec<Site>)) {
+    /// Gives a member the name that its predecessor on another host had. No plan must be open.
+    pub fn settle_names(&self) {
+        if self.looked.lock().is_empty() {
+            self.update(settle_names);
+        }
+    }
+
+    pub(crate) fn update(&self, change: impl FnOnce(&mut Vec<Site>)) {
         self.sites.send_if_modified(|sites| {
             let before = sites.clone();
             change(sites);
@@ -215,7 +266,7 @@ impl Fleet {
             let identity = runs.manager(launch).identity();
             self.owners.lock().entry(name.to_owned()).or_insert(identity);
             if process.is_none() && self.changed.lock().get(name).is_some_and(|it| it.1) {
-                cause = self.cause(&before).await;
+                cause = self.exit(&before).await.map(|exit| exit.line);
             }
         }
         let mut looked = self.looked.lock();
@@ -258,7 +309,13 @@ impl Fleet {
         }
         let entries = &self.reach.entries;
         if entries.is_empty() || (site.runs.is_some() && !is_lost) {
-            return self.on_host(site, site.ssh.clone(), site.runs.is_some(), freshness).await;
+            let found = self.on_host(site, site.ssh.clone(), site.runs.is_some(), freshness).await;
+            return match found {
+                Err(error @ Error::Route(_)) if site.seen.is_none() => {
+                    self.at_new_address(site, freshness).await.ok_or(error)
+                }
+                found => found,
+            };
         }
         // While the whole route is down, or after a short break of it, no other way is better.
         self.reach.gateway().await?;
@@ -275,7 +332,42 @@ impl Fleet {
         let ways =
             ssh::ways_to(&address.filter(|it| !is_loopback(it)).unwrap_or_default(), entries).await;
         let all = [&named[..], &ways[..]].concat();
-        ssh::with_fallbacks(&all, self.search(site, named, ways, is_lost, freshness)).await
+        match ssh::with_fallbacks(&all, self.search(site, named, ways, is_lost, freshness)).await {
+            Err(error @ Error::Route(_)) => self.at_new_address(site, freshness).await.ok_or(error),
+            found => found,
+        }
+    }
+
+    /// Looks for a member whose host may have another address: on the hosts that the user has named, at
+    /// the client URL that it has published since, and where the flags of the others expect it.
+    async fn at_new_address(&self, site: &Site, freshness: Freshness) -> Option<Found> {
+        let entries = &self.reach.entries;
+        let mut urls = site.member.client_urls.clone();
+        urls.extend(site.member.peer_urls.clone());
+        for other in self.sites().iter().filter(|other| other.known().is_ok()) {
+            let members = crate::access::initial_members(&other.launch).into_iter();
+            urls.extend(
+                members
+                    .filter(|member| member.name == site.member.name)
+                    .flat_map(|member| member.peer_urls),
+            );
+        }
+        let tried = if site.runs.is_some() { site.launch.member() } else { site.member.clone() };
+        let tried: Vec<String> = tried.peer_urls.iter().filter_map(|url| host_of(url)).collect();
+        let addresses: BTreeSet<String> = urls.iter().filter_map(|url| host_of(url)).collect();
+        let mut hosts: Vec<Destination> =
+            entries.iter().map(|host| Destination::named(host)).collect();
+        for address in addresses.iter().filter(|host| !is_loopback(host) && !tried.contains(host)) {
+            hosts.extend(ssh::ways_to(address, entries).await);
+        }
+        let looks: Vec<_> = hosts
+            .into_iter()
+            .map(|host| Box::pin(self.on_host(site, Some(host), false, freshness)))
+            .collect();
+        if looks.is_empty() {
+            return None;
+        }
+        futures::future::select_ok(looks).await.ok().map(|(found, _)| found)
     }
 
     /// Looks for a member on the hosts that the user has named, and then by the ways to its address.
@@ -335,6 +427,7 @@ impl Fleet {
                 launch: site.launch.clone(),
                 process: None,
                 data: None,
+                addresses: host.addresses.clone(),
             },
             None => {
                 return Err(Error::Refused(format!(
@@ -345,41 +438,6 @@ impl Fleet {
         };
         Ok((at, found))
     }
-}
-
-/// Gives each member of a list a site.
-pub fn assign_sites(sites: &mut Vec<Site>, members: Vec<Member>) {
-    let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
-
-    sites.iter_mut().for_each(|site| site.is_listed = false);
-    for mut member in members {
-        let free = |it: &Site| !it.is_listed;
-        let at =
-            (sites.iter().position(|it| free(it) && member.id != 0 && it.member.id == member.id))
-                .or_else(|| {
-                    sites.iter().position(|it| free(it) && it.member.peer_urls == member.peer_urls)
-                });
-        match at.map(|at| &mut sites[at]) {
-            Some(site) => {
-                if member.name.is_empty() {
-                    member.name.clone_from(&site.member.name);
-                    member.client_urls.clone_from(&site.member.client_urls);
-                }
-                (site.member, site.is_listed) = (member, true);
-            }
-            // It gets a site when it has a name.
-            None if member.name.is_empty() => {}
-            None => {
-                let mut name = text::escape(member.name.as_bytes()).replace(',', "\\x2c");
-                sites.retain(|it| it.name != name || ids.contains(&it.member.id));
-                if sites.iter().any(|it| it.name == name) {
-                    name = format!("{name}-{:x}", member.id);
-                }
-                sites.push(Site { name, member, is_listed: true, ..Site::default() });
-            }
-        }
-    }
-    sites.order_by_key(|site| text::natural(&site.name));
 }
 
 /// Only a plain process has no other place for its secrets.
@@ -393,9 +451,9 @@ fn to_remember(site: &Site) -> Site {
     site
 }
 
-type Found = (Option<Destination>, Candidate);
+pub(crate) type Found = (Option<Destination>, Candidate);
 
-fn take(site: &mut Site, found: Result<Found, Error>) {
+pub(crate) fn take(site: &mut Site, found: Result<Found, Error>) {
     site.is_slow = false;
     site.is_unreachable = matches!(found, Err(Error::Route(_) | Error::Late));
     site.timeouts = if matches!(found, Err(Error::Late)) { site.timeouts + 1 } else { 0 };
@@ -406,13 +464,21 @@ fn take(site: &mut Site, found: Result<Found, Error>) {
             return;
         }
     };
-    if site.member.id == 0 {
+    if site.member.id == 0 && !site.is_spare() {
         site.member.id = found.ids().map_or(0, |ids| ids.member);
         site.member.client_urls = found.launch.urls("advertise-client-urls");
     }
-    let Candidate { runs, launch, process, data } = found;
-    *site =
-        Site { ssh, runs: Some(runs), launch, process, data, seen: Some(Ok(())), ..site.clone() };
+    let Candidate { runs, launch, process, data, addresses } = found;
+    *site = Site {
+        ssh,
+        runs: Some(runs),
+        launch,
+        process,
+        data,
+        addresses,
+        seen: Some(Ok(())),
+        ..site.clone()
+    };
 }
 
 fn in_pods(site: &Site, kubectl: &[String], pods: &[crate::kube::Pod]) -> Result<Candidate, Error> {
@@ -422,12 +488,18 @@ fn in_pods(site: &Site, kubectl: &[String], pods: &[crate::kube::Pod]) -> Result
         // Its pod is being created anew.
         let runs =
             site.runs.clone().ok_or_else(|| Error::Refused(format!("{} has no pod", site.name)))?;
-        return Ok(Candidate { runs, launch: Launch::default(), process: None, data: None });
+        return Ok(Candidate {
+            runs,
+            launch: Launch::default(),
+            process: None,
+            data: None,
+            addresses: Vec::new(),
+        });
     };
     let (name, container, obstacle) = (pod.name.clone(), pod.container(), pod.obstacle());
     let runs = Runs::Pod { kubectl: kubectl.to_vec(), name, container, node: pod.node(), obstacle };
     let process = pod.run().map(|started| Process { started, ..Process::default() });
-    Ok(Candidate { runs, launch: Launch::default(), process, data: None })
+    Ok(Candidate { runs, launch: Launch::default(), process, data: None, addresses: Vec::new() })
 }
 
 impl Control for Fleet {
@@ -438,6 +510,18 @@ impl Control for Fleet {
     fn expect(self: Arc<Self>, members: Vec<Member>) {
         self.take_members(members);
         self.watch();
+    }
+
+    fn add_host(self: Arc<Self>, host: String) -> BoxFuture<'static, Result<NewHost, Error>> {
+        Box::pin(async move { crate::new_host::add(&self, &host).await })
+    }
+
+    fn named_members(self: Arc<Self>) -> BoxFuture<'static, Vec<Site>> {
+        Box::pin(async move { crate::new_host::on_named_hosts(&self).await })
+    }
+
+    fn update_context(&self) -> Result<bool, Error> {
+        self.context.get().map_or(Ok(false), |(name, update)| update(name, &self.sites()))
     }
 
     fn perform(

@@ -339,6 +339,22 @@ install_over() {
     done
 }
 
+# Puts the certificate $4 in the place of the first one in the file $2, with the command $1 (mv or cp).
+# The rest of the file stays, as do its owner, mode and label. The old file is kept with the suffix $3.
+install_certificate() {
+    file=$(readlink -f "$2")
+    trap 'rm -f "$file.etcd-tui-new"' EXIT
+    [ -e "$file.before-$3" ] || cp -a "$file" "$file.before-$3"
+    cp -a "$file" "$file.etcd-tui-new"
+    {
+        sed '/-----BEGIN CERTIFICATE-----/,$d' "$file"
+        printf %s "$4"
+        sed '1,/-----END CERTIFICATE-----/d' "$file"
+    } >"$file.etcd-tui-new"
+    sync "$file.etcd-tui-new" "$file.before-$3" 2>/dev/null || sync
+    "$1" "$file.etcd-tui-new" "$file"
+}
+
 # Runs the command of etcd-tui after $1, also if the program $1 has the name etcd.
 as_etcd_tui() {
     links=$(mktemp -d)

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 
 use crate::commands::log_script;
 use crate::shell::Shell;
-use crate::{Error, Fleet, Site};
+use crate::{Error, Exit, Fleet, Site};
 
 /// How much of the existing log is read.
 const LINES: usize = 1000;
@@ -39,34 +39,9 @@ fn bare(line: &str) -> &str {
     }
 }
 
-/// The line that says why a member has exited. Service managers and stack traces follow it.
-fn cause(log: &[String]) -> Option<&String> {
-    let last_run =
-        || log.iter().rev().take_while(|line| !line.contains("ready to serve client requests"));
-    let fatal = [
-        "\"fatal\"",
-        "\"panic\"",
-        "panic: ",
-        " C | ",
-        "flag provided",
-        "Failed at step",
-        "Error response",
-    ];
-    let other =
-        ["failed to verify flags", "error verifying flags", "\"level\":\"error\"", "Failed to "];
-    [&fatal[..], &other]
-        .iter()
-        .find_map(|signs| last_run().find(|line| signs.iter().any(|sign| line.contains(sign))))
-}
-
 impl Fleet {
-    pub(crate) async fn cause(&self, site: &Site) -> Option<String> {
-        let log = tokio::time::timeout(crate::host_timeout(), self.log(site)).await.ok()?.ok()?;
-        Some(
-            text::fit(&text::printable(&protocol::log_line::readable(cause(&log)?)), 400)
-                .trim_end()
-                .to_owned(),
-        )
+    pub(crate) async fn exit(&self, site: &Site) -> Option<Exit> {
+        Exit::of(&tokio::time::timeout(crate::host_timeout(), self.log(site)).await.ok()?.ok()?)
     }
 
     async fn open_log(&self, site: &Site, follows: bool) -> Result<Child, Error> {
@@ -187,6 +162,6 @@ mod tests {
             "Failed to start etcd.",
         ]
         .map(str::to_owned);
-        assert_eq!((cause(&log), cause(&log[..2])), (Some(&log[2]), None));
+        assert_eq!((&Exit::of(&log).unwrap().line, Exit::of(&log[..2])), (&log[2], None));
     }
 }

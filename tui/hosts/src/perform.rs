@@ -9,7 +9,8 @@ use crate::managers::ServiceManager;
 use crate::shell::Shell;
 use crate::stored::{examine, examine_ours, read_log, read_members, read_our_log, summary};
 use crate::{
-    Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Site, Task, trial, without_scripts,
+    Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Site, Task, condition, snapshot,
+    trial, without_scripts,
 };
 
 /// The flags that a minor version of etcd has removed, for images, which cannot be asked.
@@ -23,13 +24,22 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
     let outcome = async {
         // A check follows an inspection, and changes nothing.
         let seen = fleet.sites().into_iter().find(|it| it.name == name && it.known().is_ok());
-        let site = match seen.filter(|_| matches!(task, Task::Check(_) | Task::ReadMembers)) {
+        let site = match seen.filter(|_| {
+            matches!(task, Task::Check(_) | Task::ReadMembers | Task::ReadCondition { .. })
+        }) {
             Some(site) => site,
             None => fleet.look_before_task(name).await?,
         };
         // Its failure is not shown, so it must not use up the notice of another service manager.
         if *task == Task::ReadMembers {
             return run(&site, task, claim).await;
+        }
+        if let Task::ReadCondition { with_log } = task {
+            let mut condition = condition::read(&Shell::at(site.ssh.as_ref())?, &site).await?;
+            if *with_log {
+                condition.exit = fleet.exit(&site).await;
+            }
+            return Ok(Outcome::Condition(condition));
         }
         has_same_manager(fleet, &site)?;
         if is_done(&site, task) {
@@ -150,7 +160,8 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
         Task::CheckProgram(_) | Task::Upgrade(_) => {
             site.upgrade_refusal().or_else(not_its_own).or_else(|| site.start_refusal())
         }
-        Task::Check(_) | Task::ReadMembers => None,
+        Task::Check(_) | Task::ReadMembers | Task::ReadCondition { .. } => None,
+        Task::InstallCertificate { .. } => site.renewal_refusal(),
         Task::Forget => Some(format!("{name} is not a node of a local cluster")),
         Task::ReadLog | Task::Examine if site.data.is_none() => Some("its data is gone".to_owned()),
         Task::ReadLog | Task::Examine => not_its_own(),
@@ -181,8 +192,18 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
         (Task::ReadMembers, _) => return read_members(&shell, site).await.map(Outcome::Members),
         (Task::ReadLog, _) if is_ours => return read_our_log(&shell, site).await,
         (Task::ReadLog, _) => return read_log(&shell, site).await,
-        (Task::Prepare { snapshot, .. }, _) => {
-            shell.run_with(claim, &script(site, task).join("\n"), snapshot.as_deref()).await?;
+        (Task::ReadCondition { .. }, _) => {
+            return condition::read(&shell, site).await.map(Outcome::Condition);
+        }
+        (Task::Prepare { snapshot, revision, .. }, _) => {
+            let raised = match snapshot {
+                Some(file) if !can_raise_revision(&shell, site).await? => {
+                    Some(snapshot::raised(file, commands::BUMP.saturating_add(*revision)).await?)
+                }
+                _ => None,
+            };
+            let file = raised.as_ref().map(|copy| copy.path()).or(snapshot.as_deref());
+            shell.run_with(claim, &script(site, task).join("\n"), file).await?;
             return Ok(Outcome::Done);
         }
         (Task::Check(Need::TrialStart(kind)), _) => return trial::try_start(site, kind).await,
@@ -209,6 +230,11 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
     Ok(Outcome::Done)
 }
 
+async fn can_raise_revision(shell: &Shell, site: &Site) -> Result<bool, Error> {
+    let script = format!("tool=$(tool_of {})\nraising \"$tool\" 1", commands::etcd(site));
+    Ok(commands::is_ours(site) || !shell.run(&script).await?.is_empty())
+}
+
 async fn check(
     shell: &Shell,
     site: &Site,
@@ -223,7 +249,9 @@ async fn check(
     let output = shell.run(&checks::check(site, manager, need, bytes).join("\n")).await?;
     let output = String::from_utf8_lossy(&output);
     let notes = output.lines().filter_map(|it| it.strip_prefix("note ")).map(text::printable);
-    Ok(Outcome::Checked { notes: notes.collect(), raises_revision: output.ends_with("raises\n") })
+    // The revision of a snapshot can also be raised on this machine.
+    let raises_revision = output.ends_with("raises\n") || bytes > 0;
+    Ok(Outcome::Checked { notes: notes.collect(), raises_revision })
 }
 
 async fn check_program(shell: &Shell, site: &Site, program: &str) -> Result<Outcome, Error> {

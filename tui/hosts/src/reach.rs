@@ -27,6 +27,8 @@ pub enum Way {
 pub struct Reach {
     /// The hosts that the user has named.
     pub(crate) entries: Vec<String>,
+    /// The hosts of a restore, which stand in if all others are gone.
+    pub(crate) new_hosts: Vec<String>,
     /// Those, and the members' hosts that ssh reaches without them.
     gateways: Mutex<Vec<Destination>>,
     /// Each address that a member advertises, with the host of that member.
@@ -38,7 +40,12 @@ pub struct Reach {
 impl Reach {
     /// `known` are the sites of an earlier session: their hosts stand in for a host that is gone. With
     /// `may_ask`, ssh can use the terminal if it does not get through without.
-    pub async fn open(way: &Way, known: &[crate::Site], may_ask: bool) -> Result<Arc<Self>, Error> {
+    pub async fn open(
+        way: &Way,
+        known: &[crate::Site],
+        new_hosts: &[String],
+        may_ask: bool,
+    ) -> Result<Arc<Self>, Error> {
         let (entries, kube) = match way {
             Way::Here => {
                 os::require_linux("control of members on this machine, without --ssh or --kube,")?;
@@ -54,12 +61,14 @@ impl Reach {
         let gateways = Mutex::new(entries.iter().map(|host| Destination::named(host)).collect());
         let reach = Self {
             entries,
+            new_hosts: new_hosts.to_vec(),
             gateways,
             homes: Mutex::default(),
             kube,
             opened: tokio::time::Instant::now(),
         };
         known.iter().filter_map(|site| site.ssh.as_ref()).for_each(|host| reach.add_gateway(host));
+        new_hosts.iter().for_each(|host| reach.add_gateway(&Destination::named(host)));
         if let Some(first) = reach.entries.first()
             && let Err(error) = reach.gateway().await
         {

@@ -144,6 +144,8 @@ pub struct Site {
     pub member: Member,
     /// Whether the last member list had it.
     pub is_listed: bool,
+    /// Whether the user has named its host for a new member.
+    pub(crate) is_new_host: bool,
     /// Whether a plan is to make it a member again.
     #[serde(skip)]
     pub is_awaited: bool,
@@ -157,6 +159,9 @@ pub struct Site {
     /// From the log in its data directory.
     #[serde(skip)]
     pub data: Option<Ids>,
+    /// The name and the addresses of its host.
+    #[serde(skip)]
+    pub addresses: Vec<String>,
     /// How the last look at its host has ended; `None` before the first.
     #[serde(skip)]
     pub seen: Option<Result<(), String>>,
@@ -189,6 +194,11 @@ impl Site {
     /// Whether its host is looked at.
     pub fn is_watched(&self) -> bool {
         self.is_listed || self.is_awaited
+    }
+
+    /// Whose process it is, or else whose data.
+    pub fn ids(&self) -> Option<Ids> {
+        self.process.as_ref().and_then(|process| process.ids).or(self.data)
     }
 
     pub(crate) fn pid(&self) -> Option<u32> {

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use protocol::NodeAction;
 
-use crate::{Error, Member};
+use crate::{Condition, Error, Member};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
@@ -33,6 +33,10 @@ pub enum Task {
     ReadLog,
     /// Reads the member list from its data.
     ReadMembers,
+    /// Reads its free space and its certificates, and `with_log` why it has exited.
+    ReadCondition { with_log: bool },
+    /// Replaces the first certificate in a file, whose old content is kept beside it under the name of `work`.
+    InstallCertificate { path: String, pem: String, work: String },
     /// Gets the programs and the room for a new cluster. A snapshot is sent, and restored with a
     /// revision above `revision`.
     Prepare { work: String, snapshot: Option<PathBuf>, revision: i64 },
@@ -89,6 +93,7 @@ impl Task {
                 | Self::CheckProgram(_)
                 | Self::ReadLog
                 | Self::ReadMembers
+                | Self::ReadCondition { .. }
                 | Self::Check(_)
                 | Self::Examine
         )
@@ -108,6 +113,8 @@ impl Task {
             Self::Forget => format!("remove the node {name}"),
             Self::ReadLog => format!("read the log of {name}"),
             Self::ReadMembers => format!("read the member list from the data of {name}"),
+            Self::ReadCondition { .. } => format!("read the disks and certificates of {name}"),
+            Self::InstallCertificate { path, .. } => format!("renew {path} of {name}"),
             Self::Prepare { .. } => format!("prepare {name} for a new cluster"),
             Self::Copy { .. } => format!("copy the data of {name}"),
             Self::NewCluster { .. } => format!("make a new cluster of {name}"),
@@ -142,6 +149,7 @@ pub enum Outcome {
     Done,
     Log(LogEnd),
     Members(StoredMembers),
+    Condition(Condition),
     Program {
         version: String,
         removed: Vec<String>,

@@ -7,6 +7,7 @@ pub mod certificates;
 pub mod checks;
 pub mod cluster;
 pub mod connection_test;
+pub mod diagnosis;
 pub mod edits;
 pub mod exchange;
 pub mod history;

@@ -2,9 +2,10 @@
 //!
 //! Invariant: it decides nothing, and carries out the orders in their order.
 
-use crate::cluster::Polling;
 use crate::cluster::risk::Risk;
 use crate::cluster::saved_plan::Choices;
+use crate::cluster::{Cluster, Polling};
+use crate::diagnosis::{self, Fault};
 use crate::edits::EditContext;
 use crate::maintenance::Answer;
 use crate::observer::Observer;
@@ -99,10 +100,11 @@ impl PlanRun {
         if let Some(request) = driver.plan().survey()
             && let Ok(answer) = context.clone().maintain(request).await
         {
-            driver.surveyed(&seen, answer);
+            observer.take_sites();
+            driver.surveyed(&situation(&observer, &context.cluster), answer);
         }
         if let Some(argument) = argument {
-            driver.set(&seen, argument)?;
+            driver.set(&situation(&observer, &context.cluster), argument)?;
         }
         Ok(Self { observer, context, driver, warned: BTreeSet::new() })
     }
@@ -161,6 +163,15 @@ impl PlanRun {
             .iter()
             .find_map(|state| steps.iter().find(|it| it.state == *state))
             .cloned()
+    }
+
+    pub fn cluster(&self) -> &Cluster {
+        &self.observer.cluster
+    }
+
+    /// The faults of the cluster as it is now.
+    pub async fn diagnose(&self) -> Vec<Fault> {
+        diagnosis::examine_and_diagnose(&self.context, self.cluster().clone()).await
     }
 
     /// What the plan knows of the cluster now.

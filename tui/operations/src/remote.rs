@@ -108,6 +108,9 @@ impl Remote {
     ) -> Arc<Self> {
         // The memory of the hosts, which stands in for a missing one, is about to change.
         context.remember(&Cluster::default(), false);
+        if context.saved_plans().is_empty() {
+            fleet.settle_names();
+        }
         let mut observer =
             Observer::start(endpoints.clone(), context.pool.credentials().clone(), every);
         observer.follows_any = true;
@@ -271,16 +274,19 @@ impl Remote {
         Ok(said)
     }
 
+    /// Follows what this supervisor observes.
+    pub fn observer(&self) -> Observer {
+        Observer::mirror(self.cluster.clone(), self.context.pool.clone(), self.clock)
+    }
+
     /// The plan of an action on these nodes.
     pub async fn action(
         &self,
         action: NodeAction,
         nodes: &[NodeView],
     ) -> Result<PlanRun, PlanError> {
-        let observer =
-            Observer::mirror(self.cluster.clone(), self.context.pool.clone(), self.clock);
         let kind = PlanKind::Act(action, nodes.iter().map(|node| node.name.clone()).collect());
-        PlanRun::new(observer, self.context.clone(), &kind, None).await
+        PlanRun::new(self.observer(), self.context.clone(), &kind, None).await
     }
 
     /// Runs that plan. The lock is held until started members serve.

@@ -3,7 +3,7 @@
 use super::{Command, Entry};
 use crate::cluster::shared::Shared;
 use crate::keymap::action::Action;
-use operations::plans::{MemberPlan, PlanKind};
+use operations::plans::{MemberPlan, PlanKind, RenewalOptions};
 
 /// The plan for the member under the cursor that a key stands for.
 pub fn for_member(action: Action, id: Option<u64>) -> Option<PlanKind> {
@@ -57,4 +57,41 @@ pub fn typed(word: &str, argument: &str) -> Option<Entry> {
     let kind = PlanKind::Compact(Some(revision));
     (word == "compact")
         .then(|| entry(format!("compact {revision}"), "remove the revisions before it", kind))
+}
+
+/// The repairs that need a host or a file, with the flags that they have on the command line.
+pub fn repair(shared: &Shared, word: &str, argument: &str) -> Option<Entry> {
+    let list = |text: &str| {
+        Vec::from_iter(text.split(',').filter(|item| !item.is_empty()).map(str::to_owned))
+    };
+    let (first, hosts) = argument.split_once("--on ").unwrap_or((argument, ""));
+    let (first, hosts) = (first.trim(), list(hosts.trim()));
+    let (about, kind) = match word {
+        "grow" if first.is_empty() && !hosts.is_empty() => {
+            ("add members on new hosts", PlanKind::Resize { hosts, leaving: Vec::new() })
+        }
+        "replace" if hosts.len() == 1 => {
+            let leaving = vec![shared.cluster.row(first)?.id?];
+            ("put its successor on a new host", PlanKind::Resize { hosts, leaving })
+        }
+        "shrink" if !shared.session.local => {
+            let leaving = vec![shared.cluster.row(first.strip_prefix("--remove ")?)?.id?];
+            ("remove it, and stop it", PlanKind::Resize { hosts: Vec::new(), leaving })
+        }
+        "restore" if !first.is_empty() => (
+            "roll the cluster back to this snapshot file",
+            PlanKind::Restore { snapshot: first.into(), hosts },
+        ),
+        "renew" => {
+            let (files, names) = first.split_once(" --san ").unwrap_or((first, ""));
+            let key_files =
+                files.strip_prefix("--ca-key ")?.split(" --ca-key ").map(Into::into).collect();
+            (
+                "sign the certificates again",
+                PlanKind::Renew(RenewalOptions { key_files, names: list(names), days: None }),
+            )
+        }
+        _ => return None,
+    };
+    Some(entry(format!("{word} {argument}"), about, kind))
 }

@@ -24,21 +24,29 @@ pub fn load(
 ) -> Result<Arc<SingleCertAndKey>, TlsError> {
     let unusable = |why: String| TlsError::Certificate { path: cert.to_owned(), why };
     let (chain, secret) = (files::certificates(cert, held)?, files::key(key, held)?);
-    let signing = match P521Key::read(&secret) {
-        Some(signing) => Arc::new(signing),
-        None => provider.key_provider.load_private_key(secret).map_err(|_| {
-            unusable(format!(
-                "the key in {} is damaged or of a kind that is not supported; use RSA with 2048 \
+    let signing = signing_key(secret, provider).ok_or_else(|| {
+        unusable(format!(
+            "the key in {} is damaged or of a kind that is not supported; use RSA with 2048 \
                  to 4096 bits, ECDSA on P-256, P-384 or P-521, or Ed25519",
-                key.display()
-            ))
-        })?,
-    };
+            key.display()
+        ))
+    })?;
     let public = names::public_key(&chain[0]).map_err(unusable)?;
     if signing.public_key().is_some_and(|own| own != public) {
         return Err(unusable("the private key does not match it".to_owned()));
     }
     Ok(Arc::new(CertifiedKey::new(chain, signing).into()))
+}
+
+/// `None` if the key is damaged or of a kind that is not supported.
+pub fn signing_key(
+    secret: PrivateKeyDer<'static>,
+    provider: &CryptoProvider,
+) -> Option<Arc<dyn SigningKey>> {
+    match P521Key::read(&secret) {
+        Some(signing) => Some(Arc::new(signing)),
+        None => provider.key_provider.load_private_key(secret).ok(),
+    }
 }
 
 /// A key on the curve that ring does not have.

@@ -15,11 +15,13 @@
 //! resumed, so every connection is verified in full.
 
 mod build;
+mod certificate;
 mod ciphers;
 mod files;
 mod identity;
 mod missing_certificate;
 mod names;
+mod renewal;
 mod self_signed;
 mod signatures;
 mod validity;
@@ -38,8 +40,10 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::connection::{Connection, Socket};
 use super::go_tls_errors::with_go_text;
 use super::sniff;
+pub use certificate::Certificate;
 pub use files::InMemory;
 use missing_certificate::MissingCertificate;
+pub use renewal::{Renewal, RenewalError};
 pub use self_signed::create as create_self_signed;
 pub use validity::Validity;
 

@@ -33,7 +33,7 @@ pub struct Validity {
 }
 
 impl Validity {
-    fn read(der: &CertificateDer<'_>) -> Result<Self, String> {
+    pub(super) fn read(der: &CertificateDer<'_>) -> Result<Self, String> {
         let certificate = names::parse(der)?;
         let mut validity = Self {
             subject: certificate.subject().to_string(),

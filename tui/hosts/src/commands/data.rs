@@ -17,7 +17,7 @@ use crate::lines::{enter, once, words};
 use crate::managers::ServiceManager;
 
 /// A margin for the revisions that the old cluster has handed out unseen.
-const BUMP: i64 = 1_000_000_000;
+pub const BUMP: i64 = 1_000_000_000;
 
 pub fn is_ours(site: &Site) -> bool {
     site.launch.is_ours() || site.data.is_some_and(|ids| ids.is_ours)
@@ -72,13 +72,12 @@ pub fn copied_wal(site: &Site, work: &str) -> (Vec<String>, &'static str) {
 
 /// The flags of a cluster whose only member this one is.
 fn alone(site: &Site) -> String {
-    let name = site.launch.name();
-    let peers: Vec<String> =
-        site.member.peer_urls.iter().map(|url| format!("{name}={url}")).collect();
+    let (name, urls) = (site.launch.name(), site.configured_member().peer_urls);
+    let peers: Vec<String> = urls.iter().map(|url| format!("{name}={url}")).collect();
     words(&[
         format!("--name={name}"),
         format!("--initial-cluster={}", peers.join(",")),
-        format!("--initial-advertise-peer-urls={}", site.member.peer_urls.join(",")),
+        format!("--initial-advertise-peer-urls={}", urls.join(",")),
     ])
 }
 

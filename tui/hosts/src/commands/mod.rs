@@ -18,7 +18,7 @@ use text::shell::quote;
 use crate::lines::{move_aside, words};
 use crate::managers::{Tail, user_command};
 use crate::{Launch, Site, Task};
-pub use data::{copied_wal, is_ours, new_cluster};
+pub use data::{BUMP, copied_wal, etcd, is_ours, new_cluster};
 pub use join::replace_by_hand;
 
 const MASK: &str = "(hidden)";
@@ -62,6 +62,7 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
         | Task::CheckProgram(_)
         | Task::ReadLog
         | Task::ReadMembers
+        | Task::ReadCondition { .. }
         | Task::Check(_)
         | Task::Examine
         | Task::Forget => Vec::new(),
@@ -73,6 +74,13 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
         }
         Task::Join { work, initial_cluster, .. } => {
             join::join(site, manager, work, initial_cluster)
+        }
+        Task::InstallCertificate { path, pem, work } => {
+            // A container that has mounted the file itself would not see a rename.
+            let is_mounted =
+                site.launch.mounts.iter().flatten().any(|(_, on_host)| on_host == path);
+            let way = if is_mounted { "cp" } else { "mv" };
+            vec![format!("install_certificate {way} {}", words([path, work, pem]))]
         }
         Task::Upgrade(program) => manager.upgrade(site, program),
         Task::Prepare { work, snapshot, revision } => {

@@ -65,7 +65,19 @@ fn candidate(
     launch.config = launch.config_file().and_then(|path| report.file(&launch.on_host(&path)?));
     let is_known = !launch.program.is_empty() || launch.config.is_some();
     let data = launch.wal_dir().filter(|_| is_known).and_then(|wal_dir| report.ids_in(&wal_dir));
-    Candidate { runs, launch, process, data }
+    Candidate { runs, launch, process, data, addresses: report.addresses.clone() }
+}
+
+/// Whether a process still runs with the defaults of its package, although the host has been configured
+/// as a member since. Debian starts etcd when it is installed.
+fn is_from_installation(running: &Launch, defined: &Launch) -> bool {
+    let is_configured = |launch: &Launch| {
+        launch.get("initial-advertise-peer-urls").is_some() || launch.config_file().is_some()
+    };
+    !defined.program.is_empty()
+        && is_configured(defined)
+        && !is_configured(running)
+        && running.get("listen-client-urls").is_none()
 }
 
 /// How the member of a definition is started; `None` if nothing shows that it has one.
@@ -81,6 +93,7 @@ fn launch_of(
     };
     let is_embedded = matches!(runs, Runs::K3s | Runs::Rke2);
     Some(match (running.and_then(|it| it.launch.clone()), before.filter(is_same)) {
+        (Some(shown), _) if is_from_installation(&shown, &defined) => defined,
         (Some(shown), _) if !is_embedded && !shown.directory.is_empty() => {
             Launch { mounts: defined.mounts, owner: defined.owner, ..shown }
         }

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use text::shell::quote;
 
+pub use crate::addresses::{host_of, is_loopback};
 use crate::shell::Shell;
 
 use crate::ssh::Destination;
@@ -116,6 +117,8 @@ pub struct Candidate {
     pub launch: Launch,
     pub process: Option<Process>,
     pub data: Option<Ids>,
+    /// The name and the addresses of its host.
+    pub addresses: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -190,16 +193,6 @@ fn unanswered<'a>(report: &'a Report, host: &Host, before: Option<&Site>) -> Opt
     report.failed.iter().map(String::as_str).find(is_needed)
 }
 
-/// The host of a URL.
-pub fn host_of(url: &str) -> Option<String> {
-    net::Url::parse(url).ok().map(|url| url.host().to_owned())
-}
-
-pub fn is_loopback(host: &str) -> bool {
-    let address = host.parse::<std::net::IpAddr>();
-    host == "localhost" || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
-}
-
 impl Candidate {
     pub fn ids(&self) -> Option<Ids> {
         self.process.as_ref().and_then(|process| process.ids).or(self.data)
@@ -217,15 +210,25 @@ impl Host {
     }
 
     /// The etcd that is this member: by its id, else by its peer URL, else by its name. One that runs
-    /// comes first. On a host that is not known to be the member's, only a process with its id counts.
+    /// comes first. On a host that is not known to be the member's, only its id counts.
     pub fn find(&self, member: &Member, is_its_host: bool) -> Option<&Candidate> {
         let rank = |it: &Candidate| {
             let has_id = it.ids().is_some_and(|ids| ids.member == member.id);
             let urls = it.launch.urls("initial-advertise-peer-urls");
             let has_url = urls.iter().any(|url| member.peer_urls.contains(url));
-            let has_name = urls.is_empty() && it.ids().is_none() && it.launch.name() == member.name;
+            // Clusters that share this machine may share their names, too.
+            let is_on_loopback =
+                urls.iter().filter_map(|url| host_of(url)).any(|host| is_loopback(&host));
+            let has_name = !is_on_loopback && it.ids().is_none() && it.launch.name() == member.name;
             let runs = it.process.is_some();
-            let fits = (has_id && runs) || (is_its_host && (has_id || has_url || has_name));
+            // A copy of its data on another host has another name, or the address of the original.
+            let has_moved_here = it.launch.name() == member.name
+                && urls
+                    .iter()
+                    .filter_map(|url| host_of(url))
+                    .any(|host| self.addresses.contains(&host));
+            let fits = (has_id && (runs || has_moved_here))
+                || (is_its_host && (has_id || has_url || has_name));
             fits.then_some((!runs, !has_id, !has_url))
         };
         let ranked = self.candidates.iter().filter_map(|it| Some((rank(it)?, it)));

@@ -4,7 +4,7 @@
 
 use protocol::NodeAction::{self, Pause, Restart, Resume, Start, Wipe};
 
-use super::Operation;
+use super::{Identity, Operation};
 use crate::Site;
 use crate::launch::parsed_config;
 
@@ -83,6 +83,41 @@ impl Site {
             "the flags for joining cannot be passed through its launcher"
         } else {
             return self.refusal(Wipe).or(self.refusal(Start));
+        };
+        Some(why.to_owned())
+    }
+
+    /// Who owns its certificates, with their way to renew them; `None` if they are plain files.
+    pub fn renewal_refusal(&self) -> Option<String> {
+        let is_below = |start: &str| {
+            let files = ["cert-file", "peer-cert-file"].map(|flag| self.launch.get(flag));
+            files.iter().flatten().any(|path| path.starts_with(start))
+        };
+        let why = match self.manager()?.identity() {
+            Identity::K3s => {
+                "k3s owns its certificates: on one server after the other, run `systemctl stop k3s && k3s certificate rotate && systemctl start k3s`"
+            }
+            Identity::Rke2 => {
+                "RKE2 owns its certificates: on one server after the other, run `systemctl stop rke2-server && rke2 certificate rotate && systemctl start rke2-server`"
+            }
+            Identity::LocalNode => {
+                "the certificates of a local cluster do not expire, and the key of its CA is not kept"
+            }
+            Identity::Pod(_) => {
+                "its certificates come from a Secret: with cert-manager, run `cmctl renew CERTIFICATE` in its namespace; otherwise update that Secret"
+            }
+            Identity::StaticPod if is_below("/etc/kubernetes/pki/") => {
+                "kubeadm owns its certificates, and those of Kubernetes expire with them: on each control plane node, run `kubeadm certs renew all` and restart its static pods"
+            }
+            _ if is_below("/run/credentials/") => {
+                "systemd copies its certificates at each start: replace the files that LoadCredential names, and run `rolling-restart`"
+            }
+            _ if self.launch.tls_files().is_empty()
+                && (self.launch.is_set("auto-tls") || self.launch.is_set("peer-auto-tls")) =>
+            {
+                "etcd has made its certificates itself: remove the directory `fixtures` from its data directory, and restart it"
+            }
+            _ => return None,
         };
         Some(why.to_owned())
     }

@@ -28,6 +28,25 @@ pub async fn examine(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
     })
 }
 
+/// Whether the database of the member with these ids has a key; `None` if it cannot be read.
+pub async fn has_keys(site: &Site, ids: crate::Ids) -> Option<bool> {
+    let shell = Shell::at(site.ssh.as_ref()).ok()?;
+    let path = match site.pid() {
+        // The configuration may name another directory by now.
+        Some(pid) if site.data != Some(ids) => {
+            let script = format!("readlink /proc/{pid}/fd/* | grep -m 1 '/member/snap/db$'");
+            String::from_utf8_lossy(&shell.run(&script).await.ok()?).trim_end().to_owned()
+        }
+        _ => format!("{}/member/snap/db", site.launch.data_dir()?),
+    };
+    let file = remote_file::RemoteFile::open(&shell, &path).await.ok()?;
+    let read = move || {
+        let first = bbolt::Reader::open(file).ok()?.entries(b"key").next();
+        Some(first.transpose().ok()?.is_some())
+    };
+    tokio::task::spawn_blocking(read).await.ok()?
+}
+
 /// `doctor` cannot read the directory of a running node, which has verified its data at its start.
 pub async fn examine_ours(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
     if site.process.is_some() {

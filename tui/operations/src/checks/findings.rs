@@ -3,10 +3,11 @@
 use super::{CHECKS, Finding, Survey, Verdict};
 use crate::certificates::{CertificateRole, days, urgent};
 use crate::cluster::Cluster;
+use crate::diagnosis::Cause;
 use crate::plans::Sameness;
 use crate::readings::finding;
 use client::FailureKind;
-use client::members::Member;
+use client::members::{Member, MemberStatus};
 use health::State;
 use health::rules::{LAG_HIGH, Level, Metric};
 use std::collections::BTreeSet;
@@ -35,13 +36,14 @@ pub fn findings(survey: &Survey, wants: impl Fn(&str) -> bool) -> Vec<Finding> {
     let found = [
         quorum(cluster),
         alarms(cluster),
-        quota(survey),
+        quota(survey, wants("metrics")),
         lag(cluster),
         hashes(survey),
         members(survey),
         versions(cluster),
         certificates(survey),
         metrics(survey),
+        hosts(survey),
     ];
     let wanted = CHECKS.into_iter().zip(found).filter(|(check, _)| wants(check));
     wanted
@@ -73,8 +75,7 @@ fn quorum(cluster: &Cluster) -> Found {
             Verdict::Critical
         }
     };
-    let offer = if cluster.has_lost_quorum() { "; `recover` gets a quorum back" } else { "" };
-    vec![(verdict, health.reason + offer)]
+    vec![(verdict, health.reason)]
 }
 
 fn alarms(cluster: &Cluster) -> Found {
@@ -99,20 +100,35 @@ fn alarms(cluster: &Cluster) -> Found {
 }
 
 /// etcd before 3.6 has its quota only among its metrics.
-fn quota(survey: &Survey) -> Found {
+fn quota(survey: &Survey, has_metrics: bool) -> Found {
     let rule = Metric::Quota.rule();
     let of_metrics = |name: &str| {
         let (_, readings) = survey.metrics.iter().find(|(it, _)| it == name)?;
         readings.as_ref().ok()?.value(Metric::Quota)
     };
-    let (mut found, mut most) = (Vec::new(), 0.0_f64);
+    let (mut found, mut most) = (Vec::new(), None);
     for row in survey.cluster.rows().into_iter().filter(|row| row.healthy()) {
-        let of_status = row.status.and_then(|status| status.quota_percent());
+        let quota = survey
+            .examination
+            .quotas
+            .iter()
+            .find(|(name, _)| *name == row.name)
+            .map(|(_, bytes)| *bytes);
+        let of_status = row.status.and_then(|status| {
+            MemberStatus { quota: status.quota.or(quota), ..status }.quota_percent()
+        });
         let Some(percent) = of_status.map(|it| it as f64).or_else(|| of_metrics(&row.name)) else {
-            found.push((Verdict::Unknown, format!("{} reports no quota", row.name)));
+            found.push(if has_metrics {
+                (Verdict::Unknown, format!("{} reports no quota", row.name))
+            } else {
+                (
+                    Verdict::Ok,
+                    format!("skipped for {}, which has its quota only among its metrics", row.name),
+                )
+            });
             continue;
         };
-        most = most.max(percent);
+        most = Some(percent.max(most.unwrap_or(0.0)));
         let verdict = match rule.level(percent) {
             Level::Fine => continue,
             Level::High => Verdict::Warning,
@@ -120,7 +136,10 @@ fn quota(survey: &Survey) -> Found {
         };
         found.push((verdict, format!("{} uses {percent:.0} % of its quota", row.name)));
     }
-    or_fine(found, format!("at most {most:.0} % used"))
+    match most {
+        Some(most) => or_fine(found, format!("at most {most:.0} % used")),
+        None => found,
+    }
 }
 
 fn lag(cluster: &Cluster) -> Found {
@@ -153,8 +172,9 @@ fn hashes(survey: &Survey) -> Found {
 fn members(survey: &Survey) -> Found {
     let cluster = &survey.cluster;
     let mut found = Vec::new();
-    if !survey.rivals.is_empty() {
-        let names = survey.rivals.join(" and ");
+    let rivals = &survey.examination.rivals;
+    if !rivals.is_empty() {
+        let names = Vec::from_iter(rivals.iter().map(|rival| rival.name.as_str())).join(" and ");
         found.push((Verdict::Critical, format!("two clusters serve: this one, and another with the former members {names}; stop the wrong one")));
     }
     found.extend(survey.doubt.iter().map(|doubt| {
@@ -220,6 +240,29 @@ fn certificates(survey: &Survey) -> Found {
     match all.iter().filter_map(|it| it.seconds_left(now)).min() {
         Some(left) => or_fine(found, format!("the first expires in {}", days(left))),
         None => or_fine(found, "none was seen"),
+    }
+}
+
+/// What only the hosts show. Nothing if none was examined.
+fn hosts(survey: &Survey) -> Found {
+    let causes = [
+        Cause::DiskFull,
+        Cause::AddressChanged,
+        Cause::CertificateUnusable,
+        Cause::CertificateLacksName,
+    ];
+    let faults = survey.faults.iter().filter(|fault| causes.contains(&fault.cause));
+    let found: Found = faults.map(|fault| (Verdict::Warning, fault.why.clone())).collect();
+    let members = || survey.examination.evidence.listed();
+    match members().filter(|member| survey.examination.condition(&member.name).is_some()).count() {
+        0 => found,
+        examined => or_fine(
+            found,
+            format!(
+                "{examined} of {} examined: disks, addresses and certificate files",
+                members().count()
+            ),
+        ),
     }
 }
 

@@ -38,7 +38,7 @@ impl Verdict {
 }
 
 /// The names of the checks, in the order of their findings.
-pub const CHECKS: [&str; 9] = [
+pub const CHECKS: [&str; 10] = [
     "quorum",
     "alarms",
     "quota",
@@ -48,6 +48,7 @@ pub const CHECKS: [&str; 9] = [
     "versions",
     "certificates",
     "metrics",
+    "hosts",
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -1,17 +1,18 @@
 //! Asks a cluster all that the checks need. Changes nothing.
 
 use crate::certificates::{self, Certificate};
-use crate::cluster::remembered::Remembered;
 use crate::cluster::{Cluster, EndpointState};
-use crate::maintenance::probe::probe;
-use crate::maintenance::{Contact, hash};
+use crate::diagnosis::{self, Case, Fault};
+use crate::edits::EditContext;
+use crate::maintenance::{Examination, hash};
 use crate::observer::Observer;
 use crate::plans::{MemberHash, Sameness, sameness};
 use crate::readings::Readings;
+use crate::remote::Remote;
 use crate::time::{Clock, Now};
 use client::members::{Member, member_list};
 use client::{Failure, FailureKind, Pool, metrics};
-use futures::future::{join_all, join3};
+use futures::future::{join_all, join4};
 use std::time::Duration;
 use text::order::Order as _;
 
@@ -19,6 +20,9 @@ use text::order::Order as _;
 const MEASURE_FOR: Duration = Duration::from_secs(2);
 /// A compaction or a change of the members makes the members differ for a moment.
 const ATTEMPTS: usize = 3;
+/// How long a healthy cluster waits for hosts that were never reached. A user may have a login only on
+/// the bastion, and monitoring allows a check 10 s by default.
+const HOSTS_WITHIN: Duration = Duration::from_secs(6);
 const ATTEMPTS_APART: Duration = Duration::from_millis(700);
 
 /// What was found out. A part that was not asked for is empty.
@@ -31,8 +35,10 @@ pub struct Survey {
     pub member_lists: Vec<(String, Vec<Member>)>,
     pub metrics: Vec<(String, Result<Readings, Failure>)>,
     pub certificates: Vec<Certificate>,
-    /// Remembered members that serve although the cluster does not list them.
-    pub rivals: Vec<String>,
+    pub examination: Examination,
+    /// In the order in which they are to be repaired.
+    pub faults: Vec<Fault>,
+    pub notes: Vec<String>,
     /// Why this may not be the cluster that is remembered.
     pub doubt: Option<String>,
 }
@@ -44,42 +50,127 @@ struct Reached {
     endpoint: String,
 }
 
-/// Asks what the checks need for which `wants` is true. `is_local`: the launcher runs the cluster.
+/// Asks what the checks need for which `wants` is true. `remote` reaches the hosts. Only a context
+/// that `is_saved` is expected to lead to the same cluster each time.
 pub async fn survey(
     mut observer: Observer,
-    is_local: bool,
-    remembered: &Remembered,
+    context: &EditContext,
+    remote: Option<&Remote>,
+    is_saved: bool,
     wants: impl Fn(&str) -> bool,
 ) -> Survey {
     observer.survey().await;
-    let (pool, cluster, now) = (observer.pool.clone(), observer.cluster.clone(), observer.now());
+    let (pool, mut cluster, now) =
+        (observer.pool.clone(), observer.cluster.clone(), observer.now());
     drop(observer);
+    if let Some(remote) = remote.filter(|_| !is_healthy(&cluster)) {
+        remote.survey().await;
+        remote.search_members().await;
+        cluster = remote.cluster();
+    }
+    cluster.saved_plans = context.saved_plans();
+    let sites =
+        || context.means.control.as_ref().map(|control| control.sites()).unwrap_or_default();
+    let is_local = sites().iter().any(hosts::Site::is_local);
     let answering = cluster.rows().into_iter().filter(|row| row.healthy() && row.failure.is_none());
     let reached: Vec<Reached> = answering
         .filter_map(|row| Some(Reached { name: row.name, id: row.id, endpoint: row.endpoint? }))
         .collect();
     let of = |check: &str| if wants(check) { &reached[..] } else { &[] };
     let revision = cluster.answers().map(|status| status.revision).min().unwrap_or(0);
-    let is_used = |it: &&EndpointState| it.answers() || cluster.given.contains(&it.url);
-    let used: Vec<String> =
-        cluster.endpoints.iter().filter(is_used).map(|it| it.url.clone()).collect();
-    let used = if is_local { certificates::client_urls(&cluster.members) } else { used };
+    let used = used_urls(&cluster, is_local);
     let certificates = async {
         match wants("certificates") {
             true => certificates::read(&pool, &used, &cluster.members).await,
             false => Vec::new(),
         }
     };
-    let (certificates, metrics, member_lists) = join3(
+    let (certificates, metrics, member_lists, examination) = join4(
         certificates,
         join_all(of("metrics").iter().map(|member| measure(&pool, member))),
         member_lists(&pool, of("members")),
+        examine(context, remote, &cluster),
     )
     .await;
     // A hash reads the whole database, and would show in the metrics.
-    let hashes = hashes(&pool, of("hashes"), revision).await;
-    let (rivals, doubt) = (rivals(&pool, &cluster, remembered).await, remembered.doubt(&cluster));
-    Survey { now, cluster, rivals, doubt, hashes, member_lists, metrics, certificates }
+    let (answers, revision) = hashes(&pool, of("hashes"), revision).await;
+    let hashes = if answers.len() < 2 { None } else { Some(sameness(&answers, revision)) };
+    let doubt =
+        context.remembered().doubt(&cluster).filter(|_| is_saved && !cluster.is_recovering());
+    (cluster.certificates, cluster.sites) = (certificates.clone(), sites());
+    let case = Case {
+        hashes: &answers,
+        doubt: doubt.as_deref(),
+        ..Case::new(&cluster, &examination, now.unix_ms)
+    };
+    let (faults, mut notes) = (diagnosis::diagnose(case), diagnosis::notes(case));
+    if remote.is_some() && examination.conditions.is_empty() {
+        notes.push("no host could be examined, so the state of their disks is unknown".to_owned());
+    }
+    Survey {
+        now,
+        cluster,
+        examination,
+        faults,
+        notes,
+        doubt,
+        hashes,
+        member_lists,
+        metrics,
+        certificates,
+    }
+}
+
+/// The client URLs whose certificates this client depends on.
+fn used_urls(cluster: &Cluster, is_local: bool) -> Vec<String> {
+    if is_local {
+        return certificates::client_urls(&cluster.members);
+    }
+    let is_used =
+        |endpoint: &&EndpointState| endpoint.answers() || cluster.given.contains(&endpoint.url);
+    cluster.endpoints.iter().filter(is_used).map(|endpoint| endpoint.url.clone()).collect()
+}
+
+fn is_healthy(cluster: &Cluster) -> bool {
+    cluster.health().state == health::State::Healthy
+}
+
+async fn examine(context: &EditContext, remote: Option<&Remote>, polled: &Cluster) -> Examination {
+    let is_short = polled.voters().total < context.remembered().voters;
+    let with_hosts = async {
+        let mut cluster = polled.clone();
+        if let Some(remote) = remote {
+            if is_short && is_healthy(polled) {
+                remote
+                    .await_members(&Vec::from_iter(
+                        polled.sites.iter().map(|site| site.name.clone()),
+                    ))
+                    .await;
+            }
+            remote.survey().await;
+        }
+        cluster.sites =
+            context.means.control.as_ref().map(|control| control.sites()).unwrap_or_default();
+        context.examine(diagnosis::wanted(&cluster)).await
+    };
+    let is_whole = !is_short
+        && polled.saved_plans.is_empty()
+        && polled.members.iter().all(|member| !member.learner);
+    if remote.is_none() || !is_healthy(polled) || !is_whole {
+        return with_hosts.await;
+    }
+    let mut with_hosts = std::pin::pin!(with_hosts);
+    if let Ok(found) = tokio::time::timeout(HOSTS_WITHIN, &mut with_hosts).await {
+        return found;
+    }
+    let was_reached =
+        |site: &hosts::Site| !site.is_listed || site.runs.is_some() || site.seen.is_some();
+    if remote.is_some_and(|remote| remote.cluster().sites.iter().all(was_reached)) {
+        return with_hosts.await;
+    }
+    let mut without_hosts = context.clone();
+    without_hosts.means.control = None;
+    without_hosts.examine(polled.witnesses()).await
 }
 
 async fn measure(pool: &Pool, member: &Reached) -> (String, Result<Readings, Failure>) {
@@ -129,8 +220,8 @@ async fn member_lists(pool: &Pool, members: &[Reached]) -> Vec<(String, Vec<Memb
 }
 
 /// One member after the other, because each is slower while it computes its hash.
-async fn hashes(pool: &Pool, members: &[Reached], mut revision: i64) -> Option<(Sameness, String)> {
-    let mut found = None;
+async fn hashes(pool: &Pool, members: &[Reached], mut revision: i64) -> (Vec<MemberHash>, i64) {
+    let mut found = (Vec::new(), revision);
     for _ in 0..ATTEMPTS {
         let (mut answers, mut is_passing) = (Vec::new(), false);
         for Reached { name, endpoint, .. } in members.iter().filter(|_| members.len() > 1) {
@@ -141,11 +232,9 @@ async fn hashes(pool: &Pool, members: &[Reached], mut revision: i64) -> Option<(
             is_passing |= hash.as_ref().is_err_and(|it| it.kind == FailureKind::Compacted);
             answers.push(MemberHash { name: name.clone(), hash: hash.map_err(|it| it.text) });
         }
-        if answers.len() < 2 {
-            return None;
-        }
-        let (verdict, _) = found.insert(sameness(&answers, revision));
-        if *verdict != Sameness::Unknown
+        found = (answers.clone(), revision);
+        if answers.len() < 2
+            || sameness(&answers, revision).0 != Sameness::Unknown
             || (!is_passing && answers.iter().any(|it| it.hash.is_err()))
         {
             break;
@@ -158,17 +247,4 @@ async fn hashes(pool: &Pool, members: &[Reached], mut revision: i64) -> Option<(
 
 async fn present_revision(pool: &Pool, endpoint: &str) -> Option<i64> {
     client::members::status(pool, endpoint).await.1.ok().map(|status| status.revision)
-}
-
-async fn rivals(pool: &Pool, cluster: &Cluster, remembered: &Remembered) -> Vec<String> {
-    let serves = async |old: &hosts::Member| {
-        let is_free =
-            |url: &&String| cluster.members.iter().all(|it| !it.client_urls.contains(url));
-        let url = old.client_urls.iter().find(is_free).filter(|_| !cluster.members.is_empty())?;
-        let (contact, status) =
-            probe(&pool.credentials().connector, url, pool.limit(MEASURE_FOR)).await;
-        (contact == Contact::Serves && status.is_none_or(|it| it.member_id == old.id))
-            .then(|| text::printable(&old.name))
-    };
-    join_all(remembered.absent(cluster).map(serves)).await.into_iter().flatten().collect()
 }

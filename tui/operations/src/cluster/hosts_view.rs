@@ -37,7 +37,8 @@ fn node(site: &Site, row: Option<&MemberRow>) -> NodeView {
     let has_lost_data =
         state == NodeState::Stopped && site.data.is_none() && site.rebuild_refusal().is_none();
     // At the address of a former member, the cluster from before a recovery may still answer.
-    let advertised = site.member.client_urls.first().filter(|_| site.is_listed).cloned();
+    let advertised =
+        site.configured_member().client_urls.into_iter().next().filter(|_| site.is_listed);
     NodeView {
         pid: site.process.as_ref().and_then(|process| process.pid),
         client_url: row.and_then(|row| row.endpoint.clone()).or(advertised).unwrap_or_default(),
@@ -79,7 +80,9 @@ impl Cluster {
     pub fn view_of_hosts(&self, title: &str) -> ClusterView {
         let rows = self.rows();
         // A member that was removed in this session stays, so that it can be replaced.
-        let is_shown = |site: &&Site| site.is_watched() || self.view.node(&site.name).is_some();
+        let is_shown = |site: &&Site| {
+            !site.is_spare() && (site.is_watched() || self.view.node(&site.name).is_some())
+        };
         let of_site =
             |site: &Site| node(site, rows.iter().find(|row| row.id == Some(site.member.id)));
         let nodes: Vec<NodeView> = self.sites.iter().filter(is_shown).map(of_site).collect();

@@ -19,6 +19,8 @@ pub struct Remembered {
     pub members: Vec<Member>,
     /// The highest one seen.
     pub revision: i64,
+    /// The highest odd number of voters since the user last chose one. A change passes through even ones.
+    pub voters: usize,
 }
 
 impl Remembered {
@@ -47,18 +49,25 @@ impl Remembered {
 
     /// The memory after this cluster was seen.
     pub fn with(&self, cluster: &Cluster, is_accepted: bool) -> Self {
+        let count = cluster.witnesses().voters().filter(|voter| voter.member.id != 0).count();
+        let voters = self.voters.max(count.saturating_sub(1 - count % 2));
         let status =
             cluster.answers().max_by_key(|it| it.revision).filter(|_| !cluster.members.is_empty());
         let Some(status) = status.filter(|_| is_accepted || self.doubt(cluster).is_none()) else {
-            return self.clone();
+            return Self { voters, ..self.clone() };
         };
         let mut members: Vec<Member> = cluster.members.iter().map(on_host).collect();
         if is_accepted {
-            return Self { cluster: status.cluster_id, members, revision: status.revision };
+            return Self { cluster: status.cluster_id, members, revision: status.revision, voters };
         }
         let is_vacant =
             |old: &&Member| cluster.members.iter().all(|it| it.peer_urls != old.peer_urls);
         members.extend(self.absent(cluster).filter(is_vacant).cloned());
-        Self { cluster: status.cluster_id, members, revision: status.revision.max(self.revision) }
+        Self {
+            cluster: status.cluster_id,
+            members,
+            revision: status.revision.max(self.revision),
+            voters,
+        }
     }
 }

@@ -36,6 +36,10 @@ pub enum RiskKind {
     DeadAddress(Vec<String>),
     /// The members' data differs without a majority, and that of these members is kept.
     KeepsDataOf(Vec<String>),
+    /// The new host with this site has the data of this member, which is moved aside.
+    ClearsHost(String, hosts::Ids),
+    /// The cluster that a backup was taken from may serve beside the restored one.
+    OriginMayServe,
     /// The plan cannot be resumed after an interruption.
     NotSaved,
 }
@@ -49,7 +53,7 @@ impl RiskKind {
     /// Whether it is asked before the first step, and not only before the one that it is about. By then
     /// a member would be removed.
     pub fn is_asked_early(&self) -> bool {
-        matches!(self, Self::DeadAddress(_))
+        matches!(self, Self::DeadAddress(_) | Self::ClearsHost(..))
     }
 
     /// Whether a resumed plan keeps the consent.

@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use hosts::Member;
+use hosts::{Member, NewHost};
 use serde::{Deserialize, Serialize};
 
 use super::Cluster;
@@ -58,6 +58,7 @@ pub enum Choices {
     Replace(Replacement),
     /// Any other change of one member.
     Member(MemberGoal),
+    Resize(Resizing),
     Roll(Rolling),
     Recover(Recovery),
 }
@@ -87,6 +88,29 @@ pub struct MemberGoal {
     pub old: Option<Member>,
     pub place: Place,
     pub cluster: u64,
+}
+
+/// Members that are added on new hosts, and members that leave.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Resizing {
+    /// As the user has named them.
+    pub hosts: Vec<String>,
+    /// Each with the name of its site, or else its own.
+    pub leaving: Vec<(String, Member)>,
+    /// Whether all of those served when the plan began, so that fewer voters are what the user wants.
+    pub is_by_choice: bool,
+    pub cluster: u64,
+    pub work: String,
+}
+
+/// What makes a recovery a restore, which also takes the place of a cluster that serves.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restoration {
+    /// Without any, the members stay on their hosts.
+    pub new_hosts: Vec<NewHost>,
+    /// The revision of the snapshot, and the members of the cluster that it was taken from.
+    pub revision: i64,
+    pub origin: Vec<Member>,
 }
 
 /// A member that is replaced.
@@ -163,6 +187,7 @@ pub struct Recovery {
     pub left_out: Vec<(String, String)>,
     /// Whether an attempt was given up after it had stopped members, which are to be started again.
     pub is_undoing: bool,
+    pub restoration: Option<Restoration>,
 }
 
 /// The last entry of a log.
@@ -178,7 +203,7 @@ impl Choices {
     pub fn recovery(&self) -> Option<&Recovery> {
         match self {
             Self::Recover(recovery) => Some(recovery),
-            Self::Replace(_) | Self::Member(_) | Self::Roll(_) => None,
+            Self::Replace(_) | Self::Member(_) | Self::Resize(_) | Self::Roll(_) => None,
         }
     }
 
@@ -186,6 +211,9 @@ impl Choices {
     pub fn names(&self) -> Vec<String> {
         match self {
             Self::Replace(replacement) => vec![replacement.name.clone()],
+            Self::Resize(resizing) => {
+                resizing.leaving.iter().map(|(name, _)| name.clone()).collect()
+            }
             Self::Member(_) | Self::Roll(_) => Vec::new(),
             Self::Recover(recovery) => recovery.members.iter().map(|it| it.0.clone()).collect(),
         }
@@ -204,8 +232,23 @@ impl Choices {
                 one.program.is_some() == other.program.is_some()
             }
             (Self::Recover(_), Self::Recover(_)) => true,
+            (Self::Resize(one), Self::Resize(other)) => {
+                one.leaving == other.leaving
+                    || one.hosts.iter().any(|host| other.hosts.contains(host))
+            }
+            (Self::Replace(one), Self::Resize(other))
+            | (Self::Resize(other), Self::Replace(one)) => {
+                other.leaving.iter().any(|(name, _)| *name == one.name)
+            }
             (Self::Member(one), Self::Member(other)) => one.change == other.change,
-            (Self::Replace(_) | Self::Member(_) | Self::Roll(_) | Self::Recover(_), _) => false,
+            (
+                Self::Replace(_)
+                | Self::Member(_)
+                | Self::Resize(_)
+                | Self::Roll(_)
+                | Self::Recover(_),
+                _,
+            ) => false,
         }
     }
 }
@@ -216,6 +259,16 @@ impl Cluster {
         self.saved_plans
             .iter()
             .any(|plan| matches!(&plan.choices, Choices::Recover(it) if it.has_begun))
+    }
+
+    /// Where the cluster of a recovery will respond, if that is at none of the old addresses.
+    pub(super) fn url_of_new_cluster(&self) -> Option<String> {
+        let recovery = self.saved_plans.iter().find_map(|plan| plan.choices.recovery())?;
+        let source = self.site(recovery.source.as_ref()?)?;
+        if recovery.has_begun && (source.is_spare() || source.is_configured_elsewhere()) {
+            return source.configured_member().client_urls.into_iter().next();
+        }
+        None
     }
 
     /// Takes a plan's progress. One that has ended is forgotten.

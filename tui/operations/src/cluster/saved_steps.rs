@@ -38,6 +38,18 @@ pub enum StepId {
     Copy,
     NewCluster,
     Rejoin(String),
+    Survey,
+    /// These are about the site with this name.
+    CheckHost(String),
+    ClearHost(String),
+    Add(String),
+    Leave(String),
+    Retire(String),
+    UpdateContext,
+    Sign,
+    InstallCertificates(String),
+    InstallOwnCertificate,
+    ProveCertificates,
     Compact,
     Defragment(u64),
     CompareHashes,
@@ -86,7 +98,7 @@ fn ids_by_position(choices: &Choices) -> Vec<StepId> {
             ids.extend([StartStopped, Compare, Prepare, StopAll, Copy, NewCluster]);
             ids.extend(recovery.members.iter().map(|(name, _)| Rejoin(name.clone())));
         }
-        Choices::Member(_) => {}
+        Choices::Member(_) | Choices::Resize(_) => {}
     }
     ids
 }

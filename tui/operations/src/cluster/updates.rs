@@ -392,7 +392,8 @@ impl Cluster {
         let given = self.given.iter().map(|url| normal_url(url));
         let is_wanted = |node: &&NodeView| node.host.is_none() || self.members.is_empty();
         let nodes = self.view.nodes.iter().filter(is_wanted).map(|node| node.client_url.clone());
-        for url in given.chain(nodes).filter(|url| !url.is_empty()) {
+        for url in given.chain(nodes).chain(self.url_of_new_cluster()).filter(|url| !url.is_empty())
+        {
             if !wanted.contains(&url) {
                 wanted.push(url);
             }

@@ -29,6 +29,13 @@ impl EditContext {
             Maintenance::Inspect(evidence) => {
                 return Ok(Answer::Evidence(self.inspect(evidence).await));
             }
+            Maintenance::Examine(evidence) => {
+                return Ok(Answer::Examination(Box::new(self.examine(evidence).await)));
+            }
+            Maintenance::AddHost(host) => return self.add_host(host).await.map(Answer::NewHost),
+            Maintenance::UpdateContext { accepts_size } => {
+                return self.update_context(accepts_size).map(Answer::Context);
+            }
             Maintenance::All(requests) => {
                 return Ok(Answer::All(self.maintain_all(requests).await));
             }

@@ -92,6 +92,24 @@ impl EditContext {
         outcome.map_err(failure)
     }
 
+    pub(super) async fn add_host(&self, host: String) -> Result<hosts::NewHost, Failure> {
+        match self.means.control.clone() {
+            Some(control) => control.add_host(host).await.map_err(failure),
+            None => Err(Failure::local("a new host needs a cluster that is reached with --ssh")),
+        }
+    }
+
+    pub(super) fn update_context(&self, accepts_size: bool) -> Result<bool, Failure> {
+        if let Some(memory) = self.memory("identities").filter(|_| accepts_size) {
+            // Otherwise `check` goes on suggesting more members.
+            let _ = memory.save(&Remembered { voters: 0, ..self.remembered() });
+        }
+        self.means
+            .control
+            .as_ref()
+            .map_or(Ok(false), |control| control.update_context().map_err(failure))
+    }
+
     pub(super) async fn snapshot(&self, endpoint: &str) -> Result<String, Failure> {
         let (Some(save), Some(state)) = (&self.means.save_snapshot, &self.means.state_directory)
         else {

@@ -8,6 +8,7 @@ mod bulk;
 mod compare;
 mod comparison;
 mod etcdctl;
+mod examine;
 mod inspection;
 mod key_change;
 mod kubernetes;

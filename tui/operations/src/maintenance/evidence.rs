@@ -42,6 +42,8 @@ pub struct Witness {
     pub status: Option<MemberStatus>,
     /// The responding members whose peer ports its host cannot reach.
     pub cut_from: Vec<String>,
+    /// Whether it runs with other peer URLs, and is proven not to be at those of the member list.
+    pub has_moved: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -147,6 +149,11 @@ impl Evidence {
     pub fn may_have_quorum(&self) -> bool {
         let may_run = self.voters().filter(|it| !it.is_down()).count();
         self.quorum().is_none_or(|quorum| quorum.is_met_by(may_run))
+    }
+
+    /// Whether all running voters have moved. Two members connect if either of them reaches the other.
+    pub fn cannot_meet(&self) -> bool {
+        self.voters().filter(|voter| voter.runs()).all(|voter| voter.has_moved)
     }
 
     /// Whether an election or a start may change the picture within seconds.

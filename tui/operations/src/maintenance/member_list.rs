@@ -81,7 +81,9 @@ pub fn witnesses(
     for member in members {
         let by_id = sites.iter().position(|site| member.id != 0 && site.member.id == member.id);
         let by_url = || sites.iter().position(|site| site.member.peer_urls == member.peer_urls);
-        let site = by_id.or_else(by_url).map(|at| sites.remove(at));
+        let by_flags =
+            || sites.iter().position(|site| site.configured_member().peer_urls == member.peer_urls);
+        let site = by_id.or_else(by_flags).or_else(by_url).map(|at| sites.remove(at));
         all.push(witness(member.clone(), site, true));
     }
     for site in sites {

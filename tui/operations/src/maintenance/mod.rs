@@ -1,13 +1,16 @@
 //! Carries out maintenance requests.
 
 mod evidence;
+mod examination;
 pub mod lock;
 pub mod member_list;
 mod membership;
+mod own_certificate;
 pub mod probe;
 mod request;
 
 pub use evidence::{Contact, Evidence, Witness};
+pub use examination::{Examination, Rival};
 pub use request::{Answer, Maintenance, MemberChange};
 
 use client::keys::PROBE_KEY;
@@ -54,7 +57,21 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         Maintenance::Authentication => {
             return probe::has_authentication(pool).await.map(Answer::Authentication);
         }
+        Maintenance::ReadSnapshot(file) => return read_snapshot(file).await,
+        Maintenance::Sign(renewal) => return renewal.sign().map(Answer::Signed).map_err(local),
+        Maintenance::Presented { url } => {
+            return pool.credentials().connector.presented(&url).await.map(Answer::Presented);
+        }
+        Maintenance::OwnCertificate => {
+            return Ok(Answer::OwnCertificate(own_certificate::read(pool)));
+        }
+        Maintenance::InstallOwnCertificate { path, pem, work } => {
+            own_certificate::install(&path, &pem, &work).map_err(local)?;
+        }
         Maintenance::Act(..)
+        | Maintenance::Examine(_)
+        | Maintenance::AddHost(_)
+        | Maintenance::UpdateContext { .. }
         | Maintenance::All(_)
         | Maintenance::TestSaving
         | Maintenance::Lock(_)
@@ -81,17 +98,32 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         }
         Maintenance::Disarm(alarm) => disarm(pool, &alarm).await?,
         Maintenance::Members(change) => membership::change(pool, change).await?,
-        Maintenance::TestRead { endpoint } => {
-            let read =
-                RangeRequest { key: PROBE_KEY.into(), count_only: true, ..Default::default() };
-            pool.within(ANSWER_WITHIN, KvClient::new(pool.channel(&endpoint)?).range(read)).await?;
-        }
+        Maintenance::TestRead { endpoint } => test_read(pool, &endpoint, 0).await?,
         Maintenance::TestWrite { endpoint } => {
             let mut client = KvClient::new(pool.channel(&endpoint)?);
             pool.within(ANSWER_WITHIN, client.txn(test_write())).await?;
         }
     }
     Ok(Answer::Done)
+}
+
+/// Reads through a member at a revision, or at the present one for 0.
+pub async fn test_read(pool: &Pool, endpoint: &str, revision: i64) -> Result<(), Failure> {
+    let read =
+        RangeRequest { key: PROBE_KEY.into(), count_only: true, revision, ..Default::default() };
+    pool.within(ANSWER_WITHIN, KvClient::new(pool.channel(endpoint)?).range(read)).await.map(drop)
+}
+
+fn local(error: impl std::error::Error) -> Failure {
+    Failure::local(error.to_string())
+}
+
+async fn read_snapshot(file: std::path::PathBuf) -> Result<Answer, Failure> {
+    let read = move || {
+        let revision = hosts::revision_of_snapshot(&file).map_err(local)?;
+        Ok(Answer::SnapshotFile { revision, members: hosts::members_of_snapshot(&file) })
+    };
+    tokio::task::spawn_blocking(read).await.map_err(local)?
 }
 
 /// A handshake that fails has met a server, too.

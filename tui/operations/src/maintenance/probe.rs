@@ -29,10 +29,13 @@ type Probed = (Contact, Option<MemberStatus>);
 pub async fn gather(pool: &Pool, mut evidence: Evidence) -> Evidence {
     let began = Instant::now();
     let before = evidence.witnesses.clone();
-    let addresses = join_all(before.iter().map(|witness| is_unreachable(pool, witness)));
-    let (_, unreachable) = join(ask_each(pool, &mut evidence, |_| true), addresses).await;
-    for (witness, is_unreachable) in evidence.witnesses.iter_mut().zip(unreachable) {
+    let addresses = before
+        .iter()
+        .map(|witness| join(is_unreachable(pool, witness), has_moved(pool, witness, &before)));
+    let (_, found) = join(ask_each(pool, &mut evidence, |_| true), join_all(addresses)).await;
+    for (witness, (is_unreachable, has_moved)) in evidence.witnesses.iter_mut().zip(found) {
         witness.is_unreachable = is_unreachable && !witness.responds();
+        witness.has_moved = has_moved;
     }
     let cuts = join_all(evidence.witnesses.iter().map(|it| cut_from(pool, it, &evidence))).await;
     evidence.witnesses.iter_mut().zip(cuts).for_each(|(witness, cut)| witness.cut_from = cut);
@@ -61,6 +64,30 @@ async fn is_unreachable(pool: &Pool, witness: &Witness) -> bool {
     }
 }
 
+async fn has_moved(pool: &Pool, witness: &Witness, all: &[Witness]) -> bool {
+    let Some(site) =
+        witness.host().filter(|site| site.process.is_some() && site.is_configured_elsewhere())
+    else {
+        return false;
+    };
+    let usual = &pool.credentials().connector;
+    let connector = hosts::own_route(site).map_or_else(|| usual.clone(), |route| usual.by(route));
+    for url in &witness.member.peer_urls {
+        let mut others =
+            all.iter().filter_map(Witness::host).filter(|other| other.name != site.name);
+        // Hosts may have swapped their addresses.
+        if others.any(|other| other.is_listed && other.configured_member().peer_urls.contains(url))
+        {
+            continue;
+        }
+        match connector.presented(url).await {
+            Err(failure) if !matches!(failure.kind, FailureKind::Tls | FailureKind::Route) => {}
+            _ => return false,
+        }
+    }
+    true
+}
+
 async fn ask_each(pool: &Pool, evidence: &mut Evidence, is_asked: fn(&Witness) -> bool) {
     let asked: Vec<_> = evidence
         .witnesses
@@ -84,8 +111,10 @@ async fn ask(pool: &Pool, witness: &Witness, all: &Evidence) -> Probed {
     // A URL that others advertise too leads to any of them.
     let is_shared =
         |url: &&String| all.listed().filter(|it| it.member.client_urls.contains(url)).count() > 1;
-    let urls =
-        &witness.site.as_ref().map_or(&witness.member.client_urls, |it| &it.member.client_urls);
+    let urls = match &witness.site {
+        Some(site) => site.configured_member().client_urls,
+        None => witness.member.client_urls.clone(),
+    };
     let own_url = urls.iter().min_by_key(is_shared);
     let own_route = witness.host().and_then(hosts::own_route).map(|route| connector.by(route));
     let own = own_route.as_ref().zip(own_url).map(|(by, url)| probe(by, url, limit));
@@ -123,8 +152,10 @@ async fn cut_from(pool: &Pool, witness: &Witness, all: &Evidence) -> Vec<String>
         let closed = join_all(peer.member.peer_urls.iter().map(&is_closed)).await;
         (!closed.contains(&false)).then(|| peer.name.clone())
     };
-    let peers: Vec<&Witness> =
-        all.listed().filter(|it| it.responds() && it.name != witness.name).collect();
+    let peers: Vec<&Witness> = all
+        .listed()
+        .filter(|it| it.responds() && !it.has_moved && it.name != witness.name)
+        .collect();
     join_all(peers.into_iter().map(&is_cut)).await.into_iter().flatten().collect()
 }
 

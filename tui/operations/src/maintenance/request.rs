@@ -2,12 +2,15 @@
 //!
 //! Each can be repeated: a step whose request was lost finds out what has happened by asking again.
 
+use std::path::PathBuf;
+
+use client::certificates::{Certificate, Renewal, Validity};
 use client::members::{Alarm, MemberStatus};
-use hosts::{Holder, Outcome, Task};
+use hosts::{Holder, NewHost, Outcome, Task};
 use protocol::NodeAction;
 
-use super::Evidence;
 use super::lock::{Coverage, LockRequest};
+use super::{Evidence, Examination};
 
 /// The answer to a [`Maintenance`] request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +23,20 @@ pub enum Answer {
     Alarms(Vec<Alarm>),
     Host(Outcome),
     Evidence(Evidence),
+    Examination(Box<Examination>),
+    NewHost(NewHost),
+    /// The revision of a snapshot file, and the members of the cluster that it was taken from.
+    SnapshotFile {
+        revision: i64,
+        members: Vec<hosts::Member>,
+    },
+    /// Whether the context has changed.
+    Context(bool),
+    Signed(Certificate),
+    /// The chain that a port presents.
+    Presented(Vec<Validity>),
+    /// The file of this session's client certificate, if it is on this machine.
+    OwnCertificate(Option<(PathBuf, Certificate)>),
     Lock(Result<Coverage, Holder>),
     /// Whether authentication is enabled.
     Authentication(bool),
@@ -80,6 +97,27 @@ pub enum Maintenance {
     Act(Vec<String>, NodeAction),
     /// Inspect the hosts of these witnesses, and ask the members.
     Inspect(Evidence),
+    /// The same, with all else that a diagnosis needs.
+    Examine(Evidence),
+    /// Find the etcd that the user has prepared on this host.
+    AddHost(String),
+    ReadSnapshot(PathBuf),
+    /// Make the saved context lead to the present members. With `accepts_size`, their number is intended.
+    UpdateContext {
+        accepts_size: bool,
+    },
+    /// Sign a certificate again, on this machine.
+    Sign(Box<Renewal>),
+    Presented {
+        url: String,
+    },
+    OwnCertificate,
+    /// Like [`Task::InstallCertificate`], on this machine.
+    InstallOwnCertificate {
+        path: PathBuf,
+        pem: String,
+        work: String,
+    },
     /// Take the operator lock, or confirm that it is still held.
     Lock(LockRequest),
     Unlock,
@@ -165,6 +203,14 @@ impl Maintenance {
             | Self::StartTime { .. }
             | Self::Snapshot { .. }
             | Self::Inspect(_)
+            | Self::Examine(_)
+            | Self::AddHost(_)
+            | Self::ReadSnapshot(_)
+            | Self::UpdateContext { .. }
+            | Self::Sign(_)
+            | Self::Presented { .. }
+            | Self::OwnCertificate
+            | Self::InstallOwnCertificate { .. }
             | Self::Unlock
             | Self::TestSaving
             | Self::Authentication
@@ -206,10 +252,22 @@ impl Maintenance {
             Self::Members(change) => change.etcdctl(),
             Self::Host(name, task) => format!("# {}", task.title(name)),
             Self::Act(names, action) => format!("# {} {}", action.as_str(), names.join(", ")),
-            Self::Inspect(_) => "etcdctl endpoint health --cluster".to_owned(),
+            Self::AddHost(host) => format!("# find the etcd on {host}"),
+            Self::ReadSnapshot(file) => format!(
+                "etcdutl snapshot status {}",
+                text::shell::quote(&file.display().to_string())
+            ),
+            Self::UpdateContext { .. } => "# update the context".to_owned(),
+            Self::Sign(_) => "# sign a certificate".to_owned(),
+            Self::OwnCertificate | Self::InstallOwnCertificate { .. } => {
+                "# renew the client certificate".to_owned()
+            }
+            Self::Inspect(_) | Self::Examine(_) => "etcdctl endpoint health --cluster".to_owned(),
             Self::Lock(_) | Self::Unlock => "etcdctl get /etcd-tui/lock".to_owned(),
             Self::Authentication => "etcdctl auth status".to_owned(),
-            Self::Listens { url } => format!("curl {}", text::shell::quote(url)),
+            Self::Listens { url } | Self::Presented { url } => {
+                format!("curl {}", text::shell::quote(url))
+            }
             Self::StartTime { endpoint } => {
                 format!("curl {}/metrics", text::shell::quote(endpoint))
             }

@@ -34,7 +34,7 @@ pub enum PlanError {
     #[error("{0} has this name or URL already: choose another")]
     Taken(String),
     #[error(
-        "a recovery with other data has begun: finish it without arguments, or begin again with --anew"
+        "a recovery with other data has begun: finish it with a plain `recover`, or begin again with --anew"
     )]
     Begun,
     /// A value that cannot be used, with what to write.

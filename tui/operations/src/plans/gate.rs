@@ -100,7 +100,12 @@ impl Gate {
     pub fn next(&mut self, seen: &Situation<'_>, agenda: &Agenda, event: Event) -> Decision {
         let mut wanted = seen.cluster.witnesses();
         wanted.search = match self.scope {
-            Scope::Disruption if wanted.quorum().is_none() => Search::Data,
+            Scope::Disruption
+                if wanted.quorum().is_none()
+                    && agenda.now.iter().chain(&agenda.later).any(Intent::disturbs) =>
+            {
+                Search::Data
+            }
             // Once it has begun, the hosts have the data of two clusters.
             Scope::Recovery if !seen.cluster.is_recovering() => Search::Data,
             Scope::Start(_) | Scope::Disruption | Scope::Recovery => Search::None,
@@ -250,7 +255,7 @@ impl Gate {
         }
         if key != KeyState::Held
             && !has_majority
-            && (locked == 0
+            && (hosts.is_empty()
                 || locked < evidence.voters().filter(|voter| !voter.member.name.is_empty()).count())
         {
             let text = "neither the cluster nor a majority of its hosts can be locked: make sure that no other operator works on it";

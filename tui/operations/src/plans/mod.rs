@@ -10,6 +10,7 @@ pub mod members;
 mod on_host;
 mod preflight;
 mod recover;
+mod renew;
 mod roll;
 mod rules;
 mod runner;
@@ -18,6 +19,7 @@ mod sequence;
 mod simulation;
 mod space;
 mod step;
+mod survey;
 mod verification;
 
 pub use crate::cluster::saved_plan::MemberPlan;
@@ -25,6 +27,7 @@ use crate::cluster::saved_plan::{Choices, SavedPlan};
 pub use arguments::{Argument, PlanError};
 pub use driver::{Consent, Driver, Mode, Order, Prompt};
 pub use preflight::{Finding, Status};
+pub use renew::RenewalOptions;
 pub use rules::Rule;
 pub use runner::{Row, Runner, State, WayOn};
 pub use space::Keep;
@@ -61,6 +64,14 @@ pub enum PlanKind {
     Upgrade,
     /// Get a quorum back.
     Recover,
+    /// Add members on these hosts, and remove those with these ids.
+    Resize { hosts: Vec<String>, leaving: Vec<u64> },
+    /// Put a snapshot in the place of the cluster: on these hosts, or else on its own.
+    Restore { snapshot: std::path::PathBuf, hosts: Vec<String> },
+    /// Give the member list the peer URLs that members have moved to.
+    Readdress,
+    /// Sign the members' certificates again.
+    Renew(RenewalOptions),
 }
 
 /// A change of the nodes with these names.
@@ -78,6 +89,10 @@ impl PlanKind {
         match &saved.choices {
             Choices::Replace(replacement) => Self::Replace(replacement.old.id),
             Choices::Member(goal) => Self::Members(goal.change.clone()),
+            Choices::Resize(goal) => Self::Resize {
+                hosts: goal.hosts.clone(),
+                leaving: goal.leaving.iter().map(|(_, old)| old.id).collect(),
+            },
             Choices::Roll(rolling) if rolling.program.is_some() => Self::Upgrade,
             Choices::Roll(_) => Self::RollingRestart,
             Choices::Recover(_) => Self::Recover,
@@ -90,7 +105,7 @@ impl PlanKind {
         cluster: &'a crate::cluster::Cluster,
     ) -> Option<&'a client::Failure> {
         let works_on_hosts = match self {
-            Self::Recover | Self::Act(..) => true,
+            Self::Recover | Self::Restore { .. } | Self::Renew(_) | Self::Act(..) => true,
             Self::RollingRestart | Self::Upgrade => {
                 cluster.saved_plans.iter().any(|it| Self::of(it) == *self)
             }
@@ -102,6 +117,8 @@ impl PlanKind {
             | Self::Replace(_)
             | Self::Members(_)
             | Self::Nodes(_)
+            | Self::Readdress
+            | Self::Resize { .. }
             | Self::MoveLeader(_) => false,
         };
         if works_on_hosts { None } else { cluster.unreachable() }
@@ -121,6 +138,12 @@ impl PlanKind {
                 Box::new(roll::Roll::new(seen, *self == Self::Upgrade))
             }
             Self::Recover => Box::new(recover::Recover::new(seen)),
+            Self::Resize { hosts, leaving } => Box::new(members::Resize::new(seen, hosts, leaving)),
+            Self::Restore { snapshot, hosts } => {
+                Box::new(recover::Restore::new(seen, snapshot, hosts))
+            }
+            Self::Renew(options) => Box::new(renew::Renew::new(seen, options.clone())),
+            Self::Readdress => Box::new(members::Readdress::new(seen)),
             Self::MoveLeader(id) => Box::new(members::MoveLeader(*id)),
             Self::FreeSpace => Box::new(Space::new(seen, SpaceKind::FreeSpace)),
             Self::Compact(revision) => Box::new(Space::new(seen, SpaceKind::Compact(*revision))),

@@ -92,7 +92,7 @@ impl Preflight {
         findings: &mut Findings,
     ) {
         self.due.clear();
-        if intents.iter().any(|intent| intent.copies_data(evidence)) {
+        if copies_present_data(intents, evidence) {
             self.schedule_hashes(evidence, findings);
         }
         for (index, intent) in intents.iter().enumerate() {
@@ -228,7 +228,7 @@ impl Preflight {
     /// What follows from the results. The leader may have changed since the hashes were compared.
     pub fn judge(&self, intents: &[&Intent], evidence: &Evidence) -> Judgement {
         let mut risks = Vec::new();
-        if intents.iter().any(|intent| intent.copies_data(evidence)) {
+        if copies_present_data(intents, evidence) {
             if evidence.has_quorum()
                 && evidence.members.is_none()
                 && evidence.statuses().count() == 0
@@ -257,6 +257,12 @@ impl Preflight {
         }
         Ok(risks)
     }
+}
+
+/// A restore replaces the data before any is copied, perhaps because the members differ.
+fn copies_present_data(intents: &[&Intent], evidence: &Evidence) -> bool {
+    let restores = |intent: &&Intent| matches!(intent, Intent::Found(recovery) if recovery.restoration.is_some());
+    !intents.iter().any(restores) && intents.iter().any(|intent| intent.copies_data(evidence))
 }
 
 /// What a passed check has shown of its member.

@@ -80,6 +80,7 @@ impl Goal {
             | Intent::MakeLeader(_)
             | Intent::Defragment(_)
             | Intent::Forget(_)
+            | Intent::ClearHost(_)
             | Intent::MoveAside(_)
             | Intent::Prepare(_)
             | Intent::Dissolve(_) => {}
@@ -138,6 +139,9 @@ pub struct Verification {
     revision: i64,
     result: String,
     cleared: Vec<String>,
+    /// An alarm CORRUPT that names no member, as those of etcd 3.4. Equal hashes show that the plan has
+    /// removed the right one.
+    unattributed: Option<Alarm>,
     /// Why it cannot be complete.
     gap: Option<String>,
     failed_ms: Option<u64>,
@@ -206,6 +210,10 @@ impl Verification {
             )
         };
         self.left.extend(serving.iter().filter(|_| serving.len() > 1).map(hash));
+        let is_unattributed = |alarm: &&Alarm| {
+            alarm.member == 0 && alarm.kind == "CORRUPT" && !self.goal.gone.is_empty()
+        };
+        self.unattributed = evidence.alarms.iter().flatten().find(is_unattributed).cloned();
         self.hashes.clear();
         self.go_on(context)
     }
@@ -238,6 +246,15 @@ impl Verification {
         let compared = match sameness(&self.hashes, self.revision) {
             _ if self.hashes.len() < 2 => String::new(),
             (Sameness::Same, _) if self.hashes.len() == context.seen.cluster.members.len() => {
+                if let Some((alarm, endpoint)) =
+                    self.unattributed.take().zip(context.seen.cluster.leader_endpoint())
+                {
+                    let requests =
+                        [Maintenance::Disarm(alarm), Maintenance::TestWrite { endpoint }];
+                    (self.left, self.gap) =
+                        (requests.map(|request| (String::new(), request)).into(), None);
+                    return self.go_on(context);
+                }
                 "all members have the same data; ".to_owned()
             }
             (Sameness::Same, text) => format!("{text}; "),

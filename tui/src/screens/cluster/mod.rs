@@ -2,6 +2,7 @@
 
 mod member_note;
 mod member_table;
+mod next_step;
 mod offers;
 mod picture;
 mod snapshots;
@@ -48,6 +49,7 @@ pub struct ClusterScreen {
     /// Whether the user wants the table alone.
     hides_picture: bool,
     snapshots: Snapshots,
+    next_step: next_step::NextStep,
     pub offers: Offers,
     is_shown: bool,
 }
@@ -240,6 +242,7 @@ impl Screen for ClusterScreen {
             | Action::Certificates
             | Action::DiskUsage
             | Action::FreeSpace => true,
+            Action::NextStep => !shared.session.local,
             _ if is_for_remote_members(action) => !shared.session.local,
             Action::Load | Action::SampleKeys | Action::KillLeader => shared.session.local,
             _ => shared.session.has_processes(),
@@ -267,6 +270,7 @@ impl Screen for ClusterScreen {
                 self.select_leader(shared);
                 return offers::kill_leader(shared, out);
             }
+            Action::NextStep => return self.next_step.open(out),
             Action::FreeSpace => return out.run(Command::OpenPlan(PlanKind::FreeSpace)),
             Action::Explain | Action::Open => {
                 if let Some(member) = self.current_member() {
@@ -301,10 +305,12 @@ impl Screen for ClusterScreen {
     }
 
     fn receive(&mut self, shared: &Shared, out: &mut Outbox, msg: Msg) -> Option<Msg> {
+        let msg = self.next_step.receive(shared, msg)?;
         self.offers.receive(out, self.snapshots.receive(shared.now, msg)?)
     }
 
     fn polled(&mut self, shared: &Shared, out: &mut Outbox) {
+        self.next_step.polled(shared, out, self.is_shown);
         if self.is_shown {
             self.snapshots.read(shared, out);
         }
@@ -327,6 +333,8 @@ impl Screen for ClusterScreen {
     }
 
     fn typed(&self, shared: &Shared, word: &str, argument: &str) -> Option<Entry> {
-        plans::typed(word, argument).or_else(|| typed(shared, word, argument))
+        plans::typed(word, argument)
+            .or_else(|| plans::repair(shared, word, argument))
+            .or_else(|| typed(shared, word, argument))
     }
 }

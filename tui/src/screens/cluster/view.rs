@@ -91,14 +91,14 @@ fn parts_of(screen: &ClusterScreen, shared: &Shared, health_lines: usize) -> Par
 
 /// Where the table is drawn, or would be.
 pub fn members_area(screen: &ClusterScreen, shared: &Shared) -> Rect {
-    let health = health_lines(shared, usize::from(shared.size.0).saturating_sub(2));
+    let health = health_lines(screen, shared, usize::from(shared.size.0).saturating_sub(2));
     let parts = parts_of(screen, shared, health.len());
     if parts.members.is_empty() { parts.picture } else { parts.members }
 }
 
 pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let width = shared.size.0;
-    let health = health_lines(shared, usize::from(width).saturating_sub(2));
+    let health = health_lines(screen, shared, usize::from(width).saturating_sub(2));
     let parts = parts_of(screen, shared, health.len());
     for (index, pieces) in health.iter().enumerate() {
         let y = parts.health.y + index as u16;
@@ -123,7 +123,7 @@ pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
 }
 
 /// The health sentence and all other problems, wrapped to `width`.
-fn health_lines(shared: &Shared, width: usize) -> Vec<Vec<Piece>> {
+fn health_lines(screen: &ClusterScreen, shared: &Shared, width: usize) -> Vec<Vec<Piece>> {
     let health = shared.cluster.health();
     let (tone, glyph) = health_style(health.state);
     let label = format!("{glyph} {}  ", shared.cluster.health_label());
@@ -133,7 +133,9 @@ fn health_lines(shared: &Shared, width: usize) -> Vec<Vec<Piece>> {
         let head = if index == 0 { label.clone() } else { " ".repeat(label.width()) };
         lines.push(vec![(tone, head), (Tone::Text, part)]);
     }
-    for (tone, problem) in problems(shared).into_iter().chain(load(shared)) {
+    let next_step = screen.next_step.lines(width);
+    let problems = problems(shared, !next_step.is_empty());
+    for (tone, problem) in next_step.into_iter().chain(problems).chain(load(shared)) {
         for part in text::wrap(&problem, width) {
             lines.push(vec![(tone, part)]);
         }
@@ -143,7 +145,7 @@ fn health_lines(shared: &Shared, width: usize) -> Vec<Vec<Piece>> {
 }
 
 /// What is wrong besides lost voters, each with what to do about it.
-fn problems(shared: &Shared) -> Vec<(Tone, String)> {
+fn problems(shared: &Shared, is_diagnosed: bool) -> Vec<(Tone, String)> {
     let cluster = &shared.cluster;
     let mut found = Vec::new();
     let unreachable = cluster.answers().next().is_none();
@@ -190,7 +192,7 @@ fn problems(shared: &Shared) -> Vec<(Tone, String)> {
             if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
         found.push((level.into(), format!("{sentence}: press C to see it{more}")));
     }
-    if shared.offers_recovery() && !cluster.is_recovering() {
+    if shared.offers_recovery() && !cluster.is_recovering() && !is_diagnosed {
         found.push((
             Tone::Accent,
             "`:recover` starts what is only stopped, or makes a new cluster from the best survivor"

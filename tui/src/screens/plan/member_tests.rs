@@ -204,5 +204,5 @@ fn members_of_one_name_are_told_apart_in_the_start_command() {
 fn the_text_of_a_step_is_wrapped_where_there_is_room() {
     let mut scene = with_a_dead_member();
     let text = scene.press(&["end", "R"]).text();
-    assert!(text.contains("nodes of etcd-tui begin with") && !text.contains('…'), "{text}");
+    assert!(text.contains("begin with `etcd-tui node`") && !text.contains('…'), "{text}");
 }

@@ -303,6 +303,9 @@ impl Screen for PlanScreen {
             hints.push(Action::Edit);
         }
         hints.extend([Action::CopyCommand, Action::Back]);
+        if open.kind == PlanKind::FreeSpace {
+            hints.push(Action::DiskUsage);
+        }
         hints
     }
 

@@ -98,7 +98,7 @@ fn a_resource_leads_to_its_prefix() {
 #[test]
 fn keys_and_the_plan_lead_here() {
     let mut scene = Scene::remote(3, true);
-    assert!(scene.press(&["A"]).text().contains("`z`"), "{}", scene.text());
+    assert!(scene.press(&["A"]).text().contains("z sizes"), "{}", scene.text());
     assert_eq!(scene.press(&["z"]).screen(), "Space");
     assert_eq!(scene.press(&["esc"]).screen(), "Plan");
     scene.keys().press(&["down", "z"]);

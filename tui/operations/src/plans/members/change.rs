@@ -32,7 +32,12 @@ impl ChangeMember {
                 listed(seen, id).map(on_host)
             }
         };
-        let hosts::Member { name, peer_urls, .. } = old.clone().unwrap_or_default();
+        let hosts::Member { name, mut peer_urls, .. } = old.clone().unwrap_or_default();
+        if let Some(site) =
+            seen.cluster.sites.iter().find(|site| change == MemberPlan::Move(site.member.id))
+        {
+            peer_urls = site.configured_member().peer_urls;
+        }
         Self(MemberGoal { change, old, place: Place { name, peer_urls }, cluster })
     }
 

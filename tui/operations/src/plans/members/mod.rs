@@ -5,11 +5,15 @@
 //! one is removed before: etcd refuses new members while a voter is not connected.
 
 mod change;
+pub(super) mod former;
 mod hand_over;
 mod move_leader;
+pub(super) mod new_host;
 mod nodes;
+mod readdress;
 mod rebuild;
 mod replace;
+mod resize;
 pub mod start_command;
 mod steps;
 mod test_read;
@@ -25,8 +29,10 @@ use client::members::Member;
 pub(super) use hand_over::HandOver;
 pub(super) use move_leader::MoveLeader;
 pub(super) use nodes::ChangeNodes;
+pub(super) use readdress::Readdress;
 use rebuild::{Join, MoveAside, Verify};
 pub(super) use replace::Replace;
+pub(super) use resize::Resize;
 use text::order::Order as _;
 
 use steps::{AddLearner, Asked, Promote, Remove, StartProcess};

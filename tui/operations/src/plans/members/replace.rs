@@ -67,7 +67,7 @@ fn resumable(seen: &Situation<'_>, saved: &SavedPlan, id: u64) -> Option<Replace
 fn new_goal(seen: &Situation<'_>, id: u64) -> Replacement {
     let (member, site) =
         (listed(seen, id), seen.cluster.sites.iter().find(|site| site.member.id == id));
-    let old = site.map(|site| site.member.clone()).or(member.map(on_host)).unwrap_or_default();
+    let old = site.map(Site::configured_member).or(member.map(on_host)).unwrap_or_default();
     // The first step refuses what cannot be done. The user starts the new member only if the old
     // one was never found, or is gone with its host or its flags.
     let is_controlled = |site: &Site| {
@@ -141,9 +141,9 @@ impl Plan for Replace {
             && let Some(new) = Newcomer::of(&self.goal).find(seen).filter(|new| new.learner)
         {
             lines.push(format!(
-                "{} was a learner and stays one: `etcdctl member promote {:x}` makes it a voter.",
+                "{} was a learner and stays one: `grow --promote {}` makes it a voter.",
                 self.old_name(),
-                new.id
+                text::shell::quote(&new.name)
             ));
         }
         lines

@@ -25,16 +25,16 @@ const TOO_EARLY: &str = "etcd wants all voters to be connected for 5 s";
 fn advise(failure: &Failure) -> String {
     let advice = match failure.kind {
         FailureKind::Unhealthy => {
-            "a voter is down or was connected less than 5 s ago: wait, or remove it first (D)"
+            "a voter is down or was connected less than 5 s ago: wait, or remove it first"
         }
         FailureKind::NotStarted => {
-            "a member that was added has not started yet: start it, or remove it (D)"
+            "a member that was added has not started yet: start it, or remove it"
         }
         FailureKind::TooManyLearners => {
-            "only one learner at a time: promote (P) or remove (D) the other first"
+            "only one learner at a time: promote or remove the other first"
         }
         FailureKind::PeerUrlTaken => {
-            "another member has this URL: remove it (D), or choose another URL (e)"
+            "another member has this URL: remove it, or choose another URL"
         }
         FailureKind::Denied => "only root may do this: connect with --user root",
         _ => return failure.text.clone(),
@@ -248,7 +248,7 @@ impl Step for StartProcess {
             }
             _ => Check::Ready(Consequence::new(
                 Severity::Harmless,
-                "run this there (c copies it), with any further flags of the other members; nodes of \
+                "run this there, with any further flags of the other members; nodes of \
                  etcd-tui begin with `etcd-tui node`",
             )),
         }

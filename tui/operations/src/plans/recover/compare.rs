@@ -48,17 +48,31 @@ fn entries(count: u64) -> String {
     format!("{} log {}", text::number(count), if count == 1 { "entry" } else { "entries" })
 }
 
+/// The writes that a restore discards. `present` is 0 if no revision of the cluster is known.
+fn discarded(backup: i64, present: i64) -> String {
+    let number = |revision: i64| text::number(revision.max(0) as u64);
+    let now = if present > 0 {
+        format!(", and the cluster has reached {}", number(present))
+    } else {
+        String::new()
+    };
+    format!(
+        "the backup ends at revision {}{now}: all writes that the backup lacks are discarded",
+        number(backup)
+    )
+}
+
 fn cause<'a>(causes: &'a [(String, String)], name: &str) -> Option<&'a String> {
     causes.iter().find(|(own, _)| own == name).map(|(_, why)| why)
 }
 
 /// The members of the old cluster, with those that have never started. A local cluster gets all its nodes back.
-fn members_of(evidence: &Evidence) -> Vec<(String, Member)> {
+fn members_of(evidence: &Evidence, recovery: &Recovery) -> Vec<(String, Member)> {
     let mut members = Vec::new();
     for Witness { name, member, site, is_listed, .. } in &evidence.witnesses {
-        if *is_listed || site.as_ref().is_some_and(Site::is_local) {
+        if *is_listed || recovery.is_new_host(name) || site.as_ref().is_some_and(Site::is_local) {
             // A site keeps the name of a member whose successor has not started.
-            let known = site.as_ref().map(|site| site.member.clone());
+            let known = site.as_ref().map(Site::configured_member);
             members.push((name.clone(), known.unwrap_or_else(|| member_list::on_host(member))));
         }
     }
@@ -93,7 +107,7 @@ impl Found {
                 return Err(Next::Ask(Maintenance::Inspect(wanted), doing));
             }
         };
-        (recovery.members, recovery.quorum) = (members_of(&evidence), evidence.quorum());
+        (recovery.members, recovery.quorum) = (members_of(&evidence, recovery), evidence.quorum());
         recovery.cluster = evidence.cluster_id().unwrap_or(0);
         proves_loss(&evidence, recovery).map_err(|it| {
             match it.is_transient && context.running_ms < PROVEN_WITHIN_MS {
@@ -123,7 +137,12 @@ impl Found {
         let bytes = self.evidence.as_ref().map_or(0, Evidence::database_bytes);
         let of_site = |site: &Site| {
             let mut tasks = vec![Task::Check(Need::Rebuild { bytes })];
-            tasks.extend(site.data.map(|_| Task::Examine));
+            // A restore needs only the revision, which a member that responds has told.
+            if site.data.is_some()
+                && (recovery.restoration.is_none() || context.seen.cluster.revision().is_none())
+            {
+                tasks.push(Task::Examine);
+            }
             let may_found = site.data.is_some() || recovery.snapshot.is_some();
             tasks
                 .extend(may_found.then(|| {
@@ -212,6 +231,7 @@ impl Found {
         // A learner cannot elect itself.
         candidates.retain(|(name, _)| {
             recovery.votes(name)
+                && recovery.keeps(name)
                 && !recovery.has_never_started(name)
                 && recovery.wanted.as_ref().is_none_or(|it| it == name)
         });
@@ -241,6 +261,9 @@ impl Found {
                 .collect::<Vec<_>>()
         };
         match (&recovery.snapshot, lacks, &those(false)[..]) {
+            _ if let Some(restoration) = &recovery.restoration => {
+                discarded(restoration.revision, self.revision)
+            }
             (Some(file), ..) => {
                 format!("{source} gets {}: every write after that snapshot is lost", file.display())
             }
@@ -287,6 +310,16 @@ impl Found {
             && seen.cluster.answers().any(|it| it.version.as_str() < "3.6");
         if may_have_v2 || seen.cluster.sites.iter().any(has_v2) {
             losses.push("any keys of the v2 API are lost".to_owned());
+        }
+        for moved in seen
+            .cluster
+            .sites
+            .iter()
+            .filter(|site| site.is_listed && site.is_configured_elsewhere())
+        {
+            let (old, new) =
+                (moved.member.peer_urls.join(","), moved.configured_member().peer_urls.join(","));
+            recovery.findings.push(format!("{} has moved from {old} to {new}", moved.name));
         }
         let raises = !self.cannot_raise.contains(&source);
         losses.extend((!raises).then(|| {
@@ -357,15 +390,18 @@ impl Step for Compare {
     }
 
     fn title(&self, _seen: &Situation<'_>) -> String {
-        "compare the survivors".to_owned()
+        match self.shared.get().restoration {
+            Some(_) => "compare the cluster with the backup".to_owned(),
+            None => "compare the survivors".to_owned(),
+        }
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
-        self.shared.check(
-            seen,
-            Severity::Harmless,
-            "says which has the newest data, and what would be lost",
-        )
+        let effect = match self.shared.get().restoration {
+            Some(_) => "says which writes would be discarded",
+            None => "says which has the newest data, and what would be lost",
+        };
+        self.shared.check(seen, Severity::Harmless, effect)
     }
 
     fn is_repeated(&self) -> bool {

@@ -149,6 +149,9 @@ impl Logs {
 
     /// Why the comparison is outdated.
     fn news(&self, seen: &Situation<'_>, recovery: &Recovery) -> Option<String> {
+        if recovery.expects_writes() {
+            return None;
+        }
         // Until the last stop, a leader without a quorum may append entries that it cannot commit.
         let is_frozen = recovery.is_frozen || recovery.absent.is_none();
         let has_grown = |log: &LogEnd, then: (u64, u64)| match is_frozen {
@@ -215,8 +218,9 @@ impl Logs {
 }
 
 fn give_up(recovery: &mut Recovery, is_undoing: bool) {
-    let Recovery { members, wanted, snapshot, .. } = std::mem::take(recovery);
-    *recovery = Recovery { members, wanted, snapshot, is_undoing, ..Recovery::default() };
+    let Recovery { members, wanted, snapshot, restoration, .. } = std::mem::take(recovery);
+    *recovery =
+        Recovery { members, wanted, snapshot, restoration, is_undoing, ..Recovery::default() };
 }
 
 /// Gives the recovery up if its source has a cluster that it has not made. The lock is free during a

@@ -12,6 +12,7 @@ mod compare;
 mod logs;
 mod new_cluster;
 mod rejoin;
+mod restore;
 mod revive;
 mod stop_all;
 mod survivors;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use hosts::Site;
 use parking_lot::Mutex;
 
+use super::members::former::{Retire, UpdateContext};
 use super::on_host::{by_hand, work_directory};
 use super::rules::Intent;
 use super::step::{Check, Plan, Situation, Step};
@@ -33,6 +35,7 @@ use crate::maintenance::lock::Scope;
 use compare::Compare;
 use new_cluster::{OnSource, Phase};
 use rejoin::Rejoin;
+pub use restore::Restore;
 use revive::StartStopped;
 use stop_all::StopAll;
 use text::order::Order as _;
@@ -50,15 +53,17 @@ impl Shared {
     fn check(&self, seen: &Situation<'_>, severity: Severity, effect: impl Into<String>) -> Check {
         match self.is_needed(seen) {
             true => Check::Ready(Consequence::new(severity, effect)),
-            false if self.0.lock().snapshot.is_some() => {
-                Check::LeftOut("the cluster has a quorum, so the snapshot is not used; `put-back --exact` rolls its keys back".to_owned())
-            }
+            false if self.0.lock().snapshot.is_some() => Check::LeftOut(
+                "the cluster has a quorum, so the snapshot is not used; `restore` rolls it back"
+                    .to_owned(),
+            ),
             false => Check::Done("not needed: the cluster has a quorum".to_owned()),
         }
     }
 
     fn is_needed(&self, seen: &Situation<'_>) -> bool {
-        self.0.lock().has_begun || !seen.cluster.has_quorum()
+        let recovery = self.0.lock();
+        recovery.has_begun || recovery.restoration.is_some() || !seen.cluster.has_quorum()
     }
 
     /// The intents of a step that needs a source.
@@ -144,7 +149,10 @@ impl Recover {
 
 impl Plan for Recover {
     fn title(&self, seen: &Situation<'_>) -> String {
-        format!("Recover the quorum of {}", seen.title)
+        match self.shared.get().restoration {
+            Some(_) => format!("Restore {} from a backup", seen.title),
+            None => format!("Recover the quorum of {}", seen.title),
+        }
     }
 
     fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
@@ -157,7 +165,7 @@ impl Plan for Recover {
         [(level, now)].into_iter().chain(findings).collect()
     }
 
-    fn steps(&self, _seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
+    fn steps(&self, seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
         let shared = || self.shared.clone();
         let mut steps: Vec<Box<dyn Step>> = vec![
             Box::new(StartStopped::new(shared())),
@@ -168,11 +176,24 @@ impl Plan for Recover {
             Box::new(OnSource::new(shared(), Phase::Start)),
         ];
         // A member that has never started has neither flags nor a known host.
+        let recovery = self.shared.get();
         let members =
-            self.shared.get().members.into_iter().filter(|(_, member)| !member.name.is_empty());
-        steps.extend(
-            members.map(|(name, _)| Box::new(Rejoin::new(shared(), name)) as Box<dyn Step>),
-        );
+            || recovery.members.iter().filter(|(_, member)| !member.name.is_empty()).cloned();
+        for (name, old) in members().filter(|(name, _)| !recovery.keeps(name)) {
+            steps.push(Box::new(Retire {
+                name,
+                member: old.id,
+                cluster: recovery.cluster,
+                work: recovery.work.clone(),
+            }));
+        }
+        for (name, _) in members().filter(|(name, _)| recovery.keeps(name)) {
+            steps.push(Box::new(Rejoin::new(shared(), name)));
+        }
+        let has_new_hosts = !recovery.new_hosts().is_empty();
+        if has_new_hosts || seen.cluster.sites.iter().any(Site::is_configured_elsewhere) {
+            steps.push(Box::new(UpdateContext { accepts_size: has_new_hosts }));
+        }
         steps
     }
 

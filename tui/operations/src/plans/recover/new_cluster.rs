@@ -152,7 +152,9 @@ impl Step for OnSource {
     }
 
     fn title(&self, _seen: &Situation<'_>) -> String {
-        let source = self.shared.get().source.unwrap_or_else(|| "the best survivor".to_owned());
+        let Recovery { source, restoration, .. } = self.shared.get();
+        let unchosen = if restoration.is_some() { "the first member" } else { "the best survivor" };
+        let source = source.as_deref().unwrap_or(unchosen);
         match self.phase {
             Phase::Prepare => format!("check the tools of {source}"),
             Phase::Copy => format!("copy the data of {source}"),

@@ -101,6 +101,10 @@ impl Step for Rejoin {
             Some(why) if has_begun && has_hosts && !seen.cluster.has_quorum() => {
                 Check::Blocked(why)
             }
+            // Only a context can be named by its title.
+            Some(why) if has_hosts && seen.title.contains(':') => Check::LeftOut(format!(
+                "{why}; keep it off, and `replace` it when its host is ready"
+            )),
             Some(why) if has_hosts => Check::LeftOut(format!(
                 "{why}; keep it off, and when its host is ready: {}",
                 advice::replace_remote(&self.name, seen.title)

@@ -81,7 +81,9 @@ impl Step for StartStopped {
 
     fn check(&self, seen: &Situation<'_>) -> Check {
         if let Some(refusal) = seen.cluster.sites.iter().find_map(Site::recovery_refusal) {
-            return Check::Blocked(format!("{refusal}: start its nodes, or restore a backup"));
+            return Check::Blocked(format!(
+                "{refusal}: use `start all`, or `stop all` and `restore FILE`"
+            ));
         }
         if let Some(row) = seen.cluster.rows().iter().find(|row| row.has_no_route()) {
             return Check::Blocked(
@@ -105,8 +107,7 @@ impl Step for StartStopped {
             ));
         }
         if self.shared.get().snapshot.is_some() && !self.shared.is_needed(seen) {
-            let why = "the cluster has a quorum, so the snapshot is not used; the command \
-                       `put-back` takes keys from it";
+            let why = "the cluster has a quorum, so the snapshot is not used; `restore` rolls the cluster back to it, and `put-back` takes keys from it";
             return Check::LeftOut(why.to_owned());
         }
         self.shared.check(seen, Severity::Harmless, "if the quorum comes back, nothing is lost")

@@ -52,7 +52,7 @@ pub fn judge(copies: &[Copy], dead: Option<u64>) -> Judgement {
     }
     if copies.iter().any(|copy| copy.leads && wrong.contains(&copy.name)) {
         return Err(Rule::Preflight.refuses(format!(
-            "{finding}, and a new member would copy it from the leader: make {} the leader first, with `etcdctl move-leader` or `m` in the terminal UI",
+            "{finding}, and a new member would copy it from the leader: make {} the leader first, with `etcdctl move-leader`",
             common[0]
         )));
     }

@@ -6,7 +6,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use client::members::Member;
-use hosts::{Need, Process, StartKind, Task};
+use hosts::{Need, NewHost, Process, StartKind, Task};
 use protocol::NodeAction;
 
 use super::versions::Version;
@@ -32,8 +32,10 @@ pub enum Intent {
     Defragment(u64),
     Relocate(u64, Vec<String>),
     Remove(u64),
-    /// Take a former member out of its local cluster.
+    /// Stop a former member for good, and move its data aside.
     Forget(String),
+    /// Stop what runs on a new host, and move its data aside.
+    ClearHost(NewHost),
     MoveAside(Replacement),
     Add {
         peer_urls: Vec<String>,
@@ -42,9 +44,9 @@ pub enum Intent {
     },
     Join(String),
     Promote(Vec<String>),
-    /// Put the files of a recovery on a host.
+    /// Put the files of a recovery or a certificate on a host.
     Prepare(String),
-    /// Stop the members of a cluster that has lost its quorum.
+    /// Stop the members of a cluster that has lost its quorum, or that is restored.
     Dissolve(Recovery),
     /// Start the cluster that takes its place.
     Found(Recovery),
@@ -61,13 +63,20 @@ impl Intent {
                 names.contains(name) && own == action
             }
             (Self::Upgrade { name: own, .. }, Host(name, Task::Upgrade(_)))
-            | (Self::Forget(own), Host(name, Task::Forget))
+            | (Self::Forget(own), Host(name, Task::Forget | Task::MoveAside { .. }))
+            | (Self::ClearHost(NewHost { site: own, .. }), Host(name, Task::MoveAside { .. }))
             | (
                 Self::MoveAside(Replacement { name: own, .. }),
                 Host(name, Task::MoveAside { .. }),
             )
             | (Self::Join(own), Host(name, Task::Join { .. }))
-            | (Self::Prepare(own), Host(name, Task::Prepare { .. } | Task::Copy { .. }))
+            | (
+                Self::Prepare(own),
+                Host(
+                    name,
+                    Task::Prepare { .. } | Task::Copy { .. } | Task::InstallCertificate { .. },
+                ),
+            )
             | (
                 Self::Found(Recovery { source: Some(own), .. }),
                 Host(name, Task::NewCluster { .. }),
@@ -95,6 +104,7 @@ impl Intent {
                 | Self::Relocate(..)
                 | Self::Remove(_)
                 | Self::Forget(_)
+                | Self::ClearHost(_)
                 | Self::MoveAside(_)
                 | Self::Add { .. }
                 | Self::Join(_)
@@ -119,6 +129,7 @@ impl Intent {
             | Self::Relocate(..)
             | Self::Remove(_)
             | Self::Forget(_)
+            | Self::ClearHost(_)
             | Self::MoveAside(_)
             | Self::Add { .. }
             | Self::Join(_)
@@ -143,6 +154,7 @@ impl Intent {
             | Self::Defragment(_)
             | Self::Relocate(..)
             | Self::Forget(_)
+            | Self::ClearHost(_)
             | Self::Join(_)
             | Self::Promote(_)
             | Self::Prepare(_) => false,
@@ -166,6 +178,7 @@ impl Intent {
             | Self::Relocate(..)
             | Self::Remove(_)
             | Self::Forget(_)
+            | Self::ClearHost(_)
             | Self::MoveAside(_)
             | Self::Promote(_)
             | Self::Prepare(_)
@@ -188,6 +201,7 @@ impl Intent {
             | Self::Relocate(..)
             | Self::Remove(_)
             | Self::Forget(_)
+            | Self::ClearHost(_)
             | Self::MoveAside(_)
             | Self::Add { .. }
             | Self::Join(_)
@@ -215,6 +229,7 @@ impl Intent {
             | Self::Relocate(..)
             | Self::Remove(_)
             | Self::Forget(_)
+            | Self::ClearHost(_)
             | Self::MoveAside(_)
             | Self::Add { .. }
             | Self::Join(_)
@@ -289,6 +304,7 @@ impl Intent {
             | Self::Relocate(..)
             | Self::Remove(_)
             | Self::Forget(_)
+            | Self::ClearHost(_)
             | Self::MoveAside(_)
             | Self::Add { .. }
             | Self::Join(_)
@@ -310,7 +326,10 @@ impl Intent {
         if let Self::Add { peer_urls: urls, .. } = self
             && evidence.at(urls).is_none()
         {
-            let at = evidence.witnesses.iter().position(|it| it.member.peer_urls == *urls);
+            let at = evidence.witnesses.iter().position(|witness| {
+                let configured = witness.host().map(|site| site.configured_member().peer_urls);
+                configured.as_ref().unwrap_or(&witness.member.peer_urls) == urls
+            });
             let former = at.map(|at| evidence.witnesses.remove(at)).unwrap_or_default();
             let member = Member { peer_urls: urls.clone(), learner: true, ..Member::default() };
             evidence.witnesses.push(Witness {
@@ -338,11 +357,18 @@ impl Intent {
                     it.member.learner = false;
                     run(it);
                 }
+                Self::ClearHost(new) if new.site == it.name => {
+                    (it.contact, it.status) = (Contact::Closed, None);
+                    it.site.iter_mut().for_each(|site| (site.process, site.data) = (None, None));
+                }
                 Self::Dissolve(_) => {
                     it.contact = Contact::Closed;
                     it.site.iter_mut().for_each(|site| site.process = None);
                 }
-                Self::Found(recovery) if recovery.source.as_ref() == Some(&it.name) => run(it),
+                Self::Found(recovery) if recovery.source.as_ref() == Some(&it.name) => {
+                    it.is_listed = true;
+                    run(it);
+                }
                 Self::Found(_) => it.is_listed = false,
                 Self::Act(..)
                 | Self::Upgrade { .. }
@@ -354,6 +380,7 @@ impl Intent {
                 | Self::Relocate(..)
                 | Self::Remove(_)
                 | Self::Forget(_)
+                | Self::ClearHost(_)
                 | Self::MoveAside(_)
                 | Self::Add { .. }
                 | Self::Join(_)

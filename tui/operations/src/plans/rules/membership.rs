@@ -90,18 +90,24 @@ pub fn vacate(evidence: &Evidence, name: &str) -> Judgement {
     }
 }
 
-pub fn move_aside(evidence: &Evidence, replacement: &Replacement) -> Judgement {
-    if replacement.is_vacated(evidence) {
-        return Ok(Vec::new());
-    }
-    let Replacement { name, old, cluster, work, .. } = replacement.clone();
-    let (witness, site) = reached(evidence, &name)?;
+pub fn reaches_peers(evidence: &Evidence, witness: &Witness) -> Result<(), Objection> {
+    let name = &witness.name;
     if let Some(peer) =
         evidence.voters().find(|it| it.serves() && witness.cut_from.contains(&it.name))
     {
         let peer = &peer.name;
         return Err(Rule::Preflight.awaits(format!("the host of {name} cannot connect to the peer port of {peer}, so a new member could not join: fix the network first")));
     }
+    Ok(())
+}
+
+pub fn move_aside(evidence: &Evidence, replacement: &Replacement) -> Judgement {
+    if replacement.is_vacated(evidence) {
+        return Ok(Vec::new());
+    }
+    let Replacement { name, old, cluster, work, .. } = replacement.clone();
+    let (witness, site) = reached(evidence, &name)?;
+    reaches_peers(evidence, witness)?;
     let listed: Vec<u64> = evidence.listed().map(|it| it.member.id).collect();
     match hosts::refusal(site, &Task::MoveAside { work, cluster, member: old.id }, &listed) {
         Some(why) => Err(Rule::Evidence.refuses(why)),
@@ -128,13 +134,13 @@ fn dead_address(evidence: &Evidence, urls: &[String], follows_healthy: bool) -> 
     let cause = former.site.as_ref().and_then(|site| site.known().err());
     let cause = cause.map(|why| format!(" ({why})")).unwrap_or_default();
     let is_member = evidence.members.iter().flatten().any(|member| member.id == former.member.id);
-    let removal = if is_member {
-        format!("run `etcdctl member remove {:x}` and ", former.member.id)
+    let elsewhere = if is_member {
+        format!("`replace {} --on HOST`", text::shell::quote(&former.name))
     } else {
-        String::new()
+        "`grow --on HOST`".to_owned()
     };
     let text = format!(
-        "the host of {} does not respond{cause}. If it is gone for good, stop here, {removal}add a member on another host (`a` in the terminal UI). Otherwise a learner is added at {}, and no other member can join until that one has started",
+        "the host of {} does not respond{cause}. If it is gone for good, stop here, and name another host with {elsewhere}. Otherwise a learner is added at {}, and no other member can join until that one has started",
         former.name,
         urls.join(",")
     );

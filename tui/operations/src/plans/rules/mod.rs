@@ -9,6 +9,7 @@
 pub mod copies;
 mod intent;
 mod membership;
+pub mod new_hosts;
 mod processes;
 pub mod recovery;
 pub mod versions;
@@ -73,6 +74,12 @@ pub fn judge(intent: &Intent, evidence: &Evidence) -> Judgement {
         Intent::Upgrade { name, .. } => {
             processes::act(evidence, std::slice::from_ref(name), NodeAction::Restart)
         }
+        Intent::ClearHost(new) => new_hosts::clear(evidence, new),
+        Intent::Relocate(id, urls)
+            if evidence.member(*id).is_some_and(|member| is_at(member, urls)) =>
+        {
+            Ok(Vec::new())
+        }
         Intent::RestartByHand(id) | Intent::Relocate(id, _) => {
             Ok(processes::outage_without(evidence, *id))
         }
@@ -99,6 +106,11 @@ pub fn judge(intent: &Intent, evidence: &Evidence) -> Judgement {
         Intent::Dissolve(recovery) => recovery::dissolve(evidence, recovery),
         Intent::Found(recovery) => recovery::found(evidence, recovery),
     }
+}
+
+/// Whether a member has moved to these peer URLs already.
+fn is_at(member: &Witness, urls: &[String]) -> bool {
+    member.has_moved && member.host().is_some_and(|site| site.configured_member().peer_urls == urls)
 }
 
 fn names<'a>(witnesses: impl IntoIterator<Item = &'a Witness>) -> Vec<String> {

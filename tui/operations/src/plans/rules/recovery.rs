@@ -26,6 +26,29 @@ impl Recovery {
             .collect()
     }
 
+    pub fn new_hosts(&self) -> &[hosts::NewHost] {
+        self.restoration.as_ref().map_or(&[], |restoration| &restoration.new_hosts)
+    }
+
+    pub fn is_new_host(&self, name: &str) -> bool {
+        self.new_hosts().iter().any(|new| new.site == name)
+    }
+
+    /// Whether the site with this name is to be in the new cluster.
+    pub fn keeps(&self, name: &str) -> bool {
+        self.new_hosts().is_empty() || self.is_new_host(name)
+    }
+
+    /// Whether it is a restore whose old cluster may still take writes. The user has given those up.
+    pub fn expects_writes(&self) -> bool {
+        self.restoration.is_some() && !self.is_frozen
+    }
+
+    /// The members without those that are only in the new cluster.
+    fn old_members(&self) -> impl Iterator<Item = &(String, hosts::Member)> {
+        self.members.iter().filter(|(name, member)| member.id != 0 || !self.is_new_host(name))
+    }
+
     pub fn votes(&self, name: &str) -> bool {
         self.members.iter().any(|(own, member)| own == name && !member.is_learner)
     }
@@ -33,8 +56,7 @@ impl Recovery {
     /// Whether the members for which this holds are a quorum of the old cluster; `None` if its member
     /// list is not confirmed.
     fn majority(&self, counts: impl Fn(&str) -> bool) -> Option<bool> {
-        let voters =
-            self.members.iter().filter(|(name, member)| !member.is_learner && counts(name));
+        let voters = self.old_members().filter(|(name, member)| !member.is_learner && counts(name));
         Some(self.quorum?.is_met_by(voters.count()))
     }
 
@@ -64,13 +86,16 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
     let old = recovery.old(evidence);
     let those =
         |is: fn(&Witness) -> bool| names(old.iter().copied().filter(|it| is(it))).join(" and ");
-    if old.iter().any(|it| it.contact == Contact::Serves) {
+    if old.iter().any(|it| it.contact == Contact::Serves) && !recovery.expects_writes() {
         let serving = those(|it| it.contact == Contact::Serves);
         return Err(Rule::Evidence.refuses(format!(
             "the cluster has a quorum, as a read through {serving} proves: it needs no recovery"
         )));
     }
-    let foreign = recovery.witnesses(evidence).find(|it| !old.contains(it));
+    // A dry run has not cleared the new hosts.
+    let is_cleared = |name: &str| recovery.is_new_host(name) && !recovery.has_begun;
+    let foreign =
+        recovery.witnesses(evidence).find(|it| !old.contains(it) && !is_cleared(&it.name));
     if let Some(Witness { name, .. }) = foreign.filter(|_| !recovery.is_founded(evidence)) {
         if let Some(source) = recovery.source.as_ref().filter(|_| recovery.has_begun) {
             return Err(Rule::Evidence.refuses(format!(
@@ -81,7 +106,10 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
             "{name} has the data of another cluster, perhaps of an earlier recovery: to keep that one, stop the other members and `replace` them; otherwise stop {name} and move its data away"
         )));
     }
-    if recovery.majority(among(&old, Witness::runs)) == Some(true) {
+    if recovery.expects_writes() {
+        return Ok(());
+    }
+    if recovery.majority(among(&old, Witness::runs)) == Some(true) && !evidence.cannot_meet() {
         return Err(Rule::Evidence.awaits(format!(
             "a majority is running ({}), so the quorum is not proven to be lost: check this client's access, the network between the members, and their logs",
             those(Witness::runs)
@@ -122,7 +150,7 @@ fn is_as_compared(evidence: &Evidence, recovery: &Recovery) -> Result<(), Object
             .zip(recovery.newest)
             .is_some_and(|(now, then)| now.commit_index > then.1 && then.1 > 0);
         match it.host() {
-            _ if has_committed => {
+            _ if has_committed && !recovery.expects_writes() => {
                 return Err(Rule::Consent
                     .refuses(format!("{name} has committed writes since the comparison")));
             }
@@ -161,7 +189,10 @@ fn assumptions(evidence: &Evidence, recovery: &Recovery) -> Vec<Risk> {
                 )
             }
             Some(site) if could_return && site.data.is_some() => {
-                format!("this assumes that {name}, which has old data, stays off until it is added")
+                let next = if recovery.keeps(name) { "added" } else { "cleared of that data" };
+                format!(
+                    "this assumes that {name}, which has old data, stays off until it is {next}"
+                )
             }
             Some(_) => return None,
         };
@@ -174,7 +205,8 @@ pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
     proves_loss(evidence, recovery)?;
     is_as_compared(evidence, recovery)?;
     let mut risks = Vec::new();
-    if !recovery.has_begun {
+    // A restore that was interrupted before its last stop would discard newer writes than were accepted.
+    if !recovery.has_begun || recovery.expects_writes() {
         let (source, losses) =
             (recovery.source.clone().unwrap_or_default(), recovery.losses.clone());
         let text =
@@ -183,16 +215,43 @@ pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
         // The supervisor of a local cluster knows all of its nodes.
         if !evidence.witnesses.iter().filter_map(Witness::host).any(hosts::Site::is_local) {
             risks.extend(unconfirmed_members(recovery));
+            risks.extend(other_origin(recovery));
         }
     }
     risks.extend(assumptions(evidence, recovery));
     Ok(risks)
 }
 
+/// A restore stops only the members that it knows.
+fn other_origin(recovery: &Recovery) -> Option<Risk> {
+    let origin = &recovery.restoration.as_ref()?.origin;
+    let is_known = |other: &hosts::Member| {
+        recovery
+            .members
+            .iter()
+            .any(|(_, own)| own.id == other.id || own.peer_urls == other.peer_urls)
+    };
+    let unknown: Vec<String> = origin
+        .iter()
+        .filter(|member| !is_known(member))
+        .flat_map(|member| member.peer_urls.clone())
+        .collect();
+    let members = match &unknown[..] {
+        [] if !origin.is_empty() || recovery.new_hosts().is_empty() => return None,
+        [] => "the cluster that the backup was taken from".to_owned(),
+        urls => format!("the members that the backup names at {}", urls.join(", ")),
+    };
+    let text = format!(
+        "this does not stop {members}: if a majority of that cluster runs now or later, two clusters accept writes"
+    );
+    Some(Risk { kind: RiskKind::OriginMayServe, text })
+}
+
 fn unconfirmed_members(recovery: &Recovery) -> Option<Risk> {
-    let members: Vec<String> = recovery.members.iter().map(|(name, _)| name.clone()).collect();
+    let members: Vec<String> = recovery.old_members().map(|(name, _)| name.clone()).collect();
     let is_unread = |name: &str| recovery.log_ends.iter().flatten().all(|(read, _)| read != name);
     let doubt = match recovery.majority(is_unread) {
+        _ if members.is_empty() => return None,
         None => "neither a member nor its data has confirmed the member list",
         // A change of the members needs a majority, so one of the logs would have it.
         Some(false) => return None,

@@ -298,6 +298,8 @@ impl World {
             }
             Task::Verify { .. }
             | Task::ReadMembers
+            | Task::ReadCondition { .. }
+            | Task::InstallCertificate { .. }
             | Task::Forget
             | Task::Prepare { snapshot: None, .. } => {}
             Task::Act(NodeAction::Start) => self.disrupt(warrant, |world| world.etcd.start(at)),

@@ -160,7 +160,7 @@ impl Plan for Space {
         facts.extend(history);
         facts.extend(seen.cluster.rows().iter().map(|row| self.size(row)));
         if self.kind == SpaceKind::FreeSpace {
-            let text = "`z` in the terminal UI, or the command `du`, shows what takes the space.";
+            let text = "`du` shows what takes the space.";
             facts.push((Level::Dim, text.to_owned()));
         }
 

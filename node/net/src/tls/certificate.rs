@@ -1,0 +1,48 @@
+//! One certificate from a file, for programs that judge or renew the certificates of others. Pure.
+//!
+//! Invariant: an authority counts as the issuer only if the signature verifies.
+
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+
+use super::names::{self, Names};
+use super::{Validity, signatures};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Certificate {
+    pub(super) der: CertificateDer<'static>,
+    pub validity: Validity,
+}
+
+impl Certificate {
+    /// The certificates of a PEM file, up to the first one that cannot be read.
+    pub fn all_in(pem: &[u8]) -> Vec<Self> {
+        CertificateDer::pem_slice_iter(pem).map_while(|der| Self::of(der.ok()?)).collect()
+    }
+
+    pub(super) fn of(der: CertificateDer<'static>) -> Option<Self> {
+        Some(Self { validity: Validity::read(&der).ok()?, der })
+    }
+
+    pub fn to_pem(&self) -> String {
+        let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+        pem::encode_config(&pem::Pem::new("CERTIFICATE", self.der.to_vec()), config)
+    }
+
+    /// Whether it is valid for this host name or IP address.
+    pub fn covers(&self, host: &str) -> bool {
+        Names::read(&self.der).is_ok_and(|names| names.covers(host))
+    }
+
+    pub fn has_signed(&self, other: &Self) -> bool {
+        let (Ok(own), Ok(issued)) = (names::parse(&self.der), names::parse(&other.der)) else {
+            return false;
+        };
+        let key = &own.public_key().subject_public_key.data;
+        let (content, signature) = (issued.tbs_certificate.as_ref(), &issued.signature_value.data);
+        let mut algorithms = signatures::OF_SERVERS.all.iter();
+        self.validity.subject == other.validity.issuer
+            && algorithms
+                .any(|algorithm| algorithm.verify_signature(key, content, signature).is_ok())
+    }
+}

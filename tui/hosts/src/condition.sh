@@ -1,0 +1,31 @@
+# shellcheck shell=sh
+# Reports what a member depends on at its host. It changes nothing, and prints no private key.
+set +e
+
+# Prints the KiB that the user $3 can write below $2, or `read-only`. Root may use the reserved blocks.
+disk() {
+    at=$(nearest "$2")
+    case $3 in 0 | root) blocks=%f ;; *) blocks=%a ;; esac
+    # shellcheck disable=SC2046 # Five numbers.
+    set -- "$1" $(stat -fc "%b $blocks %S %c %d" "$at")
+    [ "${2:-0}" -gt 0 ] || return 0
+    if [ "$(id -u)" = 0 ] && [ ! -w "$at" ]; then
+        echo "disk $1 read-only"
+    elif [ "$5" != 0 ] && [ "$6" = 0 ]; then
+        echo "disk $1 0"
+    else
+        echo "disk $1 $(($3 * $4 / 1024))"
+    fi
+}
+
+# Prints the certificates in the file $2, and whether the key $3 is proven not to belong to them.
+certificates() {
+    [ -f "$2" ] || return 0
+    printf 'certificates %s ' "$1"
+    head -c 1048576 "$2" | sed -n '/-----BEGIN CERTIFICATE-----/,/-----END CERTIFICATE-----/p' | base64 -w0
+    echo
+    if [ -n "$3" ] && public=$(openssl pkey -in "$3" -passin pass: -pubout) &&
+        certified=$(openssl x509 -in "$2" -noout -pubkey) && [ "$public" != "$certified" ]; then
+        echo "other-key $1"
+    fi
+} 2>/dev/null

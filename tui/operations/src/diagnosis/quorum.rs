@@ -1,0 +1,156 @@
+//! The faults of the cluster as a whole: it cannot be asked, there are two, or it has no quorum. Pure.
+//!
+//! Invariant: a recovery is advised only if the hosts show that no start brings the quorum back.
+
+use client::FailureKind;
+
+use super::state::{self, State};
+use super::{Case, Cause, Fault, Repair, listed, members};
+use crate::maintenance::{Contact, Witness};
+
+pub fn second_cluster(case: Case<'_>) -> Option<Fault> {
+    let rivals = &case.found.rivals;
+    if rivals.is_empty() {
+        let step = "if a member has started a cluster of its own after losing its data, stop it and move its data directory away. If all data is lost, `restore` a backup. If this cluster is the right one, `context add` accepts it";
+        let names: Vec<String> =
+            case.evidence().listed().map(|member| member.name.clone()).collect();
+        let why = format!("this is not the cluster that was here before: {}", case.doubt?);
+        return Some(Cause::OtherCluster.by_hand(&names, why, step, None));
+    }
+    let theirs: Vec<String> = rivals.iter().map(|rival| rival.name.clone()).collect();
+    let others = || case.evidence().listed().filter(|member| !theirs.contains(&member.name));
+    let ours: Vec<String> = others().map(|member| member.name.clone()).collect();
+    let our_revision = others().filter_map(|member| Some(member.status.as_ref()?.revision)).max();
+    let their_revision = rivals.iter().filter_map(|rival| rival.revision).max();
+    let side = |names: &[String], revision: Option<i64>| match revision {
+        Some(revision) => format!("{} at revision {revision}", listed(names)),
+        None => listed(names),
+    };
+    let why = format!(
+        "there are two clusters: one of {}, and one of {}",
+        side(&ours, our_revision),
+        side(&theirs, their_revision)
+    );
+    let is_ours_wrong = match our_revision.zip(their_revision) {
+        Some((own, other)) => own < other,
+        None => ours.len() < theirs.len(),
+    };
+    let wrong = if is_ours_wrong { ours } else { theirs };
+    let step = format!(
+        "decide which is wrong, probably that of {}. Save what clients have written to it with `export`. Then stop its members on their hosts, and move their data directories away",
+        listed(&wrong)
+    );
+    Some(Cause::SecondCluster.by_hand(&wrong, why, &step, None))
+}
+
+pub fn no_access(case: Case<'_>) -> Option<Fault> {
+    let failure = case.cluster.unreachable()?;
+    let has_hosts = case.evidence().listed().any(|member| member.host().is_some());
+    let is_rejected =
+        case.evidence().listed().any(|member| matches!(member.contact, Contact::Rejected(_)));
+    let why = format!("the members refuse this client: {failure}");
+    match failure.kind {
+        FailureKind::Route if !has_hosts => Some(Fault::without_route(failure.text.clone())),
+        kind if kind.is_about_rights() && (case.has_quorum() || !has_hosts) => {
+            Some(Cause::NoAccess.by_hand(
+                &[],
+                why,
+                "log in with --user, as a user with the role root",
+                None,
+            ))
+        }
+        FailureKind::Tls if is_rejected || !has_hosts => Some(Cause::NoAccess.by_hand(
+            &[],
+            why,
+            "check the files of --cacert, --cert and --key",
+            None,
+        )),
+        _ => None,
+    }
+}
+
+/// For a cluster without a quorum, in which no member is only stopped.
+pub fn lost(case: Case<'_>) -> Fault {
+    let evidence = case.evidence();
+    let mut voters = state::all(case);
+    voters.retain(|(member, _)| member.is_voter());
+    let those = |is_meant: &dyn Fn(&Witness, &State) -> bool| -> Vec<String> {
+        voters
+            .iter()
+            .filter(|(member, state)| is_meant(member, state))
+            .map(|(member, _)| member.name.clone())
+            .collect()
+    };
+    let states: Vec<String> = voters.iter().map(|(member, state)| state.describe(member)).collect();
+    let why = format!("there is no quorum: {}", states.join("; "));
+    if voters.iter().all(|(member, _)| member.host().is_none()) {
+        return without_hosts(case, why);
+    }
+    let (lost, quorum) = (those(&|_, state| state.is_lost()), health::quorum(voters.len()));
+    let down = those(&|_, state| matches!(state, State::HostDown(_)));
+    if lost.len() == voters.len() {
+        let mut step = "find your latest backup; without one, `snapshot export --salvage` saves what is readable of a damaged data directory".to_owned();
+        if !down.is_empty() {
+            step = format!("bring the host of {} back if you can. Otherwise {step}", listed(&down));
+        }
+        return Cause::AllDataLost.by_hand(&lost, why, &step, Some(Repair::Restore));
+    }
+    // A recovery needs these to start, too.
+    if let Some((member, state)) =
+        voters.iter().find(|(_, state)| matches!(state, State::DoesNotStart(_)))
+    {
+        return members::obstacle(case, member, state);
+    }
+    let repair = Repair::Recover { is_anew: false };
+    if let Some((member, refusal)) =
+        voters.iter().find_map(|(member, _)| Some((member, member.host()?.rebuild_refusal()?)))
+        && voters
+            .iter()
+            .all(|(member, _)| member.host().is_none_or(|site| site.rebuild_refusal().is_some()))
+    {
+        let step = format!(
+            "bring more voters back, because `recover` cannot rebuild {} ({refusal})",
+            member.name
+        );
+        return Cause::QuorumLost.by_hand(&lost, why, &step, None);
+    }
+    if voters.len() - lost.len() < quorum {
+        let mut why = why;
+        if voters.len() - lost.len() + down.len() >= quorum {
+            why += ". If enough hosts can come back, wait for them: that loses no write";
+        }
+        return Cause::QuorumLost.repaired_by(&lost, why, repair);
+    }
+    let moved = those(&|member, _| member.has_moved);
+    if evidence.cannot_meet() && !moved.is_empty() {
+        return Cause::AddressChanged.repaired_by(&moved, why, repair);
+    }
+    let telling = voters.iter().filter(|(_, state)| !state.is_lost());
+    match telling.min_by_key(|(member, state)| (*state != State::CutOff, member.host().is_some())) {
+        Some((member, state)) => Fault { why, ..members::obstacle(case, member, state) },
+        None => without_hosts(case, why),
+    }
+}
+
+fn without_hosts(case: Case<'_>, mut why: String) -> Fault {
+    if case.evidence().listed().next().is_none() {
+        why = match case.cluster.unreachable() {
+            Some(failure) if failure.kind == FailureKind::NoLeader => failure.text.clone(),
+            Some(failure) => format!("no member responds: {failure}"),
+            None => case.cluster.health().reason,
+        };
+    }
+    let sites = &case.cluster.sites;
+    if !sites.is_empty()
+        && sites.iter().filter(|site| site.is_listed).all(|site| site.is_unreachable)
+    {
+        return Fault::without_route(why);
+    }
+    let step = match sites.iter().find_map(|site| site.known().err()) {
+        Some(obstacle) => {
+            format!("the cause is unknown, because the hosts cannot be examined ({obstacle})")
+        }
+        None => members::NEEDS_HOSTS.to_owned(),
+    };
+    Cause::Unknown.by_hand(&[], why, &step, None)
+}

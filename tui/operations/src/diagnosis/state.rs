@@ -1,0 +1,107 @@
+//! Why one member does not serve. Pure.
+//!
+//! Invariant: data counts as lost or damaged only if the member's host or its log shows that.
+
+use hosts::{ExitKind, Site};
+
+use super::{Case, listed};
+use crate::maintenance::{Contact, Witness};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum State {
+    Serves,
+    Paused,
+    /// Nothing shows that a start would fail.
+    Stopped,
+    /// These two have the line of its log.
+    DoesNotStart(String),
+    Damaged(String),
+    WithoutData,
+    /// Its data directory has that of another member.
+    Displaced,
+    NeverStarted,
+    Moved,
+    /// With ssh's words.
+    HostDown(String),
+    CutOff,
+    Unknown,
+}
+
+impl State {
+    pub fn of(case: Case<'_>, member: &Witness) -> Self {
+        let is_led = member.status.as_ref().is_none_or(|status| status.leader != 0);
+        if member.serves() || member.contact == Contact::Learner && is_led && !member.is_displaced()
+        {
+            return Self::Serves;
+        }
+        match (&member.site, member.host()) {
+            (_, Some(site)) => Self::on_host(case, member, site),
+            _ if member.member.name.is_empty() => Self::NeverStarted,
+            (Some(site), None) if site.is_unreachable && !member.responds() => {
+                Self::HostDown(site.known().err().unwrap_or_default())
+            }
+            _ => Self::Unknown,
+        }
+    }
+
+    fn on_host(case: Case<'_>, member: &Witness, site: &Site) -> Self {
+        let exit = case.found.condition(&member.name).and_then(|condition| condition.exit.clone());
+        let has_no_data = site.has_known_data_dir() && site.ids().is_none();
+        match (&site.process, exit) {
+            (Some(process), _) if process.is_paused => Self::Paused,
+            _ if site.ids().is_some_and(|ids| ids.member != member.member.id) => Self::Displaced,
+            _ if has_no_data && member.member.name.is_empty() => Self::NeverStarted,
+            _ if has_no_data => Self::WithoutData,
+            (_, Some(exit)) if exit.kind == ExitKind::DamagedData => Self::Damaged(exit.line),
+            (_, Some(exit)) if exit.kind == ExitKind::Fatal => Self::DoesNotStart(exit.line),
+            (None, _) => Self::Stopped,
+            _ if member.has_moved => Self::Moved,
+            _ if !member.cut_from.is_empty() => Self::CutOff,
+            _ => Self::Unknown,
+        }
+    }
+
+    /// Whether a new member has to take its place.
+    pub fn is_lost(&self) -> bool {
+        matches!(
+            self,
+            Self::Damaged(_)
+                | Self::WithoutData
+                | Self::Displaced
+                | Self::NeverStarted
+                | Self::HostDown(_)
+        )
+    }
+
+    pub fn describe(&self, member: &Witness) -> String {
+        let (name, urls) = (&member.name, member.member.peer_urls.join(","));
+        match self {
+            Self::Serves => format!("{name} serves"),
+            Self::Paused => format!("{name} is paused"),
+            Self::Stopped => format!("{name} is stopped"),
+            Self::DoesNotStart(line) => format!("{name} has exited with an error ({line})"),
+            Self::Damaged(line) => format!("the data of {name} is damaged ({line})"),
+            Self::WithoutData => format!("the data of {name} is gone"),
+            Self::Displaced => format!("the host of {name} has the data of another member"),
+            Self::NeverStarted => format!("{name} was added at {urls}, and has never started"),
+            Self::Moved => {
+                let new = member.host().map(Site::configured_member).unwrap_or_default().peer_urls;
+                format!("{name} listens at {}, but the member list has {urls}", new.join(","))
+            }
+            Self::HostDown(why) => format!("the host of {name} does not respond ({why})"),
+            Self::CutOff => format!(
+                "the host of {name} cannot connect to the peer port of {}",
+                listed(&member.cut_from)
+            ),
+            Self::Unknown => member.absence(),
+        }
+    }
+}
+
+/// The members with their states, by name.
+pub fn all(case: Case<'_>) -> Vec<(&Witness, State)> {
+    let mut all: Vec<_> =
+        case.evidence().listed().map(|member| (member, State::of(case, member))).collect();
+    all.sort_by_key(|(member, _)| text::natural(&member.name));
+    all
+}

@@ -1,0 +1,114 @@
+//! Tests of the order of repairs, and of what is not advised. `tests/incidents` follows them on real etcd.
+
+use ::hosts::{Condition, Disk, Exit, ExitKind, Ids, Launch, Process, Runs, Site};
+use client::members::{Alarm, Member};
+
+use super::*;
+use crate::cluster::on_host;
+use crate::maintenance::{Contact, Witness};
+
+/// One member for each word, named n1, n2, …
+fn examination(states: &str) -> Examination {
+    let mut found = Examination::default();
+    for (id, state) in (1..).zip(states.split(' ')) {
+        let name = format!("n{id}");
+        let member =
+            Member { id, name: name.clone(), learner: state == "learner", ..Member::default() };
+        let contact = match state {
+            "serves" => Contact::Serves,
+            "learner" => Contact::Learner,
+            "runs" | "moved" => Contact::Leaderless,
+            _ => Contact::Closed,
+        };
+        let launch = Launch { program: "etcd".into(), ..Launch::default() };
+        let process = (contact != Contact::Closed).then(Process::default);
+        let mut site = Site::new(
+            on_host(&member),
+            Runs::Commands { start: None, stop: None },
+            launch,
+            process,
+        );
+        site.data = Some(Ids { member: id, cluster: 7, is_ours: false });
+        let mut condition = Condition::default();
+        let exit = |kind| Some(Exit { kind, line: String::new() });
+        match state {
+            "wiped" => site.data = None,
+            "gone" => (site.seen, site.is_unreachable) = (Some(Err(String::new())), true),
+            "hidden" => site.seen = Some(Err("that needs root".into())),
+            "damaged" => condition.exit = exit(ExitKind::DamagedData),
+            "misconfigured" => condition.exit = exit(ExitKind::Fatal),
+            "freed" => condition.exit = exit(ExitKind::NoSpace),
+            "full" => condition.disks.push(Disk { path: "/data".into(), free_kib: Some(0) }),
+            _ => {}
+        }
+        found.conditions.push((name.clone(), condition));
+        let (site, has_moved) = (Some(site), state == "moved");
+        found.evidence.witnesses.push(Witness {
+            name,
+            member,
+            is_listed: true,
+            site,
+            contact,
+            has_moved,
+            ..Witness::default()
+        });
+    }
+    found
+}
+
+fn advice(found: &Examination, hashes: &[MemberHash]) -> String {
+    let step = |fault: &Fault| match &fault.remedy {
+        Remedy::Run(repair) => repair.arguments().join(" "),
+        Remedy::Manual(..) => format!("{:?}", fault.cause),
+    };
+    Vec::from_iter(
+        diagnose(Case { hashes, ..Case::new(&Cluster::default(), found, 0) }).iter().map(step),
+    )
+    .join("; ")
+}
+
+#[test]
+fn what_loses_nothing_comes_first() {
+    for (states, expected) in [
+        ("serves serves serves", ""),
+        ("serves serves full", "DiskFull; start n3"),
+        ("serves serves freed", "start n3"),
+        ("serves serves gone", "HostDown"),
+        ("serves serves damaged learner", "grow --promote n4; replace n3"),
+        ("serves serves serves wiped damaged", "shrink --remove n4; replace n5"),
+        ("serves serves", "TooFewVoters"),
+        ("runs stopped wiped", "start n2"),
+        ("runs misconfigured wiped", "DoesNotStart"),
+        ("runs gone wiped", "recover"),
+        ("moved moved moved", "recover"),
+        ("runs runs runs", "Unknown"),
+        ("runs hidden hidden", "Unknown"),
+        ("wiped damaged gone", "AllDataLost"),
+    ] {
+        assert_eq!(advice(&examination(states), &[]), expected, "{states}");
+    }
+}
+
+#[test]
+fn a_majority_of_hashes_outweighs_the_alarm() {
+    let hashes = |values: [u32; 3]| {
+        Vec::from_iter(
+            (1..)
+                .zip(values)
+                .map(|(id, hash)| MemberHash { name: format!("n{id}"), hash: Ok((hash, 0)) }),
+        )
+    };
+    let mut found = examination("serves serves serves");
+    assert_eq!(advice(&found, &hashes([1, 2, 3])), "DataDiffers");
+    found.evidence.alarms = Some(vec![Alarm { member: 2, kind: "CORRUPT".into() }]);
+    assert_eq!(advice(&found, &[]), "replace n2");
+    assert_eq!(advice(&found, &hashes([9, 1, 1])), "replace n1");
+}
+
+#[test]
+fn different_quotas_are_only_a_note() {
+    let quotas = vec![("n1".to_owned(), 1 << 31), ("n2".to_owned(), 1 << 33)];
+    let found = Examination { quotas, ..examination("serves serves serves") };
+    assert_eq!(advice(&found, &[]), "");
+    assert!(notes(Case::new(&Cluster::default(), &found, 0))[0].contains("different quotas"));
+}

@@ -1,0 +1,94 @@
+//! The diagnosis of a remote cluster on the screen Cluster, and the key that opens its plan.
+//!
+//! Invariant: a diagnosis is dropped as soon as the health changes, and no plan starts by itself.
+
+use operations::diagnosis::{self, Case, Fault, Remedy, Repair};
+use operations::maintenance::{Answer, Maintenance};
+
+use crate::cluster::shared::Shared;
+use crate::commands::{Command, Outbox};
+use crate::messages::effect::Effect;
+use crate::messages::msg::{Msg, Reply, RequestId};
+use crate::widgets::theme::Tone;
+
+/// In rounds of polling: how long a state must last, and how often it is examined again.
+const SETTLES_WITHIN: u64 = 4;
+const IMPAIRED_EVERY: u64 = 10;
+const HEALTHY_EVERY: u64 = 60;
+
+#[derive(Debug, Default)]
+pub struct NextStep {
+    fault: Option<Fault>,
+    /// The health, the serving voters and the members that the fault is about.
+    state: Option<(health::State, usize, usize)>,
+    asked: Option<RequestId>,
+    due_in_round: u64,
+}
+
+impl NextStep {
+    pub fn polled(&mut self, shared: &Shared, out: &mut Outbox, is_shown: bool) {
+        let cluster = &shared.cluster;
+        let state = Some((cluster.health().state, cluster.voters().healthy, cluster.members.len()));
+        if self.state != state || !is_shown {
+            *self =
+                Self { state, due_in_round: cluster.rounds + SETTLES_WITHIN, ..Self::default() };
+        }
+        let is_useful =
+            !shared.session.local && (shared.session.has_hosts || diagnosis::is_suspect(cluster));
+        if is_useful && self.asked.is_none() && cluster.rounds >= self.due_in_round {
+            let id = *self.asked.insert(out.next_id());
+            out.send(Effect::Maintain(id, Maintenance::Examine(diagnosis::wanted(cluster))));
+        }
+    }
+
+    pub fn receive(&mut self, shared: &Shared, msg: Msg) -> Option<Msg> {
+        let Msg::Reply(id, outcome) = &msg else { return Some(msg) };
+        if self.asked.take_if(|asked| asked == id).is_none() {
+            return Some(msg);
+        }
+        self.fault = match outcome {
+            Ok(Reply::Maintenance(Answer::Examination(found))) => {
+                diagnosis::diagnose(Case::new(&shared.cluster, found, shared.now.unix_ms))
+                    .into_iter()
+                    .next()
+            }
+            _ => None,
+        };
+        let is_impaired = self.fault.is_some() || diagnosis::is_suspect(&shared.cluster);
+        self.due_in_round =
+            shared.cluster.rounds + if is_impaired { IMPAIRED_EVERY } else { HEALTHY_EVERY };
+        None
+    }
+
+    /// The cause, cut to two lines of this width, and the step.
+    pub fn lines(&self, width: usize) -> Vec<(Tone, String)> {
+        let Some(Fault { why, remedy, .. }) = &self.fault else { return Vec::new() };
+        let step = match remedy {
+            Remedy::Run(repair) => how_to_open(repair),
+            Remedy::Manual(step, Some(repair)) => format!("{step}; then {}", how_to_open(repair)),
+            Remedy::Manual(step, None) => step.clone(),
+        };
+        let cause = text::fit(&format!("cause: {why}"), (2 * width).saturating_sub(20));
+        vec![(Tone::Warn, cause.trim_end().to_owned()), (Tone::Accent, format!("next: {step}"))]
+    }
+
+    pub fn open(&self, out: &mut Outbox) {
+        match self.fault.as_ref().map(|fault| &fault.remedy) {
+            Some(Remedy::Run(repair) | Remedy::Manual(_, Some(repair))) => match repair.plan() {
+                Some(kind) => out.run(Command::OpenPlan(kind)),
+                None => out.notify(Tone::Text, how_to_open(repair)),
+            },
+            Some(Remedy::Manual(..)) => out.notify(Tone::Text, "no plan can do this step for you"),
+            None => out.notify(Tone::Text, "no fault is known now"),
+        }
+    }
+}
+
+fn how_to_open(repair: &Repair) -> String {
+    let words = repair.arguments().join(" ");
+    match (repair.plan(), repair) {
+        (Some(_), _) => format!("press n to open the plan of `{words}`"),
+        (None, Repair::Recover { .. }) => format!("run `{words}` on the command line"),
+        (None, _) => format!("type `:{words}`"),
+    }
+}
