@@ -77,6 +77,11 @@ examine() {
     printf '%s\n' "$said" | grep -E '^(Error|panic|fatal|\{"hash")' | head -n 1 | cut -c1-200
 }
 
+# Prints the path of the database that process $1 has open.
+open_database() {
+    for open in "/proc/$1/fd"/*; do readlink "$open" || true; done | grep '/member/snap/db$' | head -n 1
+}
+
 # Checks with the tool of the etcd $1 that the data directory $2 with the log $3 has no v2 keys.
 has_no_v2_keys() {
     if ! tool=$(tool_of "$1" 2>/dev/null) || ! "$tool" check v2store --help 2>&1 | grep -q -- --wal-dir; then

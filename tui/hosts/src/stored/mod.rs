@@ -34,7 +34,7 @@ pub async fn has_keys(site: &Site, ids: crate::Ids) -> Option<bool> {
     let path = match site.pid() {
         // The configuration may name another directory by now.
         Some(pid) if site.data != Some(ids) => {
-            let script = format!("readlink /proc/{pid}/fd/* | grep -m 1 '/member/snap/db$'");
+            let script = format!("open_database {pid}");
             String::from_utf8_lossy(&shell.run(&script).await.ok()?).trim_end().to_owned()
         }
         _ => format!("{}/member/snap/db", site.launch.data_dir()?),
