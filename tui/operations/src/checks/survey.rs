@@ -59,6 +59,8 @@ pub async fn survey(
     is_saved: bool,
     wants: impl Fn(&str) -> bool,
 ) -> Survey {
+    // Read before the polls: a revision that is remembered later would make the cluster look rolled back.
+    let remembered = context.remembered();
     observer.survey().await;
     let (pool, mut cluster, now) =
         (observer.pool.clone(), observer.cluster.clone(), observer.now());
@@ -95,8 +97,7 @@ pub async fn survey(
     // A hash reads the whole database, and would show in the metrics.
     let (answers, revision) = hashes(&pool, of("hashes"), revision).await;
     let hashes = if answers.len() < 2 { None } else { Some(sameness(&answers, revision)) };
-    let doubt =
-        context.remembered().doubt(&cluster).filter(|_| is_saved && !cluster.is_recovering());
+    let doubt = remembered.doubt(&cluster).filter(|_| is_saved && !cluster.is_recovering());
     (cluster.certificates, cluster.sites) = (certificates.clone(), sites());
     let case = Case {
         hashes: &answers,
