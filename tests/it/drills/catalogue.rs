@@ -1,5 +1,6 @@
 //! Every cluster drill passes. The harness makes a test of each; `programs` runs the client drills.
 
+use crate::support::harness;
 use crate::support::machine::Machine;
 
 pub fn ids() -> impl Iterator<Item = String> {
@@ -8,6 +9,12 @@ pub fn ids() -> impl Iterator<Item = String> {
 }
 
 pub fn passes(id: &str) {
-    let said = Machine::new().ok(&["drill", "run", id, "--seed", "1"]);
-    assert!(said.contains("\nPASS: "), "{said}");
+    let (status, said) = Machine::new().run(&["drill", "run", id, "--seed", "1"]);
+    // The verdict follows the table, and CI shows only the first lines of a failure.
+    let (table, verdict) = said.split_once("\n\n").unwrap_or(("", &said));
+    let attempt = if harness::is_repetition() { "repetition" } else { "first attempt" };
+    assert!(
+        status == 0 && said.contains("\nPASS: "),
+        "{attempt}, exit code {status}: {verdict}{table}"
+    );
 }

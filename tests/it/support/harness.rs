@@ -98,6 +98,7 @@ thread_local! {
     static SKIPPED: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
     /// Whether the test on this thread is timed, and others may overlap it.
     static MAY_OVERLAP: Cell<bool> = const { Cell::new(false) };
+    static IS_REPETITION: Cell<bool> = const { Cell::new(false) };
 }
 
 struct Inconclusive {
@@ -110,6 +111,11 @@ pub fn repeat_alone(cause: String) {
     if MAY_OVERLAP.get() {
         resume_unwind(Box::new(Inconclusive { cause }));
     }
+}
+
+/// Whether the running test is being repeated after [`repeat_alone`].
+pub fn is_repetition() -> bool {
+    IS_REPETITION.get()
 }
 
 /// Makes the running test count as ignored.
@@ -179,6 +185,7 @@ fn trial(
             let (began, function) = (seconds(), function.clone());
             let attempt = move || {
                 MAY_OVERLAP.set(may_overlap);
+                IS_REPETITION.set(group == Group::Alone);
                 function()
             };
             let completion = catch_unwind(AssertUnwindSafe(|| run(&name, attempt)));

@@ -118,21 +118,20 @@ impl Clock {
 
     /// Whether a time limit has ended, or the machine is too slow to wait for that.
     pub fn is_over(&self, since: Instant, limit: Duration) -> bool {
-        self.left(since, limit).is_zero()
-    }
-
-    fn left(&self, since: Instant, limit: Duration) -> Duration {
-        let longest = limit.saturating_mul(4).saturating_add(PATIENCE);
-        limit.saturating_sub(self.elapsed(since)).min(longest.saturating_sub(since.elapsed()))
+        left(limit, self.elapsed(since), since.elapsed()).is_zero()
     }
 
     /// Waits until this much time has counted; false if the machine was too slow for that.
     pub async fn sleep(&self, length: Duration) -> bool {
         let began = Instant::now();
-        while !self.is_over(began, length) {
-            tokio::time::sleep(self.left(began, length)).await;
+        loop {
+            // Lost time is noted afterwards, so a second reading may show less than the first.
+            let counted = self.elapsed(began);
+            match left(length, counted, began.elapsed()) {
+                Duration::ZERO => return counted >= length,
+                left => tokio::time::sleep(left).await,
+            }
         }
-        self.elapsed(began) >= length
     }
 
     /// The result of the work; `None` if the limit ends first.
@@ -143,6 +142,12 @@ impl Clock {
             _ = self.sleep(limit) => None,
         }
     }
+}
+
+/// What is left of a limit, when `counted` of the time that has `passed` has counted.
+fn left(limit: Duration, counted: Duration, passed: Duration) -> Duration {
+    let longest = limit.saturating_mul(4).saturating_add(PATIENCE);
+    limit.saturating_sub(counted).min(longest.saturating_sub(passed))
 }
 
 fn measure(measured: &Weak<Mutex<Measured>>) {
