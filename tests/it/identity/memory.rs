@@ -11,7 +11,6 @@ fn interrupt_plan(twins: &Twins) {
     let mut command = twins.command("rolling-restart prod --write --force");
     let mut plan = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let plans = hosts::Memory::new(twins.machine.home.path(), "plans", "prod").with_format(2);
-    // The file alone proves nothing: the preflight writes an empty list to see whether it can save.
     eventually("the saved plan", || {
         let saved: Vec<serde_json::Value> = plans.read().unwrap();
         if saved.is_empty() { Err("no plan".into()) } else { Ok(()) }

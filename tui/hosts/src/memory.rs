@@ -90,14 +90,26 @@ impl Memory {
     }
 
     pub fn save<T: Serialize>(&self, content: &T) -> io::Result<()> {
+        self.draft(content)?.persist(&self.file)?;
+        fs::File::open(self.directory())?.sync_all()
+    }
+
+    /// Fails where [`Self::save`] would, and does not replace the file.
+    pub fn test_saving<T: Serialize>(&self, content: &T) -> io::Result<()> {
+        self.draft(content)?.close()
+    }
+
+    fn directory(&self) -> &Path {
+        self.file.parent().unwrap_or(Path::new("."))
+    }
+
+    fn draft<T: Serialize>(&self, content: &T) -> io::Result<tempfile::NamedTempFile> {
         self.load::<()>().map_err(io::Error::other)?;
-        let directory = self.file.parent().unwrap_or(Path::new("."));
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-        let mut new = tempfile::NamedTempFile::new_in(directory)?;
-        new.write_all(&serde_json::to_vec_pretty(&File { format: self.format, content })?)?;
-        new.as_file().sync_all()?;
-        new.persist(&self.file)?;
-        fs::File::open(directory)?.sync_all()
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(self.directory())?;
+        let mut draft = tempfile::NamedTempFile::new_in(self.directory())?;
+        draft.write_all(&serde_json::to_vec_pretty(&File { format: self.format, content })?)?;
+        draft.as_file().sync_all()?;
+        Ok(draft)
     }
 }
 
@@ -124,6 +136,17 @@ impl crate::Reach {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_test_of_saving_keeps_what_another_command_has_saved() {
+        let directory = tempfile::tempdir().unwrap();
+        let memory = Memory::new(directory.path(), "plans", "prod");
+        memory.save(&2).unwrap();
+        memory.test_saving(&1).unwrap();
+        assert_eq!(memory.read::<u8>().unwrap(), 2);
+        assert_eq!(memory.directory().read_dir().unwrap().count(), 1);
+        assert!(Memory::new(&memory.file, "plans", "prod").test_saving(&1).is_err());
+    }
 
     #[test]
     fn titles_that_look_alike_have_files_of_their_own() {

@@ -42,9 +42,9 @@ impl EditContext {
         self.read_plans().unwrap_or_default()
     }
 
-    /// Reads the file and writes it back.
+    /// Leaves the file as it is, because another command may be saving its progress there.
     pub(super) fn test_saving(&self) -> Result<(), PlanStoreError> {
-        self.write_plans(&self.read_plans()?)
+        Ok(self.plan_file()?.test_saving(&self.read_plans()?)?)
     }
 
     pub fn save_plan(&self, plan: SavedPlan) -> Result<(), PlanStoreError> {
