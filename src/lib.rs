@@ -94,14 +94,17 @@ pub fn main() -> ExitCode {
     open::delete_copies();
     match outcome {
         Ok(status) => status,
-        Err(error) => {
-            output::print_error(&format!("etcd-tui: {}", explained(&error)));
-            let usage = error.downcast_ref::<PlaygroundError>().is_some_and(|it| it.is_usage())
-                || error.is::<protocol::UsageError>();
-            let interrupted = error.is::<interrupt::Interrupted>();
-            ExitCode::from(if interrupted { 130 } else { 1 + u8::from(usage) })
-        }
+        Err(error) => report(&error),
     }
+}
+
+/// Prints an error, and returns its exit code.
+fn report(error: &anyhow::Error) -> ExitCode {
+    output::print_error(&format!("etcd-tui: {}", explained(error)));
+    let usage = error.downcast_ref::<PlaygroundError>().is_some_and(|it| it.is_usage())
+        || error.is::<protocol::UsageError>();
+    let interrupted = error.is::<interrupt::Interrupted>();
+    ExitCode::from(if interrupted { 130 } else { 1 + u8::from(usage) })
 }
 
 /// The sentence for an error. The launcher does not know the names of saved contexts.

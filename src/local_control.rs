@@ -7,13 +7,17 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use hosts::{Claim, Control, Error, Launch, Member, Outcome, Process, Ran, Runs, Site, Task};
+use hosts::{
+    Claim, Condition, Control, Error, Exit, Launch, Member, Outcome, Process, Ran, Runs, Site, Task,
+};
 use playground::spec::{ClusterSpec, NodeSpec};
-use playground::{Client, Home, PlaygroundError, engine};
+use playground::{Client, Home, PlaygroundError, engine, logs};
 use protocol::request::HostTask;
-use protocol::{NodeAction, NodeState, Request};
+use protocol::{LinkFault, NodeAction, NodeState, Request};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// A stack trace of etcd may follow the line with the cause.
+const LOG_LINES: usize = 200;
 
 pub struct LocalControl {
     home: Home,
@@ -108,6 +112,23 @@ impl LocalControl {
         Ok(())
     }
 
+    async fn condition_with_log(&self, site: &Site) -> Result<Condition, PlaygroundError> {
+        let mut condition =
+            match hosts::run(site, &Task::ReadCondition { with_log: false }, None).await {
+                Ok(Outcome::Condition(condition)) => condition,
+                _ => Condition::default(),
+            };
+        let view = self.client.view().await?;
+        condition.has_link_fault = view.links.iter().any(|link| {
+            link.fault != LinkFault::Ok && (link.from == site.name || link.to == site.name)
+        });
+        if let Some(node) = view.node(&site.name).filter(|node| !node.state.is_live()) {
+            let log = logs::tail(node.log_path.as_ref(), 0, LOG_LINES).unwrap_or_default();
+            condition.exit = Exit::of(&log);
+        }
+        Ok(condition)
+    }
+
     async fn carry_out(
         &self,
         site: &Site,
@@ -137,6 +158,9 @@ impl LocalControl {
             Task::NewCluster { .. } => {
                 hosts::run(site, &task, claim).await?;
                 vec![host(HostTask::Adopt)]
+            }
+            Task::ReadCondition { with_log: true } => {
+                return self.condition_with_log(site).await.map(Outcome::Condition).map_err(failed);
             }
             Task::CheckProgram(_) if site.launch.is_ours() => {
                 let why = "it runs the builtin engine: rehearse an upgrade on a cluster of `up --engine etcd`";

@@ -76,7 +76,8 @@ impl Scope {
         let connection = found.connection.as_ref().filter(|_| wants("hosts"));
         let remote = connection.and_then(|connection| connection.supervise(POLL_EVERY));
         // Also of a local cluster: what its supervisor has said is old when an election ends.
-        let observer = remote.as_ref().map_or_else(|| found.observer(), |remote| remote.observer());
+        let mut observer =
+            remote.as_ref().map_or_else(|| found.observer(), |remote| remote.observer());
         let mut context = match &remote {
             Some(remote) => remote.context.clone(),
             None => contexts::edit_context(found.known_as(), observer.pool.clone()),
@@ -85,6 +86,7 @@ impl Scope {
             if let Ok(home) = state_dir::open()
                 && let Ok(control) = local_control::start(&home, &found.title, Vec::new()).await
             {
+                observer.control_by(control.clone(), &found.title);
                 context.means.control = Some(control);
             }
         } else if remote.is_none() && !contexts::is_name(&found.title) {

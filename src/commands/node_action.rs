@@ -3,6 +3,7 @@
 
 use clap::Args;
 use operations::cluster::quorum;
+use operations::diagnosis;
 use playground::PlaygroundError;
 use protocol::selector::Eligible;
 use std::process::ExitCode;
@@ -13,7 +14,7 @@ use protocol::Request;
 use protocol::selector::Selector;
 
 use super::target::{Fallback, POLL_EVERY, Permission, Target};
-use super::{perform, plan, supervisor};
+use super::{next_step, perform, plan, supervisor};
 use crate::output;
 
 #[derive(Debug, Args)]
@@ -124,7 +125,20 @@ async fn remotely(action: protocol::NodeAction, members: &Members) -> anyhow::Re
         output::print_error(&effect.sentence);
     }
     let done = remote.act(action, &nodes, &mut plan::Terminal::new(&found.title, flags)).await;
-    let messages = done.map_err(PlaygroundError::from)?;
+    let messages = match done.map_err(PlaygroundError::from) {
+        Ok(messages) => messages,
+        Err(error) if members.json || !diagnosis::is_suspect(&remote.cluster()) => {
+            return Err(error.into());
+        }
+        Err(error) => {
+            let status = crate::report(&error.into());
+            let faults = diagnosis::examine_and_diagnose(&remote.context, remote.cluster()).await;
+            for line in next_step::lines(&next_step::all(&faults, &found.naming)) {
+                output::print_error(&line);
+            }
+            return Ok(status);
+        }
+    };
     match members.json {
         true => output::print_json(&super::ps::result(&remote.view(), &messages))?,
         false => output::print_lines(&messages)?,

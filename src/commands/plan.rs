@@ -6,6 +6,7 @@ use clap::Args;
 use futures::future::BoxFuture;
 use operations::cluster::risk::{self, Risk};
 use operations::diagnosis;
+use operations::edits::EditContext;
 use operations::observer::Observer;
 use operations::plan_run::{Operator, PlanRun, StepReport, StepState};
 use operations::plans::{Argument, Consent, Finding, NodePlan, PlanKind, Status};
@@ -146,15 +147,21 @@ pub async fn open(
     if let Some(remote) = found.supervisor(POLL_EVERY).await {
         return Ok(remote.plan(kind, argument, is_anew).await?);
     }
+    let joining =
+        if let PlanKind::Nodes(NodePlan::Add(names)) = kind { names.clone() } else { Vec::new() };
+    let (observer, context) = observe(found, joining).await?;
+    Ok(PlanRun::open(observer, context, kind, argument, is_anew).await?)
+}
+
+/// Begins to poll a cluster that has no route. `joining` are the local nodes that are about to be created.
+pub async fn observe(
+    found: &Found,
+    joining: Vec<String>,
+) -> anyhow::Result<(Observer, EditContext)> {
     let every = if found.view.is_some() { LOCAL_POLL_EVERY } else { POLL_EVERY };
     let mut observer = Observer::start(found.endpoints.clone(), found.credentials.clone(), every);
     let mut context = found.edits(observer.pool.clone())?;
     if found.view.is_some() {
-        let joining = if let PlanKind::Nodes(NodePlan::Add(names)) = kind {
-            names.clone()
-        } else {
-            Vec::new()
-        };
         let control = local_control::start(&state_dir::open()?, &found.title, joining).await?;
         observer.cluster.given = hosts::Control::sites(&*control)
             .into_iter()
@@ -163,7 +170,7 @@ pub async fn open(
         observer.control_by(control.clone(), &found.title);
         context.means.control = Some(control);
     }
-    Ok(PlanRun::open(observer, context, kind, argument, is_anew).await?)
+    Ok((observer, context))
 }
 
 /// Runs the steps that are left, or shows them. `interrupted` says what Ctrl-C leaves behind.
@@ -196,6 +203,7 @@ pub async fn run(
     drop(meter);
     let steps = plan.steps();
     let has = |state| steps.iter().any(|step| step.state == state);
+    let is_refused = plan.findings().iter().any(|it| it.status == Status::Failed);
     if flags.json {
         output::print_json(
             &serde_json::json!({ "cluster": title, "dry_run": dry_run, "steps": steps, "checks": plan.findings(), "way_on": plan.way_on() }),
@@ -216,14 +224,13 @@ pub async fn run(
         output::print_lines(&Vec::from_iter(
             plan.way_on().map(|it| text::capitalized(&format!("{it}."))),
         ))?;
-        if has(StepState::Failed) && diagnosis::is_suspect(plan.cluster()) {
+        if (is_refused || has(StepState::Failed)) && diagnosis::is_suspect(plan.cluster()) {
             output::print_lines(&next_step::lines(&next_step::all(
                 &plan.diagnose().await,
                 &found.naming,
             )))?;
         }
     }
-    let is_refused = plan.findings().iter().any(|it| it.status == Status::Failed);
     Ok(ExitCode::from(match (is_refused || has(StepState::Failed), has(StepState::LeftOut)) {
         (true, _) => 1,
         (false, true) => 3,

@@ -2,6 +2,7 @@
 
 use crate::contexts;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Args;
 use operations::diagnosis;
@@ -12,6 +13,9 @@ use serde::Serialize;
 use super::next_step::{self, NextStep};
 use super::target::{Fallback, Found, POLL_EVERY, Target};
 use crate::output;
+
+/// Members that hang make a diagnosis slow, and `ps` is expected to end soon.
+const LOCAL_DIAGNOSIS_WITHIN: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Args)]
 #[command(mut_arg("cluster", Fallback::Local.describe()))]
@@ -93,16 +97,19 @@ impl<'a> PsDocument<'a> {
 pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
     let target = arguments.target.with_cluster(arguments.name.as_deref())?;
     let mut call_faults = Vec::new();
-    let (view, steps) = match target.local_name(None)? {
+    let (view, remote_steps) = match target.local_name(None)? {
         Some(name) => {
             let view = launch::view(home, name).await?;
             if view.clients.is_some() {
                 let rules = Client::connect(home, name).await?.clients().await?.faults;
                 call_faults.extend(rules.iter().map(ToString::to_string));
             }
-            (view, Vec::new())
+            (view, None)
         }
-        None => remote_view(&target.find(None).await?, !arguments.json).await?,
+        None => {
+            let (view, steps) = remote_view(&target.find(None).await?, !arguments.json).await?;
+            (view, Some(steps))
+        }
     };
     if arguments.json {
         output::print_json(&PsDocument { call_faults, ..PsDocument::of(&view) })?;
@@ -119,12 +126,35 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
         for rule in call_faults {
             output::print(&format!("fault of calls: {rule}\n"))?;
         }
-        output::print_lines(&next_step::lines(&steps))?;
+        output::print_lines(&match remote_steps {
+            Some(steps) => next_step::lines(&steps),
+            None => local_advice(home, &view).await,
+        })?;
         if let Some(advice) = view.login_advice() {
             output::print(&format!("{advice}\n"))?;
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The diagnosis of a local cluster that is impaired, and that no operation is changing.
+async fn local_advice(home: &Home, view: &ClusterView) -> Vec<String> {
+    if view.health == health::State::Healthy || view.operation.is_some() {
+        return Vec::new();
+    }
+    let found = Found::as_owner(home, view.clone());
+    // Without a supervisor, the view says that the cluster is down.
+    let Ok((mut observer, context)) = super::plan::observe(&found, Vec::new()).await else {
+        return Vec::new();
+    };
+    let diagnosis = async {
+        observer.survey().await;
+        diagnosis::examine_and_diagnose(&context, observer.cluster.clone()).await
+    };
+    match tokio::time::timeout(LOCAL_DIAGNOSIS_WITHIN, diagnosis).await {
+        Ok(faults) => next_step::lines(&next_step::all(&faults, &found.naming)),
+        Err(_) => vec![format!("Next:  etcd-tui check --cluster {}", view.cluster)],
+    }
 }
 
 /// The view, and with `advises` the next steps. Without a route, nothing is known about processes.

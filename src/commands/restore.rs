@@ -4,8 +4,10 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::Args;
+use operations::edits::UnpackBackup;
 use operations::plans::PlanKind;
 use playground::Home;
 use protocol::Request;
@@ -78,6 +80,20 @@ impl Restore {
     }
 }
 
+/// Lets the terminal UI restore all that this command does.
+pub fn unpacker() -> UnpackBackup {
+    let kept = Mutex::new(None);
+    Arc::new(move |backup, at| {
+        let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
+        // The next file may get the same name.
+        *kept = None;
+        let at = at.map(str::parse).transpose().map_err(|error| format!("--at: {error}"))?;
+        let source = Moment { at, identity: None }.source(backup);
+        let plain = Plain::of(&source).map_err(|error| output::sentence(&error))?;
+        Ok(kept.insert(plain).path.clone())
+    })
+}
+
 pub async fn run(home: &Home, arguments: &Restore) -> anyhow::Result<ExitCode> {
     let Restore { on, flags, target, bump_revision, anew, .. } = arguments;
     let is_plan = flags.permission.write || flags.permission.dry_run || !on.is_empty();
@@ -97,7 +113,7 @@ pub async fn run(home: &Home, arguments: &Restore) -> anyhow::Result<ExitCode> {
     {
         output::print_error(&format!("warning: {warning}"));
     }
-    let kind = PlanKind::Restore { snapshot: plain.path.clone(), hosts: on.clone() };
+    let kind = PlanKind::Restore { backup: plain.path.clone(), at: None, hosts: on.clone() };
     let plan = plan::open(&found, &kind, None, *anew).await?;
     let (cluster, is_unnamed) = (plan.cluster(), !on.is_empty() && !target.has_name());
     if is_unnamed

@@ -204,9 +204,10 @@ pub async fn open_remote(
 /// Opens the terminal UI without a supervisor, or prints one frame of it.
 pub async fn open(session: tui::Session, frame: Option<&Frame>) -> anyhow::Result<UiExit> {
     let save_snapshot = Some(download::for_terminal_ui());
-
+    let unpack_backup = Some(crate::commands::restore::unpacker());
     let clusters = session.clusters.clone().or_else(|| Some(known_clusters(None)));
-    let session = with_settings(tui::Session { save_snapshot, clusters, ..session })?;
+    let session =
+        with_settings(tui::Session { save_snapshot, unpack_backup, clusters, ..session })?;
     match frame {
         Some(frame) => return print(session, frame).await.map(UiExit::Shell),
         None if !has_terminal() => {
@@ -272,6 +273,7 @@ async fn local_session(
         state_directory: Some(home.path().to_owned()),
         clusters: Some(known_clusters(None)),
         save_snapshot: Some(download::for_terminal_ui()),
+        unpack_backup: Some(crate::commands::restore::unpacker()),
         credentials: client::Credentials {
             session: Session::new(user),
             connector: Certificates::of(&home.cluster(&view.cluster)).connector(),

@@ -131,6 +131,7 @@ pub struct Session {
     pub open_snapshot: Option<OpenSnapshot>,
     /// Saves a snapshot of a member to a file.
     pub save_snapshot: Option<SaveSnapshot>,
+    pub unpack_backup: Option<operations::edits::UnpackBackup>,
     /// A message to show when the session begins.
     pub notice: Option<String>,
 }
@@ -218,6 +219,7 @@ impl Session {
             clusters: self.clusters,
             open_snapshot: self.open_snapshot,
             save_snapshot: self.save_snapshot,
+            unpack_backup: self.unpack_backup,
             refresh: self.refresh,
             control: self.control,
             state_directory: self.state_directory.clone(),

@@ -23,6 +23,8 @@ pub struct Condition {
     /// Of the program that its next start runs.
     pub version: Option<String>,
     pub exit: Option<Exit>,
+    /// Whether a fault was injected into one of its links, in a local cluster.
+    pub has_link_fault: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -32,8 +32,9 @@ const FATAL: [&str; 10] = [
     "error verifying flags",
 ];
 const ERRORS: [&str; 2] = ["\"level\":\"error\"", "Failed to "];
-/// What etcd, bbolt and raft say about files that they cannot use, in lower case.
-const DAMAGE: [&str; 22] = [
+/// What etcd, bbolt, raft and our node say about files that they cannot use, in lower case.
+const DAMAGE: [&str; 23] = [
+    "is corrupt at offset",
     "invalid database",
     "checksum error",
     "file size too small",

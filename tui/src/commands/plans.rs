@@ -78,10 +78,18 @@ pub fn repair(shared: &Shared, word: &str, argument: &str) -> Option<Entry> {
             let leaving = vec![shared.cluster.row(first.strip_prefix("--remove ")?)?.id?];
             ("remove it, and stop it", PlanKind::Resize { hosts: Vec::new(), leaving })
         }
-        "restore" if !first.is_empty() => (
-            "roll the cluster back to this snapshot file",
-            PlanKind::Restore { snapshot: first.into(), hosts },
-        ),
+        "restore" if !first.is_empty() => {
+            let (backup, at) = match first.split_once(" --at ") {
+                Some((backup, at)) => {
+                    (backup.trim(), Some(at.trim_matches([' ', '"', '\'']).to_owned()))
+                }
+                None => (first, None),
+            };
+            (
+                "roll the cluster back to this backup",
+                PlanKind::Restore { backup: backup.into(), at, hosts },
+            )
+        }
         "renew" => {
             let (files, names) = first.split_once(" --san ").unwrap_or((first, ""));
             let key_files =

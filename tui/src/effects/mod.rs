@@ -83,6 +83,7 @@ pub struct ExecutorOptions {
     pub clusters: Option<Arc<dyn Clusters>>,
     pub open_snapshot: Option<OpenSnapshot>,
     pub save_snapshot: Option<SaveSnapshot>,
+    pub unpack_backup: Option<operations::edits::UnpackBackup>,
     pub control: Option<Arc<dyn operations::Control>>,
     pub state_directory: Option<PathBuf>,
     /// Time between two polls.
@@ -118,6 +119,7 @@ impl Executor {
         let means = Means {
             known_as: options.known_as,
             control: options.control,
+            unpack_backup: options.unpack_backup,
             save_snapshot: save_snapshot.clone().map(snapshot::for_plans),
             state_directory: options.state_directory,
             ..Means::default()

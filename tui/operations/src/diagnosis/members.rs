@@ -73,7 +73,8 @@ pub fn obstacle(case: Case<'_>, member: &Witness, state: &State) -> Fault {
         (State::CutOff, _) => {
             return Cause::Network.by_hand(names, why, "repair the network or the firewall between these hosts", None);
         }
-        _ if case.is_local() => "the cause is unknown: `ps` shows the faults that were injected, and `heal` repairs links".to_owned(),
+        (State::LinkFault, _) => return Cause::Network.by_hand(names, why, "remove them with `heal`", None),
+        _ if case.is_local() => "the cause is unknown: it may still be starting or have an injected fault, and `logs` shows its log".to_owned(),
         (_, None) => NEEDS_HOSTS.to_owned(),
         (_, Some(Err(obstacle))) => format!(
             "the cause is unknown, because its host cannot be examined ({obstacle}). If etcd is gone there, install it again, and use `replace --on HOST`"
@@ -155,7 +156,7 @@ pub fn to_change(case: Case<'_>) -> Vec<Fault> {
         match state {
             _ if state.is_lost() => lost.push((*member, state)),
             _ if wrong.contains(&member.name) => diverged.push(*member),
-            State::DoesNotStart(_) | State::CutOff | State::Unknown => {
+            State::DoesNotStart(_) | State::CutOff | State::LinkFault | State::Unknown => {
                 faults.push(obstacle(case, member, state))
             }
             State::Serves if member.member.learner => {

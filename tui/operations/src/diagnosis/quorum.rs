@@ -126,7 +126,9 @@ pub fn lost(case: Case<'_>) -> Fault {
         return Cause::AddressChanged.repaired_by(&moved, why, repair);
     }
     let telling = voters.iter().filter(|(_, state)| !state.is_lost());
-    match telling.min_by_key(|(member, state)| (*state != State::CutOff, member.host().is_some())) {
+    match telling.min_by_key(|(member, state)| {
+        (!matches!(state, State::CutOff | State::LinkFault), member.host().is_some())
+    }) {
         Some((member, state)) => Fault { why, ..members::obstacle(case, member, state) },
         None => without_hosts(case, why),
     }

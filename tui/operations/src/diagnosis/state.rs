@@ -24,6 +24,8 @@ pub enum State {
     /// With ssh's words.
     HostDown(String),
     CutOff,
+    /// A fault was injected into its links.
+    LinkFault,
     Unknown,
 }
 
@@ -45,7 +47,8 @@ impl State {
     }
 
     fn on_host(case: Case<'_>, member: &Witness, site: &Site) -> Self {
-        let exit = case.found.condition(&member.name).and_then(|condition| condition.exit.clone());
+        let condition = case.found.condition(&member.name);
+        let exit = condition.and_then(|condition| condition.exit.clone());
         let has_no_data = site.has_known_data_dir() && site.ids().is_none();
         match (&site.process, exit) {
             (Some(process), _) if process.is_paused => Self::Paused,
@@ -55,6 +58,7 @@ impl State {
             (_, Some(exit)) if exit.kind == ExitKind::DamagedData => Self::Damaged(exit.line),
             (_, Some(exit)) if exit.kind == ExitKind::Fatal => Self::DoesNotStart(exit.line),
             (None, _) => Self::Stopped,
+            _ if condition.is_some_and(|condition| condition.has_link_fault) => Self::LinkFault,
             _ if member.has_moved => Self::Moved,
             _ if !member.cut_from.is_empty() => Self::CutOff,
             _ => Self::Unknown,
@@ -93,6 +97,7 @@ impl State {
                 "the host of {name} cannot connect to the peer port of {}",
                 listed(&member.cut_from)
             ),
+            Self::LinkFault => format!("the links of {name} have injected faults"),
             Self::Unknown => member.absence(),
         }
     }

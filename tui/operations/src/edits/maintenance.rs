@@ -32,6 +32,7 @@ impl EditContext {
             Maintenance::Examine(evidence) => {
                 return Ok(Answer::Examination(Box::new(self.examine(evidence).await)));
             }
+            Maintenance::ReadBackup { backup, at } => return self.read_backup(backup, at).await,
             Maintenance::AddHost(host) => return self.add_host(host).await.map(Answer::NewHost),
             Maintenance::UpdateContext { accepts_size } => {
                 return self.update_context(accepts_size).map(Answer::Context);

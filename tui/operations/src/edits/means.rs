@@ -2,7 +2,7 @@
 //!
 //! Invariant: the journal has the commands for a host before they run.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use client::{Failure, FailureKind, Wire};
@@ -15,12 +15,17 @@ use super::{EditContext, EditOutcome};
 use crate::cluster::Cluster;
 use crate::cluster::remembered::Remembered;
 use crate::journal::JournalEntry;
+use crate::maintenance::Answer;
 use crate::maintenance::lock::Lock;
 use crate::time::unix_ms;
 
 /// Saves a snapshot of a member to a new file, and verifies it. Either text is a sentence for the user.
 pub type SaveSnapshot =
     Arc<dyn Fn(Wire, PathBuf) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
+
+/// Makes a snapshot file of a backup store at a time or revision, or of an archive or a data directory.
+/// It blocks, and the file lasts until the next call. The error is a sentence for the user.
+pub type UnpackBackup = Arc<dyn Fn(&Path, Option<&str>) -> Result<PathBuf, String> + Send + Sync>;
 
 /// Which cluster a session is about, as far as that is known before a member responds.
 #[derive(Clone, Debug, Default)]
@@ -50,6 +55,8 @@ pub struct Means {
     pub known_as: KnownAs,
     pub control: Option<Arc<dyn Control>>,
     pub save_snapshot: Option<SaveSnapshot>,
+    /// Without it, a restore takes only a plain snapshot file.
+    pub unpack_backup: Option<UnpackBackup>,
     /// Where snapshots and the progress of plans are kept.
     pub state_directory: Option<PathBuf>,
     pub lock: Lock,
@@ -121,6 +128,25 @@ impl EditContext {
             .map_err(|it| Failure::local(format!("cannot create {}: {it}", directory.display())))?;
         let name = format!("{:x}-{}.db", self.pool.cluster_id(), unix_ms());
         save(self.pool.channel(endpoint)?, directory.join(name)).await.map_err(Failure::local)
+    }
+
+    pub(super) async fn read_backup(
+        &self,
+        backup: PathBuf,
+        at: Option<String>,
+    ) -> Result<Answer, Failure> {
+        let unpack = self.means.unpack_backup.clone();
+        let read = move || {
+            let file = match unpack {
+                Some(unpack) => unpack(&backup, at.as_deref()).map_err(Failure::local)?,
+                None => backup,
+            };
+            let revision = hosts::revision_of_snapshot(&file).map_err(failure)?;
+            Ok(Answer::SnapshotFile { revision, members: hosts::members_of_snapshot(&file), file })
+        };
+        tokio::task::spawn_blocking(read)
+            .await
+            .map_err(|error| Failure::local(error.to_string()))?
     }
 
     /// A local cluster has its own directory, which is deleted with it.

@@ -32,7 +32,7 @@ use client::keys::kv;
 use client::{Credentials, Failure, Pool, members};
 use futures::future::BoxFuture;
 use key_change::{KeyChange, conflicts};
-pub use means::{KnownAs, Means, SaveSnapshot};
+pub use means::{KnownAs, Means, SaveSnapshot, UnpackBackup};
 use plan::Planner;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{ResponseHeader, StatusRequest, TxnRequest, TxnResponse};

@@ -57,7 +57,6 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         Maintenance::Authentication => {
             return probe::has_authentication(pool).await.map(Answer::Authentication);
         }
-        Maintenance::ReadSnapshot(file) => return read_snapshot(file).await,
         Maintenance::Sign(renewal) => return renewal.sign().map(Answer::Signed).map_err(local),
         Maintenance::Presented { url } => {
             return pool.credentials().connector.presented(&url).await.map(Answer::Presented);
@@ -71,6 +70,7 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         Maintenance::Act(..)
         | Maintenance::Examine(_)
         | Maintenance::AddHost(_)
+        | Maintenance::ReadBackup { .. }
         | Maintenance::UpdateContext { .. }
         | Maintenance::All(_)
         | Maintenance::TestSaving
@@ -116,14 +116,6 @@ pub async fn test_read(pool: &Pool, endpoint: &str, revision: i64) -> Result<(),
 
 fn local(error: impl std::error::Error) -> Failure {
     Failure::local(error.to_string())
-}
-
-async fn read_snapshot(file: std::path::PathBuf) -> Result<Answer, Failure> {
-    let read = move || {
-        let revision = hosts::revision_of_snapshot(&file).map_err(local)?;
-        Ok(Answer::SnapshotFile { revision, members: hosts::members_of_snapshot(&file) })
-    };
-    tokio::task::spawn_blocking(read).await.map_err(local)?
 }
 
 /// A handshake that fails has met a server, too.

@@ -25,8 +25,9 @@ pub enum Answer {
     Evidence(Evidence),
     Examination(Box<Examination>),
     NewHost(NewHost),
-    /// The revision of a snapshot file, and the members of the cluster that it was taken from.
+    /// A backup as a snapshot file, its revision, and the members of the cluster that it was taken from.
     SnapshotFile {
+        file: PathBuf,
         revision: i64,
         members: Vec<hosts::Member>,
     },
@@ -101,7 +102,10 @@ pub enum Maintenance {
     Examine(Evidence),
     /// Find the etcd that the user has prepared on this host.
     AddHost(String),
-    ReadSnapshot(PathBuf),
+    ReadBackup {
+        backup: PathBuf,
+        at: Option<String>,
+    },
     /// Make the saved context lead to the present members. With `accepts_size`, their number is intended.
     UpdateContext {
         accepts_size: bool,
@@ -205,7 +209,7 @@ impl Maintenance {
             | Self::Inspect(_)
             | Self::Examine(_)
             | Self::AddHost(_)
-            | Self::ReadSnapshot(_)
+            | Self::ReadBackup { .. }
             | Self::UpdateContext { .. }
             | Self::Sign(_)
             | Self::Presented { .. }
@@ -253,7 +257,7 @@ impl Maintenance {
             Self::Host(name, task) => format!("# {}", task.title(name)),
             Self::Act(names, action) => format!("# {} {}", action.as_str(), names.join(", ")),
             Self::AddHost(host) => format!("# find the etcd on {host}"),
-            Self::ReadSnapshot(file) => format!(
+            Self::ReadBackup { backup: file, .. } => format!(
                 "etcdutl snapshot status {}",
                 text::shell::quote(&file.display().to_string())
             ),

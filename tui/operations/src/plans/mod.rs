@@ -67,7 +67,7 @@ pub enum PlanKind {
     /// Add members on these hosts, and remove those with these ids.
     Resize { hosts: Vec<String>, leaving: Vec<u64> },
     /// Put a snapshot in the place of the cluster: on these hosts, or else on its own.
-    Restore { snapshot: std::path::PathBuf, hosts: Vec<String> },
+    Restore { backup: std::path::PathBuf, at: Option<String>, hosts: Vec<String> },
     /// Give the member list the peer URLs that members have moved to.
     Readdress,
     /// Sign the members' certificates again.
@@ -139,8 +139,8 @@ impl PlanKind {
             }
             Self::Recover => Box::new(recover::Recover::new(seen)),
             Self::Resize { hosts, leaving } => Box::new(members::Resize::new(seen, hosts, leaving)),
-            Self::Restore { snapshot, hosts } => {
-                Box::new(recover::Restore::new(seen, snapshot, hosts))
+            Self::Restore { backup, at, hosts } => {
+                Box::new(recover::Restore::new(seen, backup, at.clone(), hosts))
             }
             Self::Renew(options) => Box::new(renew::Renew::new(seen, options.clone())),
             Self::Readdress => Box::new(members::Readdress::new(seen)),

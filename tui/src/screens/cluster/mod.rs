@@ -241,8 +241,8 @@ impl Screen for ClusterScreen {
             | Action::Backup
             | Action::Certificates
             | Action::DiskUsage
+            | Action::NextStep
             | Action::FreeSpace => true,
-            Action::NextStep => !shared.session.local,
             _ if is_for_remote_members(action) => !shared.session.local,
             Action::Load | Action::SampleKeys | Action::KillLeader => shared.session.local,
             _ => shared.session.has_processes(),

@@ -1,4 +1,4 @@
-//! The diagnosis of a remote cluster on the screen Cluster, and the key that opens its plan.
+//! The diagnosis on the screen Cluster, and the key that opens its plan.
 //!
 //! Invariant: a diagnosis is dropped as soon as the health changes, and no plan starts by itself.
 
@@ -29,12 +29,15 @@ impl NextStep {
     pub fn polled(&mut self, shared: &Shared, out: &mut Outbox, is_shown: bool) {
         let cluster = &shared.cluster;
         let state = Some((cluster.health().state, cluster.voters().healthy, cluster.members.len()));
-        if self.state != state || !is_shown {
+        // A drill, an operation and the autopilot repair the cluster themselves.
+        let is_attended = shared.drills.running.is_some()
+            || cluster.view.operation.is_some()
+            || cluster.view.autopilot.is_some();
+        if self.state != state || !is_shown || is_attended || cluster.supervisor_gone {
             *self =
                 Self { state, due_in_round: cluster.rounds + SETTLES_WITHIN, ..Self::default() };
         }
-        let is_useful =
-            !shared.session.local && (shared.session.has_hosts || diagnosis::is_suspect(cluster));
+        let is_useful = shared.session.has_hosts || diagnosis::is_suspect(cluster);
         if is_useful && self.asked.is_none() && cluster.rounds >= self.due_in_round {
             let id = *self.asked.insert(out.next_id());
             out.send(Effect::Maintain(id, Maintenance::Examine(diagnosis::wanted(cluster))));
@@ -90,5 +93,55 @@ fn how_to_open(repair: &Repair) -> String {
         (Some(_), _) => format!("press n to open the plan of `{words}`"),
         (None, Repair::Recover { .. }) => format!("run `{words}` on the command line"),
         (None, _) => format!("type `:{words}`"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use client::members::Alarm;
+    use operations::maintenance::{Contact, Examination};
+
+    use super::*;
+    use crate::testing::{Scene, id, refused};
+
+    fn examination(effect: &Effect) -> Option<RequestId> {
+        match effect {
+            Effect::Maintain(id, Maintenance::Examine(_)) => Some(*id),
+            _ => None,
+        }
+    }
+
+    /// Whether the screen asks for an examination while n3 is down.
+    fn examines(scene: &mut Scene) -> bool {
+        (0..20).any(|_| {
+            scene.up(1, 1, 3).up(2, 1, 3).report(3, Err(refused())).round();
+            scene.effects.iter().any(|effect| examination(effect).is_some())
+        })
+    }
+
+    #[test]
+    fn one_key_opens_the_plan_of_the_first_fault_and_changes_nothing() {
+        for mut scene in [Scene::local(3), Scene::remote(3, false)] {
+            assert!(scene.press(&["1", "n"]).toast().contains("no fault is known"));
+            assert!(examines(&mut scene));
+            let mut evidence = scene.model.shared.cluster.witnesses();
+            evidence.witnesses[..2].iter_mut().for_each(|member| member.contact = Contact::Serves);
+            evidence.alarms = Some(vec![Alarm { member: id(1), kind: "NOSPACE".into() }]);
+            let found = Box::new(Examination { evidence, ..Examination::default() });
+            let text = scene
+                .answer(examination, Ok(Reply::Maintenance(Answer::Examination(found))))
+                .text();
+            assert!(text.contains("press n to open the plan of `free-space"), "{text}");
+            assert_eq!(scene.press(&["n"]).screen(), "Plan");
+            let writes = |effect: &Effect| matches!(effect, Effect::Maintain(_, request) if request.writes());
+            assert!(!scene.effects.iter().any(writes));
+        }
+    }
+
+    #[test]
+    fn the_faults_of_a_running_drill_get_no_advice() {
+        let mut scene = Scene::local(3);
+        scene.press(&["1"]).model.shared.drills.start("kill-follower");
+        assert!(!examines(&mut scene));
     }
 }

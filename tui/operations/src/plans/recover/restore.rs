@@ -20,27 +20,29 @@ use crate::plans::survey::Unsurveyed;
 #[derive(Debug)]
 pub struct Restore {
     recover: Recover,
-    snapshot: PathBuf,
+    backup: PathBuf,
+    /// The time or revision in a backup store.
+    at: Option<String>,
     hosts: Vec<String>,
     is_resumed: bool,
     obstacle: Option<Unsurveyed>,
 }
 
 impl Restore {
-    pub fn new(seen: &Situation<'_>, snapshot: &Path, hosts: &[String]) -> Self {
+    pub fn new(seen: &Situation<'_>, backup: &Path, at: Option<String>, hosts: &[String]) -> Self {
         let recover = Recover::new(seen);
         let mut recovery = recover.shared.0.lock();
         let (is_resumed, mut obstacle) = (recovery.has_begun, None);
         let has_same_hosts = recovery.new_hosts().iter().map(|new| &new.host).eq(hosts);
         if !is_resumed {
-            recovery.snapshot = Some(snapshot.to_owned());
+            recovery.snapshot = Some(backup.to_owned());
             (recovery.restoration, recovery.is_undoing) = (Some(Restoration::default()), false);
             obstacle = Some(Unsurveyed("reading the backup".to_owned()));
-        } else if recovery.snapshot.as_deref() != Some(snapshot) || !has_same_hosts {
+        } else if recovery.snapshot.as_deref() != Some(backup) || !has_same_hosts {
             obstacle = Some(Unsurveyed(PlanError::Begun.to_string()));
         }
         drop(recovery);
-        Self { recover, snapshot: snapshot.to_owned(), hosts: hosts.to_vec(), is_resumed, obstacle }
+        Self { recover, backup: backup.to_owned(), at, hosts: hosts.to_vec(), is_resumed, obstacle }
     }
 }
 
@@ -54,7 +56,8 @@ impl Plan for Restore {
     }
 
     fn survey(&self) -> Option<Maintenance> {
-        let mut requests = vec![Maintenance::ReadSnapshot(self.snapshot.clone())];
+        let mut requests =
+            vec![Maintenance::ReadBackup { backup: self.backup.clone(), at: self.at.clone() }];
         requests.extend(self.hosts.iter().cloned().map(Maintenance::AddHost));
         if self.is_resumed { None } else { Some(Maintenance::All(requests)) }
     }
@@ -72,12 +75,13 @@ impl Plan for Restore {
                         .to_owned(),
                 )
             }
-            (Ok(new_hosts), Some(Ok(Answer::SnapshotFile { revision, members: origin }))) => {
+            (Ok(new_hosts), Some(Ok(Answer::SnapshotFile { file, revision, members: origin }))) => {
                 let mut recovery = self.recover.shared.0.lock();
                 recovery.members.retain(|(name, _)| new_hosts.iter().all(|new| new.site != *name));
                 recovery
                     .members
                     .extend(new_hosts.iter().map(|new| (new.site.clone(), new.member.clone())));
+                recovery.snapshot = Some(file);
                 recovery.restoration = Some(Restoration { new_hosts, revision, origin });
                 seen.cluster
                     .sites
