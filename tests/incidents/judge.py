@@ -13,12 +13,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 from world import eventually
 
+PADDING = "x" * 20_000
+
 
 class Judge:
     def __init__(self, world):
         self.world, self.acknowledged, self.has_ended = world, {}, threading.Event()
         self.backup_time = self.fault_time = None
         world.must(world.hosts[0], "put", "marker", "right-value")
+        # A smaller database would fit into one page, unlike any real one.
+        world.must(world.hosts[0], "put", "padding", PADDING)
         self.writer = threading.Thread(target=self.write, daemon=True)
         self.writer.start()
 
@@ -79,9 +83,12 @@ class Judge:
         assert all(row.get("name") and not row.get("isLearner") and row["peerURLs"][0] in hosts for row in members), members
         return [hosts[member["peerURLs"][0]] for member in members]
 
-    def verify(self, transcript, voters_min):
+    def stop_writing(self):
         self.has_ended.set()
         self.writer.join()
+
+    def verify(self, transcript, voters_min):
+        self.stop_writing()
         world, hosts = self.world, self.members()
         assert len(hosts) >= voters_min, f"only {len(hosts)} voters are left"
         assert len(self.serving_clusters()) < 2, "two clusters accept writes"
@@ -96,7 +103,7 @@ class Judge:
         for host in hosts:
             response = world.must(host, "get", "m", "x")
             keys = {base64.b64decode(kv["key"]).decode(): base64.b64decode(kv["value"]) for kv in response.get("kvs", [])}
-            assert keys.get("marker") == b"right-value", f"{host.name} has wrong data"
+            assert keys.get("marker") == b"right-value" and keys.get("padding") == PADDING.encode(), f"{host.name} has wrong data"
             present = response["header"]["cluster_id"]
             due = {key for key, (at, cluster) in self.acknowledged.items() if at < kept_until or cluster == present}
             assert due <= keys.keys(), f"{host.name} has lost acknowledged writes: {due - keys.keys()}"

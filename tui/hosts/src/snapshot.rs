@@ -71,9 +71,10 @@ fn write_raised(path: &Path, by: i64) -> Result<Reopenable, Unusable> {
     if checksum(&original, length)?.as_ref() != stored {
         return Err(Unusable::Checksum);
     }
+    // A reader gives each bucket only once.
+    let last = revision(&mut Database::open(original.try_clone()?)?)?;
     let mut database = Database::open(original)?;
-    let raised =
-        [&revision(&mut database)?.saturating_add(by).to_be_bytes()[..], b"_", &[0; 8]].concat();
+    let raised = [&last.saturating_add(by).to_be_bytes()[..], b"_", &[0; 8]].concat();
     let mut meta: BTreeMap<_, _> = database.entries(b"meta").collect::<Result<_, _>>()?;
     meta.extend(COMPACTION.map(|key| (key.to_vec(), raised.clone())));
 
@@ -107,4 +108,29 @@ pub async fn raised(path: &Path, by: i64) -> Result<Reopenable, Error> {
             path.display()
         ))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_has_all_keys_of_a_snapshot_with_many_pages() {
+        let rows = Vec::from_iter(
+            (2..500_i64)
+                .map(|main| ([&main.to_be_bytes()[..], b"_", &[0; 8]].concat(), vec![7; 3000])),
+        );
+        let mut writer = bbolt::Writer::new(Vec::new());
+        writer.bucket(b"key", rows.clone()).unwrap();
+        let (head, body) = writer.finish().unwrap();
+        let mut bytes = [&head.pages[..], &body].concat();
+        bytes.extend(digest::digest(&digest::SHA256, &bytes).as_ref());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+
+        let copy = write_raised(file.path(), 1000).unwrap();
+        let open = || Database::open(copy.try_clone().unwrap()).unwrap();
+        assert_eq!(revision(&mut open()).unwrap(), 1499);
+        assert!(open().entries(b"key").map(Result::unwrap).eq(rows));
+    }
 }
