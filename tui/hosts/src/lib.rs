@@ -25,6 +25,7 @@ mod inspect;
 mod kube;
 mod launch;
 mod lines;
+mod location;
 mod lock;
 mod logs;
 mod managers;

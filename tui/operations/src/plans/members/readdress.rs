@@ -2,6 +2,8 @@
 //!
 //! Invariant: only a member that is proven not to be at its listed address gets another one.
 
+use client::members::Member;
+
 use super::former::UpdateContext;
 use super::margin;
 use super::steps::{Asked, UpdatePeerUrls};
@@ -42,13 +44,65 @@ impl Plan for Readdress {
         for moved in self.0.listed().filter(|member| member.has_moved) {
             let urls =
                 moved.host().map(hosts::Site::configured_member).unwrap_or_default().peer_urls;
-            moves.push(UpdatePeerUrls { member: moved.member.clone(), urls, asked: Asked::Open });
+            moves.push((moved.member.clone(), urls));
         }
-        // etcd refuses a URL that another member still has.
-        moves.sort_by_key(|step| self.0.at(&step.urls).is_some());
-        let mut steps: Vec<_> =
-            moves.into_iter().map(|step| Box::new(step) as Box<dyn Step>).collect();
+        let mut steps = Vec::<Box<dyn Step>>::new();
+        for (member, urls) in in_order(moves) {
+            steps.push(Box::new(UpdatePeerUrls { member, urls, asked: Asked::Open }));
+        }
         steps.push(Box::new(UpdateContext { accepts_size: false }));
         steps
+    }
+}
+
+/// A member and its new peer URLs.
+type Move = (Member, Vec<String>);
+
+/// etcd refuses a URL that another member still has. Where members have exchanged their addresses, one
+/// of them first gets a closed port. That is no worse than the wrong address that it has.
+fn in_order(mut waiting: Vec<Move>) -> Vec<Move> {
+    let mut ordered = Vec::new();
+    while !waiting.is_empty() {
+        let holder = |(member, urls): &Move| {
+            waiting.iter().position(|(other, _)| {
+                other.id != member.id && other.peer_urls.iter().any(|url| urls.contains(url))
+            })
+        };
+        if let Some(free) = waiting.iter().position(|next| holder(next).is_none()) {
+            ordered.push(waiting.remove(free));
+        } else if let Some(in_the_way) = holder(&waiting[0]) {
+            let (member, urls) = &mut waiting[in_the_way];
+            let closed = urls
+                .first()
+                .and_then(|url| url.rsplit_once(':'))
+                .map(|(host, _)| format!("{host}:1"));
+            ordered.push((member.clone(), Vec::from_iter(closed)));
+            member.peer_urls.clear();
+        }
+    }
+    ordered
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_member_gets_an_address_that_another_still_has() {
+        let url = |host: u64| vec![format!("http://h{host}:2380")];
+        for (hosts, steps) in
+            [(&[1, 2, 3][..], 3), (&[1, 0], 3), (&[1, 2, 0], 4), (&[1, 0, 3, 2], 6)]
+        {
+            let member = |id| Member { id, peer_urls: url(id), ..Member::default() };
+            let moves =
+                in_order((0..).zip(hosts).map(|(id, host)| (member(id), url(*host))).collect());
+            assert_eq!(moves.len(), steps);
+            let mut listed: Vec<_> = (0..hosts.len() as u64).map(url).collect();
+            for (member, urls) in moves {
+                assert!(!listed.contains(&urls), "{hosts:?}");
+                listed[member.id as usize] = urls;
+            }
+            assert_eq!(listed, Vec::from_iter(hosts.iter().copied().map(url)));
+        }
     }
 }
