@@ -2,6 +2,8 @@
 //!
 //! Invariant: finishing a plan is advised only while its hosts respond.
 
+use client::FailureKind;
+
 use super::fault::Subject;
 use super::state::{self, State};
 use super::{Case, Cause, Fault, Repair};
@@ -19,6 +21,21 @@ fn fault(plan: &SavedPlan, members: &[String], repair: Repair) -> Fault {
 pub fn recovery(case: Case<'_>) -> Option<Fault> {
     let (plan, recovery) =
         case.cluster.saved_plans.iter().find_map(|plan| Some((plan, plan.choices.recovery()?)))?;
+    let again = Repair::Recover { is_anew: false };
+    if recovery.expects_writes() {
+        let why = format!(
+            "the plan \"{}\" has ended before it replaced any data: `recover` keeps the present data, and `restore` begins again",
+            plan.title
+        );
+        return Some(Cause::UnfinishedPlan.repaired_by(&[], why, again));
+    }
+    if recovery.snapshot.is_some()
+        && case.cluster.refusal().is_some_and(|refusal| refusal.kind == FailureKind::Login)
+    {
+        let why = "the restored cluster refuses this login".to_owned();
+        let step = "use the password that was valid when the backup was taken";
+        return Some(Cause::NoAccess.by_hand(&[], why, step, Some(again)));
+    }
     // The plan can add no member beside a learner whose host has failed.
     if case.has_quorum()
         && case

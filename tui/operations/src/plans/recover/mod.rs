@@ -5,7 +5,8 @@
 //! - Nothing is stopped before all that can fail harmlessly has been tried.
 //! - The new cluster is made only when no old member runs. It has another id, so one that comes back
 //!   later is refused.
-//! - An interrupted recovery is given up if the data of the old members has changed since.
+//! - An interrupted recovery is given up if the data of the old members has changed since. So is a
+//!   restore that has not stopped them all, because nothing would show such a change.
 //! - Every member's old data stays on its host.
 
 mod compare;
@@ -124,8 +125,11 @@ impl Recover {
     pub fn new(seen: &Situation<'_>) -> Self {
         let cluster = seen.cluster;
         let interrupted = cluster.saved_plans.iter().find_map(|plan| plan.choices.recovery());
-        let saved =
-            interrupted.filter(|saved| saved.has_begun && !is_lost_again(seen, saved)).cloned();
+        let saved = interrupted
+            .filter(|saved| {
+                saved.has_begun && !saved.expects_writes() && !is_lost_again(seen, saved)
+            })
+            .cloned();
         // The comparison replaces this list by the one of the cluster or its data.
         let sites = cluster.sites.iter().filter(|site| site.is_listed);
         let mut members: Vec<_> =
@@ -136,7 +140,8 @@ impl Recover {
         }
         // etcd accepts no further member beside a learner.
         members.order_by_key(|(_, member)| member.is_learner);
-        let is_undoing = interrupted.is_some_and(|saved| saved.is_undoing);
+        let is_undoing =
+            interrupted.is_some_and(|saved| saved.is_undoing || saved.expects_writes());
         let new = || Recovery {
             members,
             work: work_directory(seen.now),

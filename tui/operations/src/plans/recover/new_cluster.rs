@@ -71,7 +71,9 @@ impl OnSource {
             None if let Some(refusal) =
                 seen.cluster.refusal().filter(|it| it.kind == client::FailureKind::Login) =>
             {
-                Next::Failed(format!("the new cluster runs: {refusal}"))
+                Next::Failed(format!(
+                    "the new cluster runs: {refusal}; its users and passwords are those of its data or backup"
+                ))
             }
             None if !is_controlled(seen, source) => {
                 Next::Wait(format!("waiting for you to run the commands on the host of {source}"))

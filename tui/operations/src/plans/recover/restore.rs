@@ -144,6 +144,9 @@ impl Step for SavePresent {
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
+        if !self.0.get().expects_writes() {
+            return Check::Done("the old cluster has been stopped".to_owned());
+        }
         if !seen.cluster.has_quorum() {
             return Check::Done("no cluster serves; any data stays on its host".to_owned());
         }
@@ -151,6 +154,11 @@ impl Step for SavePresent {
             Severity::Harmless,
             "a restore of that snapshot undoes this one",
         ))
+    }
+
+    /// After a failure, the cluster may have taken more writes.
+    fn is_repeated(&self) -> bool {
+        self.0.get().expects_writes()
     }
 
     /// So the prompt comes first, and the snapshot has the writes that arrive during it.

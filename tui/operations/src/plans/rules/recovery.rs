@@ -205,7 +205,7 @@ pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
     proves_loss(evidence, recovery)?;
     is_as_compared(evidence, recovery)?;
     let mut risks = Vec::new();
-    // A restore that was interrupted before its last stop would discard newer writes than were accepted.
+    // A restore that has failed before its last stop would discard newer writes than were accepted.
     if !recovery.has_begun || recovery.expects_writes() {
         let (source, losses) =
             (recovery.source.clone().unwrap_or_default(), recovery.losses.clone());
