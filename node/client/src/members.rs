@@ -34,6 +34,13 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
+    /// Whether this version refuses all simple tokens after it has joined with a snapshot (etcd #13134).
+    pub fn needs_restart_for_tokens(&self) -> bool {
+        let numbers: Vec<u32> =
+            self.version.split('.').map_while(|part| part.parse().ok()).collect();
+        matches!(numbers[..], [3, ..=3, _] | [3, 4, ..=19] | [3, 5, ..=2])
+    }
+
     /// The applied index, or else the commit index.
     pub fn progress(&self) -> u64 {
         self.applied_index.unwrap_or(self.commit_index)

@@ -29,8 +29,8 @@ impl Remembered {
         self.members.iter().filter(|old| cluster.members.iter().all(|it| it.id != old.id))
     }
 
-    /// Why this cluster looks like one that was founded by accident: it has older data, and another id
-    /// or fewer members.
+    /// Why this cluster looks like one that was founded by accident: it has lost most of its revisions,
+    /// or has older data and another id or fewer members.
     pub fn doubt(&self, cluster: &Cluster) -> Option<String> {
         let (id, revision) = (cluster.answers().next()?.cluster_id, cluster.revision()?);
         let (now, before, absent) =
@@ -39,8 +39,11 @@ impl Remembered {
         let (is_older, is_smaller) = (revision < self.revision, now < before);
         let is_recovered =
             self.cluster != 0 && revision / 1_000_000_000 > self.revision / 1_000_000_000;
-        let is_doubtful =
-            is_older && (is_other || is_smaller) || is_other && is_smaller && !is_recovered;
+        // Members that start empty with their first flags get their old ids.
+        let has_begun_again = cluster.leader_endpoint().is_some() && revision <= self.revision / 2;
+        let is_doubtful = has_begun_again
+            || is_older && (is_other || is_smaller)
+            || is_other && is_smaller && !is_recovered;
         (now > 0 && is_doubtful).then(|| {
             let (now, before) = (text::count(now, "member"), text::count(before, "member"));
             format!("cluster {id:x} has {now} at revision {revision}, but {before} at revision {} were seen here", self.revision)

@@ -5,7 +5,7 @@
 use client::members::Alarm;
 use health::rules::QUOTA_HIGH;
 
-use super::{Case, Cause, Fault, Repair, listed};
+use super::{Case, Cause, Fault, Repair, listed, members};
 use crate::maintenance::Witness;
 use crate::plans::{Sameness, sameness};
 
@@ -51,6 +51,18 @@ fn free_space(case: Case<'_>, members: &[String], mut why: String) -> Fault {
     Cause::NoSpace.repaired_by(members, why, Repair::FreeSpace { is_forced })
 }
 
+/// A learner that raises the alarm again after the voters have freed their space.
+fn full_learner(case: Case<'_>) -> Option<&Witness> {
+    let size = |member: &Witness| member.status.as_ref().map(|status| status.db_size);
+    let largest_voter = case.evidence().voters().filter_map(size).max()?;
+    let alarmed =
+        || alarms(case, "NOSPACE").filter_map(|alarm| case.evidence().member(alarm.member));
+    if alarmed().any(Witness::is_voter) {
+        return None;
+    }
+    alarmed().find(|learner| size(learner).is_none_or(|size| size > largest_voter))
+}
+
 pub fn no_space(case: Case<'_>) -> Option<Fault> {
     let names: Vec<String> =
         alarms(case, "NOSPACE").map(|alarm| case.cluster.member_name(alarm.member)).collect();
@@ -62,6 +74,12 @@ pub fn no_space(case: Case<'_>) -> Option<Fault> {
         "the database of {} has reached its quota, so the cluster refuses writes",
         listed(&names)
     );
+    if let Some(learner) = full_learner(case) {
+        let why = format!(
+            "{why}; etcd defragments no learner, so it has to leave, and `grow` can add it again"
+        );
+        return Some(Cause::NoSpace.repaired_by(&names, why, members::removal(learner)));
+    }
     Some(free_space(case, &names, why))
 }
 
@@ -141,6 +159,12 @@ pub fn notes(case: Case<'_>) -> Vec<String> {
             "the members have different quotas ({}), and the smallest stops all writes: set the same quota-backend-bytes",
             each.join(", ")
         ));
+    }
+    // Only the running process is seen, so the setting may have been removed since.
+    for site in case.evidence().listed().filter_map(Witness::host) {
+        if site.launch.is_set("force-new-cluster") {
+            notes.push(format!("{} was started with force-new-cluster: make sure that its settings no longer have that, or its next start removes all other members", site.name));
+        }
     }
     let compacts = |site: &hosts::Site| {
         site.launch.get("auto-compaction-retention").is_some_and(|value| value != "0")

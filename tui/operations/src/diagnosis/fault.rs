@@ -14,8 +14,10 @@ use crate::plans::{MemberPlan, PlanKind};
 pub enum Cause {
     NoRoute,
     NoAccess,
+    RefusesTokens,
     SecondCluster,
     OtherCluster,
+    OtherData,
     DiskFull,
     CertificateExpired,
     CertificateExpiring,

@@ -30,10 +30,15 @@ pub fn disks(case: Case<'_>) -> Vec<Fault> {
         let host = member.host().map(hosts::Site::host).unwrap_or_default();
         let (why, step) = match disk.free_kib {
             Some(kib) => (
-                format!(
-                    "the disk of {name} is full: {path} has {} free",
-                    text::size(kib as i64 * 1024)
-                ),
+                match kib {
+                    0 => {
+                        format!("the disk of {name} is full: {path} has no space or no inodes left")
+                    }
+                    _ => format!(
+                        "the disk of {name} is full: {path} has {} free",
+                        text::size(kib as i64 * 1024)
+                    ),
+                },
                 format!(
                     "free some space on that file system of {host}, or enlarge it; delete nothing in etcd's directories `member` and `wal`"
                 ),
@@ -85,7 +90,7 @@ fn flaw(file: &CertificateFile, now: i64) -> Option<(String, &'static str)> {
             .map(|own| own.validity.not_after)
             .max()
             .filter(|until| *until < now)?;
-        let step = "renew the CA with `openssl x509 -in ca.crt -signkey ca.key -days 3650`, install the result on all members and clients, and restart all members";
+        let step = "renew the CA with `openssl x509 -in ca.crt -signkey ca.key -days 3650`, and install the result on all members and clients. Then `renew` the certificates of the members, and only after that restart all members";
         Some((format!("has a CA that expired on {}", date(until)), step))
     } else if file.has_other_key {
         Some((
@@ -120,6 +125,32 @@ fn missing_names(member: &Witness, condition: &Condition) -> Vec<String> {
     missing
 }
 
+/// A member that does not serve, and whose peer certificate or CA does not fit those of another member.
+fn distrust(case: Case<'_>, member: &Witness, own: &Condition) -> Option<Fault> {
+    if member.serves() {
+        return None;
+    }
+    let is_inconsistent = own.trusts_peer(own) == Some(false);
+    let (peer, theirs) = examined(case).find(|(peer, theirs)| {
+        theirs.trusts_peer(theirs) == Some(true) && (peer.serves() || is_inconsistent)
+    })?;
+    let (name, peer) = (&member.name, &peer.name);
+    let (why, step) = if theirs.trusts_peer(own) == Some(false) {
+        (
+            format!("the peer certificate of {name} is from a CA that {peer} does not trust"),
+            "install one from the CA of the cluster",
+        )
+    } else if own.trusts_peer(theirs) == Some(false) {
+        (
+            format!("{name} does not trust the peer certificate of {peer}"),
+            "put the CA of the cluster into its peer-trusted-ca-file, and restart it",
+        )
+    } else {
+        return None;
+    };
+    Some(Cause::CertificateUnusable.by_hand(std::slice::from_ref(name), why, step, None))
+}
+
 pub fn certificates(case: Case<'_>) -> Vec<Fault> {
     let (mut faults, mut expired, mut misnamed, mut names) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new());
@@ -136,6 +167,7 @@ pub fn certificates(case: Case<'_>) -> Vec<Fault> {
                 None,
             ));
         }
+        faults.extend(distrust(case, member, condition));
         let own = files().filter(|file| !file.role.is_authority() && file.role != FileRole::Client);
         if own
             .filter_map(|file| file.certificates.first())
@@ -180,7 +212,7 @@ fn presented(case: Case<'_>, level: Level, cause: Cause) -> Option<Fault> {
         other.role == CertificateRole::Authority && other.not_after <= first.not_after
     };
     if let Some(authority) = urgent.iter().find(is_limit) {
-        let step = "renew the CA with its own key, install the result on all members and clients, and restart the members";
+        let step = "renew the CA with its own key, and install the result on all members and clients. Then `renew` the certificates of the members, and only after that restart the members";
         return Some(cause.by_hand(&[], authority.judge(case.unix_ms).1, step, None));
     }
     Some(renewal(case, cause, first.member.as_slice(), first.judge(case.unix_ms).1, Vec::new()))

@@ -4,6 +4,7 @@
 
 use std::slice::from_ref;
 
+use client::members::MemberStatus;
 use hosts::{Runs, Site, Task};
 use protocol::NodeAction;
 
@@ -52,6 +53,33 @@ pub fn stopped(case: Case<'_>) -> Vec<Fault> {
     faults
 }
 
+/// It comes first, because no plan can verify such a member.
+pub fn refusing_tokens(case: Case<'_>) -> Option<Fault> {
+    let member = case.evidence().named(case.found.refusing_tokens.first()?)?;
+    // A restart must wait for the voters that are down.
+    if !case.evidence().voters().all(Witness::serves) {
+        return None;
+    }
+    let (names, why) = (
+        from_ref(&member.name),
+        format!("{} refuses the logins that the others accept", member.name),
+    );
+    if !member.status.as_ref().is_some_and(MemberStatus::needs_restart_for_tokens) {
+        return Some(Cause::RefusesTokens.by_hand(
+            names,
+            why,
+            "give it the auth-token setting of the others, and restart it",
+            None,
+        ));
+    }
+    let why = format!("{why}, as this version of etcd does between its join and its next start");
+    Some(Cause::RefusesTokens.repaired_by(
+        names,
+        why,
+        Repair::Act(NodeAction::Restart, names.to_vec()),
+    ))
+}
+
 pub fn moved(case: Case<'_>) -> Vec<Fault> {
     let moved =
         state::all(case).into_iter().filter(|(member, state)| member.has_moved && !state.is_lost());
@@ -86,7 +114,7 @@ pub fn obstacle(case: Case<'_>, member: &Witness, state: &State) -> Fault {
     Cause::Unknown.by_hand(names, why, &step, None)
 }
 
-fn removal(member: &Witness) -> Repair {
+pub fn removal(member: &Witness) -> Repair {
     Repair::Resize { hosts: Vec::new(), leaving: vec![Subject::of(member)] }
 }
 

@@ -76,7 +76,10 @@ pub fn diagnose(case: Case<'_>) -> Vec<Fault> {
 }
 
 fn of_members(case: Case<'_>) -> Vec<Fault> {
-    if let Some(fault) = quorum::no_access(case).or_else(|| unfinished::recovery(case)) {
+    if let Some(fault) = members::refusing_tokens(case)
+        .or_else(|| quorum::no_access(case))
+        .or_else(|| unfinished::recovery(case))
+    {
         return vec![fault];
     }
     let mut faults = members::stopped(case);

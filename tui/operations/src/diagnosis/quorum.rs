@@ -89,11 +89,8 @@ pub fn lost(case: Case<'_>) -> Fault {
     let (lost, quorum) = (those(&|_, state| state.is_lost()), health::quorum(voters.len()));
     let down = those(&|_, state| matches!(state, State::HostDown(_)));
     if lost.len() == voters.len() {
-        let mut step = "find your latest backup; without one, `snapshot export --salvage` saves what is readable of a damaged data directory".to_owned();
-        if !down.is_empty() {
-            step = format!("bring the host of {} back if you can. Otherwise {step}", listed(&down));
-        }
-        return Cause::AllDataLost.by_hand(&lost, why, &step, Some(Repair::Restore));
+        let displaced = those(&|_, state| *state == State::Displaced);
+        return without_data(why, &lost, &down, &displaced);
     }
     // A recovery needs these to start, too.
     if let Some((member, state)) =
@@ -132,6 +129,19 @@ pub fn lost(case: Case<'_>) -> Fault {
         Some((member, state)) => Fault { why, ..members::obstacle(case, member, state) },
         None => without_hosts(case, why),
     }
+}
+
+/// For a cluster of which no voter has its data.
+fn without_data(why: String, lost: &[String], down: &[String], displaced: &[String]) -> Fault {
+    if !displaced.is_empty() {
+        let step = "if you have restored that data or put it back, start etcd on all hosts of its cluster with their service manager. Otherwise stop etcd there, and move that data away";
+        return Cause::OtherData.by_hand(displaced, why, step, None);
+    }
+    let mut step = "find your latest backup; without one, `snapshot export --salvage` saves what is readable of a damaged data directory".to_owned();
+    if !down.is_empty() {
+        step = format!("bring the host of {} back if you can. Otherwise {step}", listed(down));
+    }
+    Cause::AllDataLost.by_hand(lost, why, &step, Some(Repair::Restore))
 }
 
 fn without_hosts(case: Case<'_>, mut why: String) -> Fault {

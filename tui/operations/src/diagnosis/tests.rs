@@ -1,7 +1,7 @@
 //! Tests of the order of repairs, and of what is not advised. `tests/incidents` follows them on real etcd.
 
 use ::hosts::{Condition, Disk, Exit, ExitKind, Ids, Launch, Process, Runs, Site};
-use client::members::{Alarm, Member};
+use client::members::{Alarm, Member, MemberStatus};
 
 use super::*;
 use crate::cluster::on_host;
@@ -33,6 +33,7 @@ fn examination(states: &str) -> Examination {
         let exit = |kind| Some(Exit { kind, line: String::new() });
         match state {
             "wiped" => site.data = None,
+            "restored" => site.data = Some(Ids { member: 99, cluster: 8, is_ours: false }),
             "gone" => (site.seen, site.is_unreachable) = (Some(Err(String::new())), true),
             "hidden" => site.seen = Some(Err("that needs root".into())),
             "damaged" => condition.exit = exit(ExitKind::DamagedData),
@@ -83,6 +84,7 @@ fn what_loses_nothing_comes_first() {
         ("moved moved moved", "recover"),
         ("runs runs runs", "Unknown"),
         ("runs hidden hidden", "Unknown"),
+        ("restored restored restored", "OtherData"),
         ("wiped damaged gone", "AllDataLost"),
     ] {
         assert_eq!(advice(&examination(states), &[]), expected, "{states}");
@@ -111,4 +113,35 @@ fn different_quotas_are_only_a_note() {
     let found = Examination { quotas, ..examination("serves serves serves") };
     assert_eq!(advice(&found, &[]), "");
     assert!(notes(Case::new(&Cluster::default(), &found, 0))[0].contains("different quotas"));
+}
+
+#[test]
+fn a_learner_that_alone_is_full_leaves() {
+    let mut found = examination("serves learner");
+    for (member, db_size) in found.evidence.witnesses.iter_mut().zip([1 << 20, 9 << 20]) {
+        member.status = Some(MemberStatus { db_size, leader: 1, ..MemberStatus::default() });
+    }
+    for (member, first) in [(1, "free-space;"), (2, "shrink --remove n2;")] {
+        found.evidence.alarms = Some(vec![Alarm { member, kind: "NOSPACE".into() }]);
+        assert!(advice(&found, &[]).starts_with(first), "{first}");
+    }
+}
+
+#[test]
+fn a_forgotten_force_new_cluster_is_noted() {
+    let mut found = examination("serves");
+    let site = found.evidence.witnesses[0].site.as_mut().unwrap();
+    site.launch.arguments.push("--force-new-cluster".into());
+    assert!(notes(Case::new(&Cluster::default(), &found, 0))[0].contains("force-new-cluster"));
+}
+
+#[test]
+fn refused_tokens_get_a_restart_only_where_that_helps() {
+    let mut found =
+        Examination { refusing_tokens: vec!["n3".into()], ..examination("serves serves serves") };
+    for (version, expected) in [("3.5.1", "restart n3"), ("3.5.21", "RefusesTokens")] {
+        found.evidence.witnesses[2].status =
+            Some(MemberStatus { version: version.into(), ..MemberStatus::default() });
+        assert_eq!(advice(&found, &[]), expected);
+    }
 }

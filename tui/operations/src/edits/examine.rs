@@ -29,6 +29,7 @@ impl EditContext {
         )
         .await;
         Examination {
+            refusing_tokens: self.refusing_tokens(&evidence).await,
             evidence,
             conditions,
             rivals,
@@ -94,34 +95,71 @@ impl EditContext {
         }
     }
 
+    async fn refusing_tokens(&self, evidence: &Evidence) -> Vec<String> {
+        let (mut refusing, mut is_accepted) = (Vec::new(), false);
+        // One after the other, because each refusal makes the session log in again.
+        for voter in evidence.voters().filter(|voter| voter.serves() && voter.status.is_some()) {
+            let Some(endpoint) = &voter.endpoint else { continue };
+            match test_read(&self.pool, endpoint, 0).await {
+                Ok(()) => is_accepted = true,
+                Err(failure) if failure.kind == FailureKind::TokenRefused => {
+                    refusing.push(voter.name.clone())
+                }
+                Err(_) => {}
+            }
+        }
+        if is_accepted { refusing } else { Vec::new() }
+    }
+
     async fn rivals(&self, evidence: &Evidence) -> Vec<Rival> {
         let mut former = self.remembered().members;
-        if let Some(control) = self.means.control.clone() {
-            let names_ours = |site: &Site| {
-                let peers = site.launch.get("initial-cluster").unwrap_or_default();
-                evidence
-                    .listed()
-                    .flat_map(|own| &own.member.peer_urls)
-                    .any(|url| peers.contains(url))
-            };
-            former.extend(
-                control
-                    .named_members()
-                    .await
-                    .into_iter()
-                    .filter(names_ours)
-                    .map(|site| site.member),
-            );
-        }
+        former.retain(|member| evidence.member(member.id).is_none());
+        former.extend(self.configured_as_peers(evidence).await);
         former.sort_by_key(|member| (member.name.clone(), member.id));
-        former.dedup_by_key(|member| member.id);
-        former.retain(|member| evidence.member(member.id).is_none() && evidence.quorum().is_some());
+        former.dedup_by_key(|member| (member.name.clone(), member.id));
+        former.retain(|_| evidence.quorum().is_some());
         let outside: Vec<_> =
             former.iter().map(|member| self.former_rival(evidence, member)).collect();
         let inside: Vec<_> =
             evidence.listed().map(|member| self.listed_rival(evidence, member)).collect();
         let (outside, inside) = tokio::join!(join_all(outside), join_all(inside));
         outside.into_iter().chain(inside).flatten().collect()
+    }
+
+    /// The members on other hosts whose settings name this cluster, and which it does not list.
+    async fn configured_as_peers(&self, evidence: &Evidence) -> Vec<hosts::Member> {
+        let Some(control) = self.means.control.clone() else { return Vec::new() };
+        let mut sites = control.named_members().await;
+        sites.extend(
+            evidence
+                .witnesses
+                .iter()
+                .filter(|other| !other.is_listed)
+                .filter_map(Witness::host)
+                .cloned(),
+        );
+        let mut our_urls: Vec<String> =
+            evidence.listed().flat_map(|own| own.member.peer_urls.clone()).collect();
+        our_urls.extend(
+            evidence
+                .listed()
+                .filter_map(Witness::host)
+                .flat_map(|site| site.configured_member().peer_urls),
+        );
+        let mut members = Vec::new();
+        for site in sites {
+            let Some(ids) = site.ids() else { continue };
+            let member = hosts::Member { id: ids.member, ..site.launch.member() };
+            let peers = site.launch.get("initial-cluster").unwrap_or_default();
+            // A restore without --initial-cluster gives each host the same ids.
+            let is_listed = evidence
+                .member(member.id)
+                .is_some_and(|own| own.member.name.is_empty() || own.member.name == member.name);
+            if !is_listed && our_urls.iter().any(|url| peers.contains(url)) {
+                members.push(member);
+            }
+        }
+        members
     }
 
     async fn former_rival(&self, evidence: &Evidence, old: &hosts::Member) -> Option<Rival> {

@@ -12,6 +12,8 @@ pub struct Examination {
     /// By the name of the member.
     pub conditions: Vec<(String, Condition)>,
     pub rivals: Vec<Rival>,
+    /// The voters that refuse a token which another one accepts.
+    pub refusing_tokens: Vec<String>,
     /// Whether the revision before the present one can be read, and whether the first one can.
     pub has_history: Option<bool>,
     pub has_all_history: Option<bool>,

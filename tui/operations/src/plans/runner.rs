@@ -13,7 +13,7 @@ use client::Failure;
 use super::gate::{Agenda, Decision, Gate};
 use super::preflight::{Finding, Status};
 use super::rules::{Intent, Rule};
-use super::step::{Check, Context, Event, Next, Plan, Situation, Step};
+use super::step::{Check, Context, Event, Next, Plan, Situation, Step, StepId};
 use super::verification::{Goal, Verification};
 use crate::cluster::risk::Risk;
 use crate::cluster::saved_plan::{Choices, Ending, SavedPlan, SavedStep};
@@ -204,8 +204,12 @@ impl Runner {
     /// `None` unless a step has failed.
     pub(super) fn way_on(&self, plan: &dyn Plan) -> Option<WayOn> {
         let failed = self.rows.iter().find(|row| matches!(row.state, State::Failed(_)))?;
+        // New certificates disturb no member, but they are a change.
+        let has_renewed = self.rows.iter().any(|row| {
+            matches!((row.step.id(), &row.state), (StepId::InstallCertificates(_), State::Done(_)))
+        });
         Some(match plan.choices() {
-            _ if !self.has_begun => WayOn::Unchanged,
+            _ if !self.has_begun && !has_renewed => WayOn::Unchanged,
             Some(Choices::Recover(it)) if it.is_undoing => WayOn::Undoes,
             choices
                 if failed.has_ended_plan() || choices.as_ref().is_some_and(|it| !it.is_kept()) =>

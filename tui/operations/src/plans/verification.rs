@@ -4,7 +4,7 @@
 //! Invariant: it ends as done only if the members are the expected ones, no alarm of a removed member
 //! stands, the revision has not fallen, a write is accepted, and the serving voters have equal hashes.
 
-use client::members::{Alarm, Member};
+use client::members::{Alarm, Member, MemberStatus};
 use client::{Failure, FailureKind};
 use protocol::NodeAction;
 
@@ -60,6 +60,10 @@ impl Goal {
             Intent::Relocate(id, urls) => {
                 let old = member(id).inspect(|it| seat(&it.peer_urls, None));
                 seat(urls, old.map(|it| it.learner));
+                // It may move again, after another member has taken its first address.
+                if let Some(moved) = self.before.iter_mut().find(|member| member.id == *id) {
+                    moved.peer_urls.clone_from(urls);
+                }
             }
             Intent::Add { peer_urls, .. } => seat(peer_urls, Some(true)),
             Intent::Promote(urls) => seat(urls, Some(false)),
@@ -233,6 +237,17 @@ impl Verification {
                     self.gap = Some(format!("an alarm blocks writes: {failure}"))
                 }
                 FailureKind::Denied | FailureKind::Anonymous => self.gap = Some(failure.text),
+                FailureKind::TokenRefused
+                    if context
+                        .seen
+                        .cluster
+                        .answers()
+                        .all(MemberStatus::needs_restart_for_tokens) =>
+                {
+                    self.gap = Some(
+                        "a member refuses logins until its restart; `check` names it".to_owned(),
+                    );
+                }
                 _ => return self.retry(context, failure.text, false),
             },
         }

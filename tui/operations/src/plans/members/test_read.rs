@@ -8,6 +8,7 @@ use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::Maintenance;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 use client::FailureKind;
+use client::members::MemberStatus;
 
 /// How long a new member may take to answer at its client URL.
 const ANSWER_WITHIN_MS: u64 = 15_000;
@@ -50,6 +51,9 @@ impl Step for TestRead {
         let is_late = context.running_ms > ANSWER_WITHIN_MS;
         match event {
             Event::Answered(Ok(_)) => Next::Done("it serves this session".to_owned()),
+            Event::Answered(Err(failure)) if failure.kind == FailureKind::TokenRefused && context.seen.cluster.answers().all(MemberStatus::needs_restart_for_tokens) => {
+                Next::LeftOut("it votes, but this version of etcd accepts logins only after a `restart` of it".to_owned())
+            }
             Event::Answered(Err(failure))
                 if matches!(
                     failure.kind,
