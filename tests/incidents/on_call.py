@@ -7,6 +7,7 @@ import json
 import os
 import pty
 import re
+import signal
 import subprocess
 import time
 from pathlib import Path
@@ -20,7 +21,9 @@ class Operator:
     def __init__(self, program, world, random, count):
         self.program, self.world, self.random, self.count = program, world, random, count
         self.has_context, self.entries = False, []
-        self.transcript = ""
+        self.transcript, self.password = "", "secret"
+        # Of the last command: the memory of its largest process, and its longest time without output.
+        self.peak_kib = self.silence = 0
         here = Path.cwd()
         self.variables = {
             "PATH": f"{here}/bin:/usr/bin:/bin",
@@ -31,7 +34,7 @@ class Operator:
 
     def login(self):
         if self.world.has_users and not self.world.has_tls:
-            self.variables["ETCDCTL_PASSWORD"] = "secret"
+            self.variables["ETCDCTL_PASSWORD"] = self.password
             return ["--user", "root"]
         return ["--read-key"]
 
@@ -52,11 +55,14 @@ class Operator:
         child = subprocess.Popen(["setsid", "--ctty", self.program, *words], env=self.variables, **streams)
         os.close(device)
         said, pending, answered = "", b"", 0
+        self.silence = 0
         while True:
+            waits_since = time.monotonic()
             try:
                 *lines, pending = (pending + os.read(terminal, 65536)).split(b"\r\n")
             except OSError:
                 break
+            self.silence = max(self.silence, time.monotonic() - waits_since)
             for line in lines:
                 # A line of progress is overwritten by the next one.
                 text = re.sub(r"\x1b\[[0-9;]*\w", "", line.decode(errors="replace")).split("\r")[-1]
@@ -66,9 +72,11 @@ class Operator:
                 os.write(terminal, name + b"\n")
                 answered += 1
             if killed_after and said.count("✓") >= killed_after:
-                child.kill()
+                os.kill(child.pid, signal.SIGKILL)
         os.close(terminal)
-        print(f"exit code {child.wait()}")
+        _, status, usage = os.wait4(child.pid, 0)
+        child.returncode, self.peak_kib = os.waitstatus_to_exitcode(status), usage.ru_maxrss
+        print(f"exit code {child.returncode}")
         self.transcript += said
         return child.returncode, said
 
@@ -96,6 +104,9 @@ class Operator:
         elif step["cause"] in ("second-cluster", "other-cluster"):
             for host in hosts:
                 host.run("systemctl stop etcd.service; cd /var/lib/lab; mv member wrong.$$")
+        elif step["cause"] == "other-data":
+            for host in self.world.hosts:
+                host.start()
         elif step["cause"] == "no-route":
             left = self.world.hosts
             if any(host.alias not in self.entries for host in left):

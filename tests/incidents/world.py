@@ -53,9 +53,12 @@ class Host:
 
     def boot(self):
         root, alias = self.root, self.alias
+        volume = f"-t tmpfs -o size={self.world.disk} data" if self.world.disk else f"--bind {self.data}"
         shell(f"""
             mkdir -p {root}/{{data,etc,work/{{etc,opt,var}},opt/{{etcd,pki}},var/{{lib/lab,log,tmp}}}}
-            mount -t tmpfs -o size={self.world.disk},mode=700,uid=65534,gid=65534 data {self.data}
+            mount {volume} {self.data}
+            chmod 700 {self.data}
+            chown 65534:65534 {self.data}
             touch {root}/etc/lab.env
             ip netns add {alias}
             ip link add {alias} type veth peer name lan netns {alias}
@@ -127,10 +130,11 @@ class Host:
         self.process.wait()
         self.world.hosts.remove(self)
 
-    def move(self):
+    def move(self, address=None):
         """The operator's ssh and the member's own URLs follow, and nothing else does."""
-        self.address = f"10.9.0.{int(self.address.split('.')[3]) + 50}"
+        self.address = address or f"10.9.0.{int(self.address.split('.')[3]) + 50}"
         shell(f"ip -n {self.alias} address flush lan; ip -n {self.alias} address add {self.address}/24 dev lan")
+        shell("ip neighbour flush all; ip -all netns exec ip neighbour flush all")
         self.configure()
         self.world.publish(self)
 
