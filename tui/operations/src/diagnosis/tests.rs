@@ -119,7 +119,12 @@ fn different_quotas_are_only_a_note() {
 fn a_learner_that_alone_is_full_leaves() {
     let mut found = examination("serves learner");
     for (member, db_size) in found.evidence.witnesses.iter_mut().zip([1 << 20, 9 << 20]) {
-        member.status = Some(MemberStatus { db_size, leader: 1, ..MemberStatus::default() });
+        member.status = Some(MemberStatus {
+            member_id: member.member.id,
+            db_size,
+            leader: 1,
+            ..MemberStatus::default()
+        });
     }
     for (member, first) in [(1, "free-space;"), (2, "shrink --remove n2;")] {
         found.evidence.alarms = Some(vec![Alarm { member, kind: "NOSPACE".into() }]);
@@ -141,7 +146,7 @@ fn refused_tokens_get_a_restart_only_where_that_helps() {
         Examination { refusing_tokens: vec!["n3".into()], ..examination("serves serves serves") };
     for (version, expected) in [("3.5.1", "restart n3"), ("3.5.21", "RefusesTokens")] {
         found.evidence.witnesses[2].status =
-            Some(MemberStatus { version: version.into(), ..MemberStatus::default() });
+            Some(MemberStatus { member_id: 3, version: version.into(), ..MemberStatus::default() });
         assert_eq!(advice(&found, &[]), expected);
     }
 }
