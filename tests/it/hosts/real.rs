@@ -37,6 +37,8 @@ impl Matrix {
         );
         let put = format!("{etcdctl} --endpoints 10.7.0.1:2379 put w$((n += 1)) x >/dev/null 2>&1");
         let writer = format!("n=0; while sleep 0.5; do {put} && echo w$n; done >{at}/acknowledged");
+        // It may be read before the writer has started.
+        std::fs::write(lab.directory.path().join("acknowledged"), "").unwrap();
         Self { writer: on_bastion(&lab, &writer).spawn().unwrap(), lab, etcdctl }
     }
 
