@@ -86,7 +86,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("playground/links", &["protocol"]),
     ("playground/protocol", &["advice", "health", "text"]),
     ("tui", &["advice", "client", "health", "operations", "proto", "protocol", "text"]),
-    ("tui/hosts", &["bbolt", "etcd_log", "net", "os", "protocol", "text"]),
+    ("tui/hosts", &["bbolt", "etcd_log", "net", "os", "protocol", "state", "text"]),
     (
         "tui/operations",
         &[
@@ -231,8 +231,12 @@ const SLED_PLACE: &str = "node/src/storage";
 const OS_PLACE: &str = "node/os/src";
 
 /// These write scripts for managed hosts, which run Linux. They may name `/proc`, and do not read files.
-const HOST_SCRIPTS: &[&str] =
-    &["tui/hosts/src/access.rs", "tui/hosts/src/commands", "tui/hosts/src/trial"];
+const HOST_SCRIPTS: &[&str] = &[
+    "tui/hosts/src/access.rs",
+    "tui/hosts/src/commands",
+    "tui/hosts/src/kube/manifests.rs",
+    "tui/hosts/src/trial",
+];
 
 /// A source file, its lines, and where they are.
 struct Source {

@@ -113,6 +113,9 @@ fn by_role(view: &ClusterView, word: String) -> String {
 /// The last lines of a remote member. Among `several`, one that cannot be read does not stop the others.
 async fn remote_lines(remote: &Remote, name: &str, several: bool) -> anyhow::Result<Vec<String>> {
     let site = remote.cluster().site(name).cloned().unwrap_or_default();
+    if let Some(trouble) = site.pod.as_ref().and_then(hosts::PodState::trouble) {
+        output::print_error(&format!("! the pod of {name} {trouble}"));
+    }
     match remote.fleet.log(&site).await.with_context(|| format!("cannot read the log of {name}")) {
         Err(error) if several => {
             output::print_error(&output::sentence(&error));

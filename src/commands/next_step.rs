@@ -98,6 +98,9 @@ impl Target {
         if self.route.read_key {
             words.push("--read-key".to_owned());
         }
+        if let Some(image) = &self.route.utility_image {
+            words.extend(["--utility-image".to_owned(), image.clone()]);
+        }
         if let Some(user) = self.client.user.as_ref().filter(|_| self.client.has_typed("user")) {
             words.extend(["--user", user.split(':').next().unwrap_or_default()].map(str::to_owned));
         }

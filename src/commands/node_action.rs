@@ -121,7 +121,9 @@ async fn remotely(action: protocol::NodeAction, members: &Members) -> anyhow::Re
     if members.permission.dry_run {
         return plan::run(remote.action(action, &nodes).await?, &found, flags, "").await;
     }
-    if !matches!(action, protocol::NodeAction::Start | protocol::NodeAction::Resume) {
+    if !matches!(action, protocol::NodeAction::Start | protocol::NodeAction::Resume)
+        && cluster.split().is_none()
+    {
         output::print_error(&effect.sentence);
     }
     let done = remote.act(action, &nodes, &mut plan::Terminal::new(&found.title, flags)).await;

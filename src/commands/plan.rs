@@ -187,7 +187,13 @@ pub async fn run(
             .print(&[format!("resuming at step {} of the plan that was interrupted", next + 1)])?;
     }
     if dry_run {
-        plan.dry_run(&mut terminal).await;
+        let checks = async {
+            plan.dry_run(&mut terminal).await;
+            anyhow::Ok(())
+        };
+        let ended = or_interrupted(checks, || "nothing was changed".to_owned()).await;
+        plan.remove_utility_pods().await;
+        ended?;
     } else {
         let ended =
             or_interrupted(carry_out(&mut plan, &mut terminal), || interrupted.to_owned()).await;

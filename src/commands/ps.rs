@@ -62,6 +62,8 @@ struct PsNode<'a> {
     host: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     runs_as: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pod: Option<&'a protocol::view::PodView>,
 }
 
 impl<'a> PsDocument<'a> {
@@ -80,6 +82,7 @@ impl<'a> PsDocument<'a> {
             version: node.version.as_deref(),
             host: node.host.as_ref().map(|host| host.name.as_str()),
             runs_as: node.host.as_ref().map(|host| host.runs.as_str()),
+            pod: node.pod(),
             faults: node.faults.iter().map(ToString::to_string).collect(),
         };
         Self {
@@ -236,7 +239,24 @@ pub fn nodes_table(view: &ClusterView) -> String {
         let version = heading.iter().position(|it| *it == "VERSION").unwrap_or_default();
         rows.iter_mut().for_each(|row| drop(row.remove(version)));
     }
-    let mut text = text::table(&rows);
+    if view.nodes.iter().any(|node| node.pod().is_some()) {
+        rows[0].extend(["READY", "STATUS", "RESTARTS"].map(str::to_owned));
+        for (row, node) in rows[1..].iter_mut().zip(&view.nodes) {
+            row.extend(match node.pod() {
+                Some(pod) => [
+                    if pod.ready { "yes" } else { "no" }.to_owned(),
+                    pod.status.clone(),
+                    pod.restarts.to_string(),
+                ],
+                None => ["-"; 3].map(str::to_owned),
+            });
+        }
+    }
+    text::table(&rows) + &remarks(view)
+}
+
+fn remarks(view: &ClusterView) -> String {
+    let mut text = String::new();
     for node in &view.nodes {
         if !node.faults.is_empty() {
             let faults: Vec<String> = node.faults.iter().map(ToString::to_string).collect();

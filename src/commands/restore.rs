@@ -69,7 +69,9 @@ impl Restore {
             named if self.on.is_empty() => target.open(named).await,
             Named::Local(_) => Err(usage(NO_HOSTS.to_owned())),
             Named::Context(name) => {
-                Ok(Connection::with_new_hosts(name, &target.client, &self.on).await?.into())
+                Ok(Connection::with_new_hosts(name, &target.client, &target.route, &self.on)
+                    .await?
+                    .into())
             }
             Named::Endpoints(urls) => {
                 let context = SavedContext { new_hosts: self.on.clone(), ..target.route.context() };

@@ -255,7 +255,8 @@ impl Target {
     }
 
     pub async fn saved(&self, name: &str) -> anyhow::Result<Found> {
-        let mut found = Found::from(Connection::of_context_with(name, &self.client).await?);
+        let mut found =
+            Found::from(Connection::of_context_with(name, &self.client, &self.route).await?);
         found.naming.extend(self.login_flags());
         Ok(found)
     }

@@ -70,14 +70,19 @@ impl Connection {
     }
 
     /// The same with the user and the timeouts of the command line. Variables name no other user.
-    pub async fn of_context_with(name: &str, given: &ClientArguments) -> anyhow::Result<Self> {
-        Self::with_new_hosts(name, given, &[]).await
+    pub async fn of_context_with(
+        name: &str,
+        given: &ClientArguments,
+        route: &super::RouteArguments,
+    ) -> anyhow::Result<Self> {
+        Self::with_new_hosts(name, given, route, &[]).await
     }
 
     /// The same for a restore on these hosts, which needs none of the old ones.
     pub async fn with_new_hosts(
         name: &str,
         given: &ClientArguments,
+        route: &super::RouteArguments,
         hosts: &[String],
     ) -> anyhow::Result<Self> {
         if let Some(flag) = OF_CONTEXTS.into_iter().find(|flag| given.has_typed(flag)) {
@@ -89,6 +94,11 @@ impl Connection {
         let mut context = Contexts::open()?.load(name)?;
         let mut client = context.arguments().with_timeouts_of(given);
         context.new_hosts = hosts.to_vec();
+        context.control.utility_image = route
+            .utility_image
+            .clone()
+            .filter(|_| context.kube.is_some())
+            .or(context.control.utility_image);
         context.read_key |= given.has_typed("read_key");
         if given.has_typed("user") {
             client.user.clone_from(&given.user);

@@ -34,6 +34,9 @@ pub struct RouteArguments {
     /// Labels of the pods, where a namespace has several etcds
     #[arg(long, value_name = "LABEL=VALUE", requires = "kube")]
     pub pods: Option<String>,
+    /// Image with a shell, for the pod that works on a member's volume [default: busybox:1.37]
+    #[arg(long, value_name = "IMAGE")]
+    pub utility_image: Option<String>,
     /// Read the client's private key or password from the host or the secret, without a prompt
     #[arg(long)]
     pub read_key: bool,
@@ -61,7 +64,8 @@ impl RouteArguments {
         let Self { ssh, kube, pods, read_key, control: kind, .. } = self.clone();
         let Self { start_command: start, stop_command: stop, logs_command: logs, .. } =
             self.clone();
-        let control = ControlSettings { kind, start, stop, logs };
+        let utility_image = self.utility_image.clone().filter(|_| kube.is_some());
+        let control = ControlSettings { kind, start, stop, logs, utility_image };
         SavedContext { ssh, kube, pods, read_key, control, ..SavedContext::default() }
     }
 

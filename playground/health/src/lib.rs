@@ -45,6 +45,8 @@ pub enum State {
     NoLeader,
     /// Too few voters are left: writes and linearizable reads fail.
     NoQuorum,
+    /// The members form two clusters, and clients may reach either.
+    Split,
     /// The state cannot be determined from here.
     #[default]
     Unknown,
@@ -52,7 +54,7 @@ pub enum State {
 
 impl State {
     /// Every state.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Healthy,
         Self::Working,
         Self::Degraded,
@@ -60,6 +62,7 @@ impl State {
         Self::WritesRefused,
         Self::NoLeader,
         Self::NoQuorum,
+        Self::Split,
         Self::Unknown,
     ];
 
@@ -73,6 +76,7 @@ impl State {
             Self::WritesRefused => "writes-refused",
             Self::NoLeader => "no-leader",
             Self::NoQuorum => "no-quorum",
+            Self::Split => "split",
             Self::Unknown => "unknown",
         }
     }
@@ -84,6 +88,7 @@ impl State {
             Self::WritesRefused => "writes refused",
             Self::NoLeader => "no leader",
             Self::NoQuorum => "no quorum",
+            Self::Split => "two clusters",
             Self::Unknown => "unknown from here",
             _ => self.as_str(),
         }

@@ -31,6 +31,7 @@ impl Facts {
                     "{serving} of {total} voters respond; requests wait for an election"
                 );
             }
+            State::Split => "a second cluster runs beside this one".to_owned(),
             State::NoQuorum => match needed - serving {
                 1 => "writes and linearizable reads fail until one more is back".to_owned(),
                 more => format!("writes and linearizable reads fail until {more} more are back"),

@@ -138,12 +138,33 @@ pub struct HostView {
     pub runs: String,
     /// The actions that cannot be done to it, each with the reason.
     pub refusals: BTreeMap<String, String>,
+    /// Only for a member in a pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<PodView>,
+}
+
+/// What Kubernetes reports about a member's pod. `ps --json` has these fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodView {
+    /// Such as `Running` or `CrashLoopBackOff`.
+    pub status: String,
+    /// Whether its Service leads to it.
+    pub ready: bool,
+    /// Those of its container.
+    pub restarts: u32,
+    /// Why it is not ready.
+    pub trouble: Option<String>,
 }
 
 impl NodeView {
     /// A node of which nothing else is known.
     pub fn new(name: &str, state: NodeState, role: Role) -> Self {
         Self { name: name.to_owned(), state, role, ..Self::default() }
+    }
+
+    /// Its pod, if it runs in one.
+    pub fn pod(&self) -> Option<&PodView> {
+        self.host.as_ref()?.pod.as_ref()
     }
 
     /// Why the action with this name cannot be done to a member that runs like this one.

@@ -1,8 +1,9 @@
-//! Members in the pods of a StatefulSet, reached through a stand-in for kubectl.
+//! Members in the pods of a StatefulSet, reached through a stand-in for kubectl. `pods` has the real thing.
 
-use std::process::Stdio;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::hosts::{column, processes_with};
 use crate::support::cluster::Cluster;
@@ -11,74 +12,176 @@ use crate::support::machine::Machine;
 use crate::support::terminal::Terminal;
 use crate::support::tools::Engine;
 
+/// The objects are three pods, their three claims, and the StatefulSet.
+struct Shop {
+    machine: Machine,
+    cluster: Cluster,
+    list: PathBuf,
+    variables: Vec<(&'static str, String)>,
+}
+
+impl Shop {
+    fn start() -> Self {
+        let (machine, mut cluster) = (Machine::new(), Cluster::prepare(Engine::Ours, 3, &[]));
+        let (mut pods, mut others) = (Vec::new(), Vec::new());
+        for (index, node) in cluster.nodes.iter_mut().enumerate() {
+            let url = format!("http://db-{index}.db.shop.svc:2379");
+            node.flags.push(format!("--advertise-client-urls={url},http://all.shop.svc:2379"));
+            let command = format!(
+                "etcd --name=n{} --data-dir=/data --advertise-client-urls={url} --listen-client-urls=http://0.0.0.0:2379 --initial-advertise-peer-urls=http://db-{index}.db:2380",
+                index + 1
+            );
+            pods.push(json!({
+                "kind": "Pod",
+                "metadata": {"name": format!("db-{index}"), "namespace": "shop", "uid": "first", "ownerReferences": [{"kind": "StatefulSet", "name": "db"}]},
+                "spec": {"nodeName": "node", "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": format!("data-db-{index}")}}],
+                    "containers": [{"name": "etcd", "image": "etcd:3.7.4", "command": Vec::from_iter(command.split(' ')),
+                        "volumeMounts": [{"name": "data", "mountPath": "/data"}]}]},
+                "status": {"conditions": [{"type": "Ready", "status": "True"}],
+                    "containerStatuses": [{"name": "etcd", "restartCount": 0, "state": {"running": {}}}]},
+                "port": node.client_port()}));
+            others.push(json!({"kind": "PersistentVolumeClaim", "metadata": {"name": format!("data-db-{index}")}}));
+        }
+        others.push(json!({"kind": "StatefulSet", "metadata": {"name": "db"}, "spec": {"replicas": 3, "podManagementPolicy": "Parallel"}}));
+        (0..3).for_each(|index| cluster.spawn(index));
+        cluster.nodes.iter_mut().for_each(|node| node.wait_healthy());
+        let (home, list) =
+            (machine.home.path().display().to_string(), machine.home.path().join("pods.json"));
+        pods.extend(others);
+        std::fs::write(&list, json!({ "items": pods }).to_string()).unwrap();
+        let path = format!(
+            "{}/tests/hosts/stand-ins/kube:{}",
+            env!("CARGO_MANIFEST_DIR"),
+            std::env::var("PATH").unwrap()
+        );
+        let variables = vec![
+            ("PATH", path),
+            ("PODS", list.display().to_string()),
+            ("ETCD_TUI_HOME", home.clone()),
+            ("XDG_CONFIG_HOME", home),
+        ];
+        Self { machine, cluster, list, variables }
+    }
+
+    fn objects(&self) -> Vec<Value> {
+        let list: Value = serde_json::from_slice(&std::fs::read(&self.list).unwrap()).unwrap();
+        list["items"].as_array().unwrap().clone()
+    }
+
+    fn edit(&self, change: impl FnOnce(&mut Vec<Value>)) {
+        let (mut objects, new) = (self.objects(), self.list.with_extension("edited"));
+        change(&mut objects);
+        std::fs::write(&new, json!({ "items": objects }).to_string()).unwrap();
+        std::fs::rename(new, &self.list).unwrap();
+    }
+
+    fn uids(&self) -> Vec<Value> {
+        self.objects()[..3].iter().map(|pod| pod["metadata"]["uid"].clone()).collect()
+    }
+
+    fn command(&self, words: &str) -> Command {
+        let mut command =
+            self.machine.command(&Vec::from_iter(words.split(' ').chain(["--kube=test/shop"])));
+        command.envs(self.variables.clone()).stdin(Stdio::null());
+        command
+    }
+
+    fn says(&self, words: &str, text: &str) -> String {
+        let output = self.command(words).output().unwrap();
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(said.contains(text), "{words}: {said}");
+        said
+    }
+
+    fn ui(&self) -> Terminal {
+        let variables =
+            Vec::from_iter(self.variables.iter().map(|(name, value)| (*name, value.as_str())));
+        Terminal::run(36, 140, &variables, &["connect", "--kube=test/shop"])
+    }
+}
+
 #[test]
 fn pods_are_reached_by_their_own_names_and_a_route_that_is_down_is_no_loss() {
-    let (machine, mut cluster) = (Machine::new(), Cluster::prepare(Engine::Ours, 3, &[]));
-    let mut pods = Vec::new();
-    for (index, node) in cluster.nodes.iter_mut().enumerate() {
-        let url = format!("http://db-{index}.db.shop.svc:2379");
-        node.flags.push(format!("--advertise-client-urls={url},http://all.shop.svc:2379"));
-        pods.push(json!({
-            "metadata": {"name": format!("db-{index}"), "namespace": "shop", "ownerReferences": [{"kind": "StatefulSet", "name": "db"}]},
-            "spec": {"containers": [{"name": "etcd", "command": ["etcd", format!("--advertise-client-urls={url}")]}],
-                "volumes": [{"name": "data", "persistentVolumeClaim": {}}]},
-            "status": {"phase": "Running"},
-            "port": node.client_url().rsplit(':').next()}));
-    }
-    (0..3).for_each(|index| cluster.spawn(index));
-    cluster.nodes.iter_mut().for_each(|node| node.wait_healthy());
-    let (home, list) =
-        (machine.home.path().to_str().unwrap(), machine.home.path().join("pods.json"));
-    std::fs::write(&list, json!({ "items": pods }).to_string()).unwrap();
-    let path = format!(
-        "{}/tests/hosts/stand-ins/kube:{}",
-        env!("CARGO_MANIFEST_DIR"),
-        std::env::var("PATH").unwrap()
-    );
-    let variables = [
-        ("PATH", &*path),
-        ("PODS", list.to_str().unwrap()),
-        ("ETCD_TUI_HOME", home),
-        ("XDG_CONFIG_HOME", home),
-    ];
-    let run = |words: &str| {
-        let words: Vec<&str> = words.split(' ').chain(["--kube=test/shop"]).collect();
-        let output = machine.command(&words).envs(variables).stdin(Stdio::null()).output().unwrap();
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
-    };
-    let ps = run("ps --json");
+    let shop = Shop::start();
+    let ps = shop.says("ps --json", "\"ready\"");
     assert_eq!(column(&ps, "runs_as"), ["pod db-0", "pod db-1", "pod db-2"]);
     assert_eq!(column(&ps, "role").iter().filter(|role| *role == "follower").count(), 2, "{ps}");
     assert!(!ps.contains("all.shop.svc"), "{ps}");
-    let refused = run("replace n2 --write");
-    assert!(refused.contains("✗ read how n2 runs: its chart or operator"), "{refused}");
     // A kubectl that needs longer to log in than a client waits for a connection.
-    let mut slow = machine.command(&["ps", "--json", "--kube=test/shop"]);
-    let slow = slow.envs(variables).env("LOGIN_SECONDS", "5").output().unwrap();
+    let slow = shop.command("ps --json").env("LOGIN_SECONDS", "5").output().unwrap();
     assert!(String::from_utf8_lossy(&slow.stdout).contains("\"leader\""), "{slow:?}");
-    assert_eq!(run("logs n2"), "the log of db-1\n");
-    assert!(run("stop n2 --write").contains("Kubernetes keeps a pod running"));
-    assert!(
-        run("restart n2 --dry-run")
-            .contains("kubectl --context=test --namespace=shop delete pod/db-1")
-    );
+    assert_eq!(shop.says("logs n2", ""), "the log of db-1\n");
+    shop.says("restart n2 --dry-run", "kubectl --context=test --namespace=shop delete pod/db-1");
 
-    let mut ui = Terminal::run(36, 140, &variables, &["connect", "--kube=test/shop"]);
+    let (hang, away) = (shop.list.with_extension("json.hang"), shop.list.with_extension("away"));
+    std::fs::write(&hang, "").unwrap();
+    let mut ui = shop.ui();
     ui.shows("● healthy");
-    std::fs::rename(&list, machine.home.path().join("away")).unwrap();
+    assert!(!hang.exists(), "no forward has hung");
+    std::fs::rename(&shop.list, &away).unwrap();
     ui.wait("three members without a route", |screen| {
         screen.contents().matches("unknown  ? route down").count() == 3
     });
     ui.wait("no loss", |screen| {
         !screen.contents().contains("no quorum") && screen.contents().contains("was refused")
     });
-    std::fs::rename(machine.home.path().join("away"), &list).unwrap();
+    std::fs::rename(&away, &shop.list).unwrap();
     ui.shows("● healthy");
     ui.signal(nix::sys::signal::Signal::SIGKILL);
     eventually("the end of its children", || {
-        match processes_with(&format!("PODS={}", list.display())) {
+        match processes_with(&format!("PODS={}", shop.list.display())) {
             left if left.is_empty() => Ok(()),
             left => Err(left.join("\n")),
         }
     });
+}
+
+#[test]
+fn a_pod_that_may_not_come_back_is_deleted_only_with_consent() {
+    let shop = Shop::start();
+    shop.says("replace n2 --write", "Kubernetes does not allow a utility pod");
+    shop.edit(|objects| {
+        objects[4]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z")
+    });
+    for words in ["kill n2 --write", "rolling-restart --write", "check"] {
+        shop.says(words, "the claim data-db-1 is being deleted");
+    }
+    assert_eq!(shop.uids(), ["first"; 3]);
+    shop.says("rolling-restart --write --force", "writes work");
+    assert_eq!(shop.uids(), ["first evicted"; 3]);
+    shop.edit(|objects| {
+        objects.push(json!({"kind": "PodDisruptionBudget", "metadata": {"name": "db"}}))
+    });
+    shop.says("rolling-restart --dry-run", "allows no eviction");
+}
+
+#[test]
+fn the_last_pod_with_data_is_protected_from_empty_ones() {
+    let mut shop = Shop::start();
+    let (running, mut other) =
+        (shop.objects()[0]["status"].clone(), Cluster::prepare(Engine::Ours, 1, &[]));
+    for index in 1..3 {
+        shop.cluster.nodes[index].kill();
+        shop.edit(|objects| {
+            objects[index]["status"] = json!({"containerStatuses": [{"name": "etcd", "restartCount": 4,
+                "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": {"reason": "Error", "exitCode": 1}}}]})
+        });
+    }
+    shop.says(
+        "ps",
+        "n2: its pod is in CrashLoopBackOff after 4 restarts (last exit: Error, code 1)",
+    );
+    shop.says("logs n2", "the previous log of db-1");
+    shop.says("restart n1 --write", "they bootstrap an empty cluster");
+    other.nodes[0]
+        .flags
+        .extend(["--advertise-client-urls=http://db-1.db.shop.svc:2379".to_owned()]);
+    other.spawn(0);
+    other.nodes[0].wait_healthy();
+    shop.edit(|objects| {
+        (objects[1]["status"], objects[1]["port"]) = (running, json!(other.nodes[0].client_port()))
+    });
+    shop.says("ps", "split (the pods run two clusters");
+    shop.ui().shows("✗ two clusters");
+    assert_eq!(shop.uids(), ["first"; 3]);
 }

@@ -14,7 +14,8 @@ fn in_two_kubernetes() -> Twins {
         let pod = json!({
             "metadata": {"name": "db-0", "namespace": "shop", "ownerReferences": [{"kind": "StatefulSet", "name": "db"}]},
             "spec": {"containers": [{"name": "etcd", "command": ["etcd", "--advertise-client-urls=http://db-0.db:2379"]}]},
-            "status": {"phase": "Running"},
+            "kind": "Pod",
+            "status": {"containerStatuses": [{"name": "etcd", "state": {"running": {}}}]},
             "port": node.client_port(),
         });
         fs::create_dir_all(kube.join(context)).unwrap();

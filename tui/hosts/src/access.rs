@@ -23,9 +23,25 @@ const FILE_BYTES_MAX: usize = 1 << 20;
 /// Where a file can be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    File { host: Option<Destination>, path: String },
-    Secret { name: String, key: String },
-    InPod { pod: String, container: String, path: String },
+    File {
+        host: Option<Destination>,
+        path: String,
+    },
+    Secret {
+        name: String,
+        key: String,
+    },
+    ConfigMap {
+        name: String,
+        key: String,
+    },
+    /// The sources of a projected volume that may have it.
+    FirstOf(Vec<Source>),
+    InPod {
+        pod: String,
+        container: String,
+        path: String,
+    },
 }
 
 impl fmt::Display for Source {
@@ -34,6 +50,10 @@ impl fmt::Display for Source {
             Self::File { host: Some(host), path } => format!("{host}:{path}"),
             Self::File { path, .. } => path.clone(),
             Self::Secret { name, key } => format!("secret {name}:{key}"),
+            Self::ConfigMap { name, key } => format!("configmap {name}:{key}"),
+            Self::FirstOf(sources) => {
+                Vec::from_iter(sources.iter().map(Self::to_string)).join(" or ")
+            }
             Self::InPod { pod, path, .. } => format!("pod {pod}:{path}"),
         };
         f.write_str(&text::printable(&text))
@@ -146,13 +166,33 @@ impl Reach {
             Source::Secret { name, key } => {
                 let only = format!("--output=jsonpath={{.data.{}}}", key.replace('.', "\\."));
                 let kube = self.kube.as_ref().ok_or_else(no_pods)?;
-                let encoded = kube.run(&["get", &format!("secret/{name}"), &only]).await?;
+                let encoded = kube.kubectl.run(&["get", &format!("secret/{name}"), &only]).await?;
                 STANDARD.decode(encoded.trim_ascii()).unwrap_or_default()
+            }
+            Source::ConfigMap { name, key } => {
+                let map = self
+                    .kube
+                    .as_ref()
+                    .ok_or_else(no_pods)?
+                    .kubectl
+                    .get(&["configmap", name])
+                    .await?;
+                map["data"][key].as_str().unwrap_or_default().into()
+            }
+            Source::FirstOf(sources) => {
+                let mut read = Ok(Vec::new());
+                for source in sources {
+                    read = Box::pin(self.read(source)).await;
+                    if read.is_ok() {
+                        break;
+                    }
+                }
+                read?
             }
             Source::InPod { pod, container, path } => {
                 let (pod, container) = (format!("pod/{pod}"), format!("--container={container}"));
                 let kube = self.kube.as_ref().ok_or_else(no_pods)?;
-                kube.run(&["exec", &pod, &container, "--", "cat", "--", path]).await?
+                kube.kubectl.run(&["exec", &pod, &container, "--", "cat", "--", path]).await?
             }
         };
         if bytes.is_empty() { Err(Error::Failed(format!("{source} is empty"))) } else { Ok(bytes) }
@@ -167,12 +207,13 @@ impl Reach {
         with_files: bool,
     ) -> Result<Access, Error> {
         if let Some(kube) = &self.kube {
-            let pods = kube.pods().await?;
+            let pods = &kube.listing().await?.pods;
             let pod = pods.iter().find(|pod| pod.run().is_some()).or(pods.first());
             let pod = pod.ok_or_else(|| Error::Refused("its pods are gone".to_owned()))?;
             let endpoints = pods.iter().map(|pod| pod.client_url()).collect();
             let access = Access {
                 endpoints,
+                members: pods.iter().map(|pod| pod.member()).collect(),
                 runs: true,
                 root_password: pod.root_password(),
                 ..Access::default()

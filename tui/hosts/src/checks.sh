@@ -26,7 +26,9 @@ has_room() {
 
 has_programs() {
     for program; do
-        [ -x "$(command -v "$program")" ] || fail "$program is missing or not executable: install it"
+        found=$(command -v "$program") || found=
+        # BusyBox may have a program built in, which has no path.
+        [ -x "$found" ] || [ "$found" = "${program##*/}" ] || fail "$program is missing or not executable: install it"
     done
 }
 

@@ -88,7 +88,7 @@ impl Condition {
 }
 
 /// The files that its settings name, each with the path of its key.
-fn files(site: &Site) -> Vec<(CertificateFile, String)> {
+pub fn files(site: &Site) -> Vec<(CertificateFile, String)> {
     let launch = &site.launch;
     let mut named = Vec::new();
     for (role, flag) in [

@@ -13,6 +13,8 @@ pub struct Exit {
 pub enum ExitKind {
     NoSpace,
     DamagedData,
+    /// It has started without the data that its cluster knows it to have had.
+    LostData,
     /// Another error has ended it, such as a wrong setting.
     Fatal,
     /// The line is an error, which need not have ended it.
@@ -33,7 +35,7 @@ const FATAL: [&str; 10] = [
 ];
 const ERRORS: [&str; 2] = ["\"level\":\"error\"", "Failed to "];
 /// What etcd, bbolt, raft and our node say about files that they cannot use, in lower case.
-const DAMAGE: [&str; 23] = [
+const DAMAGE: [&str; 22] = [
     "is corrupt at offset",
     "invalid database",
     "checksum error",
@@ -55,7 +57,6 @@ const DAMAGE: [&str; 23] = [
     "of the backend is missing",
     "is out of range [",
     "data inconsistency",
-    "has already been bootstrapped",
     "unexpected eof",
 ];
 
@@ -89,6 +90,8 @@ fn kind_of(line: &str) -> ExitKind {
     let has_any = |signs: &[&str]| signs.iter().any(|sign| line.contains(sign));
     if has_any(&["no space left", "disk quota exceeded"]) {
         ExitKind::NoSpace
+    } else if has_any(&["has already been bootstrapped"]) {
+        ExitKind::LostData
     } else if has_any(&DAMAGE)
         && !has_any(&["permission denied", "read-only file", "already locked"])
     {

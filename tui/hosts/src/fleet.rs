@@ -56,6 +56,11 @@ pub trait Control: Send + Sync {
         Ok(false)
     }
 
+    /// Removes the utility pods that tasks have started.
+    fn remove_utility_pods(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+
     /// Carries out a task for the member with this name, unless another operator's claim conflicts.
     fn perform(
         self: Arc<Self>,
@@ -91,8 +96,11 @@ impl Fleet {
         reach: Arc<Reach>,
         settings: ControlSettings,
         memory: Option<Memory>,
-        known: Vec<Site>,
+        mut known: Vec<Site>,
     ) -> Arc<Self> {
+        if let Some(kube) = reach.kube.as_ref().filter(|_| !known.is_empty()) {
+            kube.add_sites(&mut known);
+        }
         let (sites, look_now) = (watch::Sender::new(known), watch::Sender::new(()));
         let (looked, owners, changed, context) = Default::default();
         Arc::new(Self {
@@ -120,7 +128,23 @@ impl Fleet {
 
     /// Takes a member list; a member keeps the site of the one that had its peer URL.
     pub fn take_members(&self, members: Vec<Member>) {
-        self.update(|sites| assign_sites(sites, members));
+        self.update(|sites| {
+            // A learner that has not started finds its site only if that is there before.
+            if let Some(kube) = &self.reach.kube {
+                kube.add_sites(sites);
+            }
+            assign_sites(sites, members);
+            if let Some(kube) = &self.reach.kube {
+                kube.add_sites(sites);
+            }
+        });
+    }
+
+    pub(crate) fn utility_image(&self) -> &str {
+        self.settings
+            .utility_image
+            .as_deref()
+            .unwrap_or(crate::kube::manifests::DEFAULT_UTILITY_IMAGE)
     }
 
     /// For a cluster in which no member answers: the flags of one say where to look for the others.
@@ -253,7 +277,7 @@ impl Fleet {
         let found = match tokio::time::timeout(crate::SLOW_AFTER, &mut finding).await {
             Ok(found) => found,
             Err(_) => {
-                self.update_site(name, |site| site.is_slow = !is_lost);
+                self.update_site(name, |site| site.is_slow = !is_lost && site.pod.is_none());
                 finding.await
             }
         };
@@ -262,10 +286,12 @@ impl Fleet {
             return found.and(Ok(before.clone()));
         }
         let mut cause = None;
-        if let Ok((_, Candidate { runs, launch, process, .. })) = &found {
+        if let Ok((_, Candidate { runs, launch, process, pod, .. })) = &found {
             let identity = runs.manager(launch).identity();
             self.owners.lock().entry(name.to_owned()).or_insert(identity);
-            if process.is_none() && self.changed.lock().get(name).is_some_and(|it| it.1) {
+            if let Some(pod) = pod {
+                cause = pod.exit.as_ref().map(|exit| exit.line.clone());
+            } else if process.is_none() && self.changed.lock().get(name).is_some_and(|it| it.1) {
                 cause = self.exit(&before).await.map(|exit| exit.line);
             }
         }
@@ -309,8 +335,11 @@ fn to_remember(site: &Site) -> Site {
     if !matches!(site.runs, Some(Runs::Commands { .. })) {
         site.launch.variables.retain(|(name, _)| !is_secret(name));
     }
-    // It is read anew at each look.
+    // These are read anew at each look.
     site.launch.config = None;
+    if site.pod.is_some() {
+        site.launch = crate::Launch::default();
+    }
     site
 }
 
@@ -329,9 +358,11 @@ pub(crate) fn take(site: &mut Site, found: Result<Found, Error>) {
     };
     if site.member.id == 0 && !site.is_spare() {
         site.member.id = found.ids().map_or(0, |ids| ids.member);
-        site.member.client_urls = found.launch.urls("advertise-client-urls");
+        if found.pod.is_none() {
+            site.member.client_urls = found.launch.urls("advertise-client-urls");
+        }
     }
-    let Candidate { runs, launch, process, data, addresses } = found;
+    let Candidate { runs, launch, process, data, addresses, pod } = found;
     *site = Site {
         ssh,
         runs: Some(runs),
@@ -339,6 +370,7 @@ pub(crate) fn take(site: &mut Site, found: Result<Found, Error>) {
         process,
         data,
         addresses,
+        pod,
         seen: Some(Ok(())),
         ..site.clone()
     };
@@ -373,6 +405,16 @@ impl Control for Fleet {
         claim: Option<Claim>,
     ) -> BoxFuture<'static, Ran> {
         Box::pin(async move { crate::perform::perform(&self, &name, &task, claim.as_ref()).await })
+    }
+
+    fn remove_utility_pods(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if let Some(kube) = &self.reach.kube
+                && !kube.remove_utility_pods().await.is_empty()
+            {
+                self.inspect().await;
+            }
+        })
     }
 
     fn inspect(self: Arc<Self>) -> BoxFuture<'static, Vec<Site>> {

@@ -53,7 +53,7 @@ pub use condition::{CertificateFile, Condition, Disk, FileRole};
 pub use exit::{Exit, ExitKind};
 pub use fleet::{Control, Fleet, UpdateContext};
 pub use inspect::ids_in;
-pub use kube::KubePlace;
+pub use kube::{Hazard, KubePlace, PodPhase, PodState};
 pub use launch::Launch;
 pub use lock::{LOCK_EXPIRES_AFTER, LOCK_RENEWED_EVERY, Marker};
 pub use logs::Mirror;
@@ -65,7 +65,7 @@ pub use reach::{Reach, Way, own_route};
 pub use site::{ControlKind, ControlSettings, Ids, Member, Process, Runs, Site};
 pub use snapshot::revision_of_snapshot;
 pub use stored::members_of_snapshot;
-pub use task::{LogEnd, Need, Outcome, Ran, StartKind, StoredMembers, Task};
+pub use task::{LogEnd, Need, Outcome, PodTask, Ran, StartKind, StoredMembers, Task};
 pub use timeout::{SLOW_AFTER, host_timeout, raise_timeout};
 
 /// Why something could not be done on a host.

@@ -33,8 +33,12 @@ pub fn paths(site: &Site) -> String {
 
 /// Sets `$data`, `$wal` and `$work`.
 pub fn enter(site: &Site, work: &str) -> Vec<String> {
+    let work = match site.pod {
+        Some(_) => quote(&site.work_path(work)),
+        None => format!("\"$data\"/{}", quote(work)),
+    };
     vec![
-        format!("{}; work=\"$data\"/{}", paths(site), quote(work)),
+        format!("{}; work={work}", paths(site)),
         format!("data_directory \"$data\" {}", quote(&site.launch.user)),
         "work_in \"$work\"".to_owned(),
     ]

@@ -4,12 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use tokio::time::Instant;
-
 use crate::fleet::Found;
 use crate::inspect::{Candidate, Freshness, host_of, inspect, is_loopback};
 use crate::ssh::{self, Destination, Master};
-use crate::{Control as _, ControlSettings, Error, Fleet, Launch, Member, Process, Runs, Site};
+use crate::{Control as _, ControlSettings, Error, Fleet, Member, Runs, Site};
 
 impl Fleet {
     pub(crate) async fn find(
@@ -42,8 +40,7 @@ impl Fleet {
         freshness: Freshness,
     ) -> Result<Found, Error> {
         if let Some(kube) = &self.reach.kube {
-            let pods = kube.pods_since(Instant::now()).await?;
-            return in_pods(site, &kube.flags, &pods).map(|found| (None, found));
+            return kube.inspect(site, self.utility_image()).await.map(|found| (None, found));
         }
         let entries = &self.reach.entries;
         if entries.is_empty() || (site.runs.is_some() && !is_lost) {
@@ -181,6 +178,7 @@ impl Fleet {
                 process: None,
                 data: None,
                 addresses: host.addresses.clone(),
+                pod: None,
             },
             None => {
                 return Err(Error::Refused(format!(
@@ -191,25 +189,4 @@ impl Fleet {
         };
         Ok((at, found))
     }
-}
-
-fn in_pods(site: &Site, kubectl: &[String], pods: &[crate::kube::Pod]) -> Result<Candidate, Error> {
-    let urls = site.member.peer_urls.iter().chain(&site.member.client_urls);
-    let hosts: Vec<String> = urls.filter_map(|url| host_of(url)).collect();
-    let Some(pod) = pods.iter().find(|pod| hosts.iter().any(|host| pod.has(host))) else {
-        // Its pod is being created anew.
-        let runs =
-            site.runs.clone().ok_or_else(|| Error::Refused(format!("{} has no pod", site.name)))?;
-        return Ok(Candidate {
-            runs,
-            launch: Launch::default(),
-            process: None,
-            data: None,
-            addresses: Vec::new(),
-        });
-    };
-    let (name, container, obstacle) = (pod.name.clone(), pod.container(), pod.obstacle());
-    let runs = Runs::Pod { kubectl: kubectl.to_vec(), name, container, node: pod.node(), obstacle };
-    let process = pod.run().map(|started| Process { started, ..Process::default() });
-    Ok(Candidate { runs, launch: Launch::default(), process, data: None, addresses: Vec::new() })
 }

@@ -27,7 +27,7 @@ pub struct Marker(JoinSet<()>);
 impl Marker {
     /// Starts one on the host of `site`.
     pub async fn start(site: &Site, claim: &Claim) -> Result<Self, Error> {
-        if site.ssh.is_none() && !os::is_linux() {
+        if site.ssh.is_none() && site.pod.is_none() && !os::is_linux() {
             let (files, mut holding) = (without_scripts::lock(claim)?, JoinSet::new());
             holding.spawn(async move {
                 let _locked = files;
@@ -35,7 +35,7 @@ impl Marker {
             });
             return Ok(Self(holding));
         }
-        let shell = Shell::at(site.ssh.as_ref())?;
+        let shell = Shell::of(site)?;
         let script = format!("hold_lock {}", LOCK_EXPIRES_AFTER.as_secs());
         let mut child = shell.spawn_marked(Some(&claim.label("operator")), &script).await?;
         let is_ready = await_zero(&mut child);

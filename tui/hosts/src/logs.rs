@@ -44,13 +44,25 @@ impl Fleet {
         Exit::of(&tokio::time::timeout(crate::host_timeout(), self.log(site)).await.ok()?.ok()?)
     }
 
+    /// The pod whose log kubectl reads, unless the user has a command for that.
+    fn pod_log<'a>(&'a self, site: &'a Site) -> Option<(&'a crate::kube::Kube, &'a str)> {
+        let pod = site.pod.as_ref().filter(|_| self.settings.logs.is_none())?;
+        Some((self.reach.kube.as_deref()?, &pod.name))
+    }
+
     async fn open_log(&self, site: &Site, follows: bool) -> Result<Child, Error> {
+        if let Some((kube, pod)) = self.pod_log(site) {
+            return kube.follow_log(pod, LINES).await;
+        }
         let script = log_script(site, self.settings.logs.as_deref(), LINES, follows);
         Shell::at(site.ssh.as_ref())?.spawn(&script.map_err(Error::Refused)?).await
     }
 
     /// The last lines of a member's log.
     pub async fn log(&self, site: &Site) -> Result<Vec<String>, Error> {
+        if let Some((kube, pod)) = self.pod_log(site) {
+            return kube.log(pod, LINES).await;
+        }
         let mut child = self.open_log(site, false).await?;
         // The script ends when its input does.
         let _input = child.stdin.take();

@@ -9,8 +9,8 @@ use crate::managers::ServiceManager;
 use crate::shell::Shell;
 use crate::stored::{examine, examine_ours, read_log, read_members, read_our_log, summary};
 use crate::{
-    Claim, Control as _, Error, Fleet, Ids, Need, Outcome, Ran, Site, Task, condition, snapshot,
-    trial, without_scripts,
+    Claim, Control as _, Error, Fleet, Ids, Need, Outcome, PodTask, Ran, Site, Task, condition,
+    kube, snapshot, trial, without_scripts,
 };
 
 /// The flags that a minor version of etcd has removed, for images, which cannot be asked.
@@ -35,7 +35,10 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
             return run(&site, task, claim).await;
         }
         if let Task::ReadCondition { with_log } = task {
-            let mut condition = condition::read(&Shell::at(site.ssh.as_ref())?, &site).await?;
+            if let Some(kube) = &fleet.reach.kube {
+                return kube::perform(fleet, kube, &site, task, claim).await;
+            }
+            let mut condition = condition::read(&Shell::of(&site)?, &site).await?;
             if *with_log {
                 condition.exit = fleet.exit(&site).await;
             }
@@ -52,7 +55,10 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
             return trial::try_peers(&site, peers, &fleet.sites()).await;
         }
         commands = commands::commands(&site, task);
-        let outcome = run(&site, task, claim).await;
+        let outcome = match &fleet.reach.kube {
+            Some(kube) => kube::perform(fleet, kube, &site, task, claim).await,
+            None => run(&site, task, claim).await,
+        };
         if task.writes() { after_change(fleet, name, task, outcome).await } else { outcome }
     };
     let outcome = outcome.await;
@@ -121,6 +127,11 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
     let foreign = |is_own: &dyn Fn(Ids) -> bool| {
         let Ids { member, cluster, .. } =
             ids_found(site).find(|ids| !is_own(*ids) && !site.is_local())?;
+        if site.pod.is_some() {
+            return Some(format!(
+                "the volume of {name} has the data of member {member:x} of cluster {cluster:x}: if that is of no use, `wipe {name}` moves it aside"
+            ));
+        }
         let (host, directory) = (site.host(), site.launch.data_dir().unwrap_or_default());
         Some(format!(
             "{directory} on {host} belongs to member {member:x} of cluster {cluster:x}, not to {name}: nothing was touched"
@@ -128,7 +139,22 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
     };
     let not_its_own = || foreign(&|ids| ids.member == site.member.id);
     let runs = || site.process.as_ref().map(|_| format!("{name} still runs: stop it first"));
+    // A pod that has lost its volume bootstraps again, with the ids of its first start.
+    let is_bootstrapped = |ids: Ids| {
+        site.pod
+            .as_ref()
+            .and_then(|pod| pod.bootstrap_ids)
+            .is_some_and(|own| (own.member, own.cluster) == (ids.member, ids.cluster))
+    };
     match task {
+        Task::Pod(PodTask::Evict) => site.refusal(NodeAction::Restart),
+        Task::Pod(PodTask::StartUtility | PodTask::Release) => site.rebuild_refusal(),
+        // The volume of a pod is its own, whatever is on it.
+        Task::Act(action @ (NodeAction::Stop | NodeAction::Wipe)) if site.pod.is_some() => {
+            site.refusal(*action)
+        }
+        // An earlier attempt has started it.
+        Task::Join { .. } if site.pod.is_some() && site.data.is_none() => site.rebuild_refusal(),
         Task::Act(action @ (NodeAction::Start | NodeAction::Restart)) => {
             site.refusal(*action).or_else(not_its_own).or_else(|| site.start_refusal())
         }
@@ -145,13 +171,16 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
             site.rebuild_refusal().map(|why| why + &commands::replace_by_hand(site)).or_else(|| {
                 foreign(&|ids| {
                     ids.member == site.member.id
+                        || is_bootstrapped(ids)
                         || ids.cluster == *cluster && !listed.contains(&ids.member)
                 })
             })
         }
         Task::MoveAside { cluster, member, .. } => site.rebuild_refusal().or_else(|| {
             foreign(&|ids| {
-                ids.member == *member || ids.cluster == *cluster && !listed.contains(&ids.member)
+                ids.member == *member
+                    || is_bootstrapped(ids)
+                    || ids.cluster == *cluster && !listed.contains(&ids.member)
             })
         }),
         Task::Join { member, .. } => {
@@ -181,7 +210,7 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
             _ => {}
         }
     }
-    let shell = Shell::at(site.ssh.as_ref())?;
+    let shell = Shell::of(site)?;
     let is_ours = site.data.is_some_and(|ids| ids.is_ours);
     let manager = site.manager();
     let lines = match (task, manager.as_deref()) {

@@ -156,9 +156,7 @@ impl Reach {
         // A forward that is slow to start is there for the next attempt.
         let opened = tokio::spawn(kube.tunnel(url.host().to_owned(), port)).await;
         let stream = opened.map_err(|error| NoTunnel::Route(Error::Route(error.to_string())))??;
-        // It only delays small requests if it fails.
-        let _ = stream.set_nodelay(true);
-        Ok(Socket::Tcp(stream))
+        Ok(Socket::Unix(stream))
     }
 }
 
@@ -170,7 +168,7 @@ impl Route for Reach {
     fn trouble(self: Arc<Self>) -> Routing<Option<String>> {
         Box::pin(async move {
             let trouble = match &self.kube {
-                Some(kube) => kube.pods().await.err(),
+                Some(kube) => kube.listing().await.err(),
                 None => self.gateway().await.err(),
             };
             trouble.map(|why| why.to_string())

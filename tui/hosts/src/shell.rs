@@ -1,4 +1,4 @@
-//! Runs scripts on a host, or on this machine.
+//! Runs scripts on a host, in a utility pod, or on this machine.
 //!
 //! The command line is always the same. The script comes on standard input, so no login shell reads it,
 //! and one that is cut off does not run. A script that has begun runs to its end without us.
@@ -10,13 +10,16 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Child;
 
+use crate::kube::{self, Kubectl};
 use crate::ssh::{Destination, Master};
-use crate::{Claim, Error, Holder, child};
+use crate::{Claim, Error, Holder, Runs, Site, child};
 
 const READ_AND_RUN: &str = r#"read -r s && eval "$s""#;
 /// The functions that scripts use.
 const FUNCTIONS: &str =
     concat!(include_str!("functions.sh"), include_str!("owners.sh"), include_str!("checks.sh"));
+/// kubectl's last line if it was the command that failed.
+const COMMAND_FAILED: &str = "command terminated with exit code";
 /// ssh's exit code for its own failures.
 const SSH_FAILED: i32 = 255;
 /// The exit codes of `sole_holder`: another operator holds the lock, or only a script of one.
@@ -28,11 +31,34 @@ pub enum Shell {
     Here,
     /// As root, if sudo needs no password.
     Ssh(Arc<Master>),
+    /// In a utility pod, as the user of its member.
+    Pod { kubectl: Kubectl, utility: String, member_runs: bool },
 }
 
 impl Shell {
     pub fn at(destination: Option<&Destination>) -> Result<Self, Error> {
         destination.map_or(Ok(Self::Here), |it| Master::of(it).map(Self::Ssh))
+    }
+
+    /// Where the files of a member are.
+    pub fn of(site: &Site) -> Result<Self, Error> {
+        match &site.runs {
+            Some(Runs::Pod { kubectl, name, .. }) if site.has_shell() => {
+                Ok(Self::in_utility_of(kubectl, name, site.process.is_some()))
+            }
+            Some(Runs::Pod { name, .. }) => {
+                Err(Error::Refused(format!("{name} has no utility pod: begin the plan again")))
+            }
+            _ => Self::at(site.ssh.as_ref()),
+        }
+    }
+
+    pub fn in_utility_of(flags: &[String], pod: &str, member_runs: bool) -> Self {
+        Self::Pod {
+            kubectl: Kubectl { flags: flags.to_vec() },
+            utility: kube::manifests::utility_name(pod),
+            member_runs,
+        }
     }
 
     /// Starts a script. The rest of its standard input is the caller's, once the script has printed
@@ -43,7 +69,22 @@ impl Shell {
 
     /// The same. With a label the script is a marker of the lock, and runs only if no other conflicts.
     pub async fn spawn_marked(&self, label: Option<&str>, script: &str) -> Result<Child, Error> {
+        let mut own_functions = String::new();
         let mut command = match self {
+            Self::Pod { kubectl, utility, member_runs } => {
+                own_functions =
+                    format!("{}member_runs={member_runs}", include_str!("kube/utility.sh"));
+                kubectl.command(&[
+                    "exec",
+                    "--stdin",
+                    utility,
+                    "--container=files",
+                    "--",
+                    "sh",
+                    "-c",
+                    READ_AND_RUN,
+                ])?
+            }
             Self::Here => {
                 os::require_linux("running a host's script on this machine")?;
                 let mut shell = child::command("/bin/sh")?;
@@ -63,7 +104,8 @@ impl Shell {
         let (check, patience) =
             (label.map_or("", |_| "sole_holder"), crate::host_timeout().as_secs());
         // Without its last brace it is a syntax error. `read` would make a system call for each byte.
-        let script = format!("{{\n{FUNCTIONS}\npatience={patience}\n{check}\n{script}\n}}");
+        let script =
+            format!("{{\n{FUNCTIONS}{own_functions}\npatience={patience}\n{check}\n{script}\n}}");
         let line = format!(
             "{}s=$(head -c {}) && eval \"$s\"\n{script}",
             marker.unwrap_or_default(),
@@ -118,6 +160,13 @@ impl Shell {
     pub async fn finish(&self, child: Child) -> Result<Vec<u8>, Error> {
         let output = child.wait_with_output().await;
         let mut output = output.map_err(|error| child::not_run("a shell", &error))?;
+        if matches!(self, Self::Pod { .. }) && !output.status.success() {
+            let said = String::from_utf8_lossy(&output.stderr).into_owned();
+            match said.rsplit_once(COMMAND_FAILED) {
+                Some((own, _)) => output.stderr = own.into(),
+                None => return Err(kube::Failure::read(&output.stderr).into()),
+            }
+        }
         match self {
             _ if output.status.success() => {
                 let start = output.stdout.iter().position(|byte| *byte == 0);

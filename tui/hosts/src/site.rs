@@ -133,6 +133,9 @@ pub struct ControlSettings {
     pub stop: Option<String>,
     /// Prints the log, and goes on printing.
     pub logs: Option<String>,
+    /// The image of the pod that works on a member's volume.
+    #[serde(rename = "utility-image")]
+    pub utility_image: Option<String>,
 }
 
 /// One member and its host.
@@ -176,6 +179,9 @@ pub struct Site {
     /// From its log, why it has exited after this session started it.
     #[serde(skip)]
     pub cause: Option<String>,
+    /// What Kubernetes knows, if it runs in a pod.
+    #[serde(skip)]
+    pub pod: Option<crate::PodState>,
 }
 
 /// Where the manifest of a stopped static pod is kept. The kubelet reads every file in its directory.
@@ -214,10 +220,16 @@ impl Site {
         }
     }
 
+    /// The directory in which the plan `work` keeps its old data.
+    pub fn work_path(&self, work: &str) -> String {
+        let parent = self.pod.as_ref().and_then(|pod| pod.work_parent.clone());
+        format!("{}/{work}", parent.or(self.launch.data_dir()).unwrap_or_default())
+    }
+
     /// Whether `data` shows what its data directory holds. Otherwise `None` there means "unknown".
     pub fn has_known_data_dir(&self) -> bool {
         let Launch { program, config, .. } = &self.launch;
         let has_flags = !program.is_empty() && self.launch.config_file().is_none();
-        self.known().is_ok() && (has_flags || config.is_some()) && self.launch.wal_dir().is_some()
+        self.has_shell() && (has_flags || config.is_some()) && self.launch.wal_dir().is_some()
     }
 }

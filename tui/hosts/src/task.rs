@@ -13,8 +13,11 @@ use crate::{Condition, Error, Member};
 pub enum Task {
     /// `Wipe` moves the data aside.
     Act(NodeAction),
+    Pod(PodTask),
     /// Checks that it can be given other data, and that its process and its directory are its own.
-    Verify { cluster: u64 },
+    Verify {
+        cluster: u64,
+    },
     /// Checks that its host has what a later task needs.
     Check(Need),
     /// Checks the pages of its database, and reads its revision.
@@ -22,9 +25,17 @@ pub enum Task {
     /// Takes a former member out of its local cluster. Its data is moved aside.
     Forget,
     /// Stops it, and moves the data of this former member aside.
-    MoveAside { work: String, cluster: u64, member: u64 },
+    MoveAside {
+        work: String,
+        cluster: u64,
+        member: u64,
+    },
     /// Starts it as the new member `member` of a cluster with these peers.
-    Join { work: String, member: u64, initial_cluster: String },
+    Join {
+        work: String,
+        member: u64,
+        initial_cluster: String,
+    },
     /// Finds the version of a program or an image, and the settings that it does not have.
     CheckProgram(String),
     /// Restarts it with this program or image.
@@ -34,17 +45,44 @@ pub enum Task {
     /// Reads the member list from its data.
     ReadMembers,
     /// Reads its free space and its certificates, and `with_log` why it has exited.
-    ReadCondition { with_log: bool },
+    ReadCondition {
+        with_log: bool,
+    },
     /// Replaces the first certificate in a file, whose old content is kept beside it under the name of `work`.
-    InstallCertificate { path: String, pem: String, work: String },
+    InstallCertificate {
+        path: String,
+        pem: String,
+        work: String,
+    },
     /// Gets the programs and the room for a new cluster. A snapshot is sent, and restored with a
     /// revision above `revision`.
-    Prepare { work: String, snapshot: Option<PathBuf>, revision: i64 },
+    Prepare {
+        work: String,
+        snapshot: Option<PathBuf>,
+        revision: i64,
+    },
     /// Copies its data, while it is stopped.
-    Copy { work: String },
+    Copy {
+        work: String,
+    },
     /// Makes it the only member of a new cluster, with the data of the copy or of the snapshot.
     /// `cluster` is the id of the old one.
-    NewCluster { work: String, is_from_snapshot: bool, cluster: u64 },
+    NewCluster {
+        work: String,
+        is_from_snapshot: bool,
+        cluster: u64,
+    },
+}
+
+/// What only a member in a pod needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PodTask {
+    /// Tries the permissions of a repair, and starts the pod in which later tasks work on its volume.
+    StartUtility,
+    /// Restarts it, if its disruption budget allows that.
+    Evict,
+    /// Ends a repair: the StatefulSet creates its pod anew.
+    Release,
 }
 
 /// What a task needs of a host. Sizes are those of the database.
@@ -96,6 +134,7 @@ impl Task {
                 | Self::ReadCondition { .. }
                 | Self::Check(_)
                 | Self::Examine
+                | Self::Pod(PodTask::StartUtility)
         )
     }
 
@@ -103,6 +142,9 @@ impl Task {
     pub fn title(&self, name: &str) -> String {
         match self {
             Self::Act(action) => format!("{} {name}", action.as_str()),
+            Self::Pod(PodTask::StartUtility) => format!("start a utility pod for {name}"),
+            Self::Pod(PodTask::Evict) => format!("evict the pod of {name}"),
+            Self::Pod(PodTask::Release) => format!("create the pod of {name} anew"),
             Self::Verify { .. } => format!("verify {name}"),
             Self::MoveAside { .. } => format!("stop {name} and move its data aside"),
             Self::Join { .. } => format!("start {name} as a new member"),
@@ -147,6 +189,8 @@ pub struct StoredMembers {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Done,
+    /// A disruption budget does not allow the eviction now.
+    OverBudget,
     Log(LogEnd),
     Members(StoredMembers),
     Condition(Condition),

@@ -231,8 +231,16 @@ impl PlanRun {
         if self.driver.close() {
             self.unlock().await;
         }
+        self.remove_utility_pods().await;
         let is_recovered = matches!(self.driver.plan().choices(), Some(Choices::Recover(it)) if it.has_begun && self.observer.pool.cluster_id() != it.cluster);
         self.context.remember(&self.observer.cluster, is_recovered);
+    }
+
+    /// A dry run starts them, too.
+    pub async fn remove_utility_pods(&self) {
+        if self.driver.has_utility_pods() {
+            self.context.remove_utility_pods().await;
+        }
     }
 
     async fn unlock(&mut self) {

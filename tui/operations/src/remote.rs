@@ -25,7 +25,7 @@ use crate::edits::EditContext;
 use crate::maintenance::member_list::Search;
 use crate::observer::Observer;
 use crate::plan_run::{Operator, PlanRun};
-use crate::plans::{Argument, Consent, PlanError, PlanKind};
+use crate::plans::{Argument, Consent, PlanError, PlanKind, READY_WITHIN_MS};
 use crate::time::Clock;
 
 /// How long the first look at the members may take.
@@ -225,8 +225,18 @@ impl Remote {
         for node in &nodes {
             let state = node.state.as_str();
             let misfit = match (action, node.state) {
-                (NodeAction::Start | NodeAction::Restart, NodeState::Removed) => {
+                // The start script of a chart may add it again.
+                (NodeAction::Start | NodeAction::Restart, NodeState::Removed)
+                    if node.pod().is_none() =>
+                {
                     "it was removed from the cluster: replace it".to_owned()
+                }
+                // The kubelet starts a crashed pod again, and a wipe stops it itself.
+                (NodeAction::Stop, NodeState::Exited | NodeState::Removed)
+                | (NodeAction::Wipe, _)
+                    if node.pod().is_some() =>
+                {
+                    String::new()
                 }
                 (NodeAction::Start | NodeAction::Wipe, it) if it.is_live() => {
                     format!("it is {state}")
@@ -332,6 +342,9 @@ impl Remote {
             NodeAction::Stop => format!("{name} is stopped{was}"),
             NodeAction::Pause => format!("{name} is paused{was}"),
             NodeAction::Resume => format!("{name} is resumed"),
+            NodeAction::Wipe if is_pod => format!(
+                "{name} is stopped, and its data is moved aside, to etcd-tui-wiped-TIME on its volume"
+            ),
             NodeAction::Wipe => {
                 format!("the data of {name} is moved aside, to etcd-tui-wiped in its directory")
             }
@@ -343,9 +356,17 @@ impl Remote {
     async fn await_ready(&self, name: &str) -> Result<String, Refusal> {
         let (began, mut changes) = (Instant::now(), self.cluster.clone());
         let first_round = self.cluster.borrow().rounds + 1;
-        while began.elapsed() < hosts::host_timeout() {
+        let mut limit = hosts::host_timeout();
+        while began.elapsed() < limit {
             let site = self.fleet.look(name, false).await.map_err(|why| refuse(why.to_string()))?;
+            if let Some(pod) = &site.pod {
+                limit = limit.max(Duration::from_millis(READY_WITHIN_MS));
+                pod.failure_to_start(began.elapsed()).map_or(Ok(()), |why| Err(refuse(why)))?;
+            }
             let cluster = self.cluster();
+            // An alarm fails the usual readiness probes.
+            let is_ready =
+                site.pod.as_ref().is_none_or(|pod| pod.is_ready || !cluster.alarms.is_empty());
             let row = cluster
                 .row(name)
                 .filter(|row| row.failure.is_none() && cluster.rounds > first_round);
@@ -356,7 +377,9 @@ impl Remote {
                 .as_ref()
                 .is_some_and(|it| matches!(it.kind(), ControlKind::Pod | ControlKind::StaticPod));
             match (&site.process, began.elapsed() > SETTLES_WITHIN) {
-                (Some(_), _) if row.is_some_and(|row| row.serves(true) && !row.leaderless()) => {
+                (Some(_), _)
+                    if is_ready && row.is_some_and(|row| row.serves(true) && !row.leaderless()) =>
+                {
                     return Ok(format!("{name} is ready"));
                 }
                 (Some(_), true) if running < cluster.voters().quorum() => {
@@ -374,9 +397,17 @@ impl Remote {
                 ),
             }
         }
+        if let Some(trouble) =
+            self.cluster().site(name).and_then(|site| site.pod.as_ref()?.trouble())
+        {
+            return Err(refuse(format!(
+                "{} s after its start, the pod of {name} {trouble}: see its log",
+                limit.as_secs()
+            )));
+        }
         Err(refuse(format!(
             "{name} does not serve {} s after its start: {}",
-            hosts::host_timeout().as_secs(),
+            limit.as_secs(),
             self.cluster().site(name).and_then(|it| it.cause.as_deref()).unwrap_or("see its log")
         )))
     }

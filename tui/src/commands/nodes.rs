@@ -50,6 +50,12 @@ fn process_refusal(
         return Some(why.clone());
     }
     match action {
+        MemberAction::Node(NodeAction::Stop)
+            if node.pod().is_some() && state != NodeState::Stopped =>
+        {
+            None
+        }
+        MemberAction::Node(NodeAction::Wipe) if node.pod().is_some() => None,
         MemberAction::Node(NodeAction::Start) if state.is_live() => {
             Some(format!("{name} is {} already", state.as_str()))
         }
@@ -106,7 +112,11 @@ pub fn question(shared: &Shared, action: MemberAction, name: &str) -> Question {
         MemberAction::MoveLeader => format!("Move leadership to {name}?"),
         _ => format!("{} {name}?", text::capitalized(action.as_str())),
     };
+    let is_pod = shared.cluster.site(name).is_some_and(|site| site.pod.is_some());
     let what = match action {
+        MemberAction::Node(NodeAction::Kill | NodeAction::Restart) if is_pod => {
+            "Its pod is deleted, and Kubernetes creates it again. Its data stays."
+        }
         MemberAction::Node(NodeAction::Kill) => {
             "The process dies at once (SIGKILL), as in a crash. Its data stays."
         }

@@ -12,6 +12,7 @@ use crate::messages::effect::Effect;
 use crate::messages::supervisor::SupervisorCommand;
 use crate::widgets::theme::Tone;
 use operations::cluster::quorum::{MemberAction, Severity};
+use operations::plans::PlanKind;
 use protocol::call_fault::CallRule;
 use protocol::{ApplicationKind, NodeAction, NodeFault, Request};
 
@@ -98,8 +99,28 @@ impl Operation {
         }
     }
 
+    /// An action on pods that may have risks besides an outage. Only a plan can ask about those.
+    fn as_plan_on_pods(&self, shared: &Shared) -> Option<PlanKind> {
+        let (action, names) = match self.clone() {
+            Self::Member(MemberAction::Node(action), name) => (action, vec![name]),
+            Self::Nodes(action, names) => (action, names),
+            _ => return None,
+        };
+        let mut pods = shared.cluster.sites.iter().filter_map(|site| site.pod.as_ref());
+        let may_have_risks = pods.any(|pod| match action {
+            NodeAction::Wipe => true,
+            NodeAction::Start => !pod.is_ready && !pod.is_held(),
+            _ => !pod.is_ready || !pod.hazards.is_empty(),
+        });
+        if may_have_risks { Some(PlanKind::Act(action, names)) } else { None }
+    }
+
     /// Carries it out, or opens the question whether to do so, or shows why not.
     pub fn start(self, shared: &mut Shared, out: &mut Outbox) {
+        if let Some(plan) = self.as_plan_on_pods(shared).filter(|_| self.refusal(shared).is_none())
+        {
+            return out.run(Command::OpenPlan(plan));
+        }
         if self.is_harmless() || self.refusal(shared).is_some() {
             return self.perform(shared, out);
         }

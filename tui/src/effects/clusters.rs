@@ -84,7 +84,23 @@ pub async fn follow(clusters: Arc<dyn Clusters>, name: String, messages: mpsc::S
 }
 
 fn health_of(cluster: &Cluster) -> ContextHealth {
-    let health::Health { state, mut reason } = cluster.health();
+    let health::Health { mut state, mut reason } = cluster.health();
+    // The list inspects no pods, so it goes by the endpoints alone.
+    for endpoint in
+        cluster.endpoints.iter().filter(|endpoint| cluster.given.contains(&endpoint.url))
+    {
+        if endpoint
+            .failure
+            .as_ref()
+            .is_some_and(|failure| failure.kind == FailureKind::OtherCluster)
+            && cluster.answers().next().is_some()
+        {
+            (state, reason) = (
+                health::State::Split,
+                format!("{} belongs to another cluster than the others", endpoint.url),
+            );
+        }
+    }
     let failed = cluster.endpoints.iter().find_map(|endpoint| endpoint.failure.as_ref());
     // The step at which the connection failed says more than that there is no answer.
     if let Some(failure) = failed.filter(|_| cluster.answers().next().is_none())

@@ -36,7 +36,7 @@ const COPY: &str = r#"copy_data "$data" "$wal" "$work/copy""#;
 
 pub fn prepare(site: &Site, work: &str, has_snapshot: bool, revision: i64) -> Vec<String> {
     let mut lines = enter(site, work);
-    lines.push(r#"forget_preparations "$data" "$work""#.to_owned());
+    lines.push(r#"forget_preparations "${work%/*}" "$work""#.to_owned());
     let program = quote(&site.launch.program);
     lines.push(match site.launch.mounts {
         _ if is_ours(site) => {

@@ -60,7 +60,7 @@ fn sites() -> Vec<(&'static str, Site)> {
         site("plain", Runs::Commands { start: None, stop: None }, &|it| {
             it.log = Some("/log".into())
         }),
-        site(
+        in_pod(site(
             "pod",
             Runs::Pod {
                 kubectl: vec!["--context=c".into()],
@@ -70,10 +70,19 @@ fn sites() -> Vec<(&'static str, Site)> {
                 obstacle: None,
             },
             &|_| (),
-        ),
+        )),
         site("k3s", Runs::K3s, &|_| ()),
         site("rke2", Runs::Rke2, &|_| ()),
     ]
+}
+
+fn in_pod((name, site): (&'static str, Site)) -> (&'static str, Site) {
+    let pod = crate::PodState {
+        phase: crate::PodPhase::Running,
+        has_utility: true,
+        ..Default::default()
+    };
+    (name, Site { pod: Some(pod), process: Some(Default::default()), ..site })
 }
 
 /// The scripts of all that is not refused.
@@ -112,7 +121,8 @@ fn scripts(site: &Site) -> Vec<(String, Vec<String>)> {
                 .then(|| ("check the new version", check_script(site, program))),
         );
     }
-    let tasks = tasks.iter().map(|task| (task.title("a"), script(site, task)));
+    let tasks =
+        tasks.iter().map(|task| (task.title("a"), manager.shown(site, task, script(site, task))));
     let needs = needs
         .iter()
         .map(|need| (format!("preflight: {need:?}"), checks::check(site, &*manager, need, 0)));

@@ -25,7 +25,10 @@ const MASK: &str = "(hidden)";
 
 /// The commands of a task as they are shown and kept in the journal: without the values of secrets.
 pub fn commands(site: &Site, task: &Task) -> Vec<String> {
-    let lines = script(&masked(site), task);
+    let mut lines = script(&masked(site), task);
+    if let Some(manager) = site.manager() {
+        lines = manager.shown(site, task, lines);
+    }
     let place = site.ssh.as_ref().map(|host| format!("# on {host}"));
     place.filter(|_| !lines.is_empty()).into_iter().chain(lines).collect()
 }
@@ -65,6 +68,7 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
         | Task::ReadCondition { .. }
         | Task::Check(_)
         | Task::Examine
+        | Task::Pod(_)
         | Task::Forget => Vec::new(),
         // The supervisor has requests for these.
         Task::MoveAside { .. } | Task::Join { .. } if site.is_local() => Vec::new(),

@@ -65,7 +65,7 @@ fn candidate(
     launch.config = launch.config_file().and_then(|path| report.file(&launch.on_host(&path)?));
     let is_known = !launch.program.is_empty() || launch.config.is_some();
     let data = launch.wal_dir().filter(|_| is_known).and_then(|wal_dir| report.ids_in(&wal_dir));
-    Candidate { runs, launch, process, data, addresses: report.addresses.clone() }
+    Candidate { runs, launch, process, data, addresses: report.addresses.clone(), pod: None }
 }
 
 /// Whether a process still runs with the defaults of its package, although the host has been configured

@@ -22,8 +22,8 @@ use crate::shell::Shell;
 use crate::ssh::Destination;
 use crate::{ControlSettings, Error, Ids, Launch, Member, Process, Runs, Site};
 use candidates::read;
-pub use report::Wanted;
 use report::{Report, Running};
+pub use report::{Wanted, ids};
 
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 const K3S_CONFIG: &str = "/var/lib/rancher/k3s/server/db/etcd/config";
@@ -119,6 +119,7 @@ pub struct Candidate {
     pub data: Option<Ids>,
     /// The name and the addresses of its host.
     pub addresses: Vec<String>,
+    pub pod: Option<crate::PodState>,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -1,46 +1,87 @@
-//! The user's `kubectl`: finds the pods of an etcd, and forwards their ports.
+//! Members in the pods of a StatefulSet, through the user's `kubectl`. This module finds and lists the pods.
 //!
-//! Invariant: a pod has at most one `port-forward`. One that has ended is started again by the next
-//! connection. Every call names the context and the namespace that were resolved at the start.
+//! ```text
+//! pure   pod, settings, status, hazards     what the objects of Kubernetes say
+//!        manifests, first_start             the objects and patches that are sent
+//! IO     kubectl, forward, logs, utility    the ways into a pod
+//!        inspection, preflight, control, tasks
+//! ```
+//!
+//! Invariant: every call names the context and the namespace that were resolved at the start.
 
+mod control;
+mod first_start;
+mod forward;
+mod hazards;
+mod inspection;
+mod kubectl;
+mod logs;
+pub mod manifests;
 mod pod;
+mod preflight;
+mod settings;
+mod status;
+mod tasks;
+#[cfg(test)]
+mod tests;
+mod utility;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::net::TcpStream;
-use tokio::process::{Child, Command};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures::future::join_all;
+use serde_json::Value;
+use tokio::net::UnixStream;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
+use crate::Error;
 use crate::ssh::NoTunnel;
-use crate::{Error, child};
+pub use hazards::Hazard;
+pub use kubectl::{Failure, Kubectl};
 pub use pod::Pod;
+use settings::Referents;
+pub use status::{PodPhase, PodState};
+pub use tasks::perform;
 
-const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 /// How long a list of pods, or the failure to get one, is used.
 const LISTED_FOR: Duration = Duration::from_secs(2);
+const REFERENTS_KEPT_FOR: Duration = Duration::from_secs(30);
+const POLL_EVERY: Duration = Duration::from_millis(700);
 
-type Pods = Result<Vec<Pod>, Error>;
-
-#[derive(Debug)]
-struct Forward {
-    /// The run of the container that it was started for.
-    run: String,
-    kubectl: Child,
-    /// The port here of each port of the pod.
-    ports: BTreeMap<u16, u16>,
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
 }
 
-impl Forward {
-    async fn connect(&mut self, run: &str, port: u16) -> Option<TcpStream> {
-        let runs = self.run == run && matches!(self.kubectl.try_wait(), Ok(None));
-        let here = *self.ports.get(&port).filter(|_| runs)?;
-        TcpStream::connect(("127.0.0.1", here)).await.ok()
+fn string(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+/// The pods of the cluster at one moment, and what they depend on.
+#[derive(Debug)]
+pub struct Listing {
+    pub pods: Vec<Pod>,
+    sets_and_claims: Result<Value, Failure>,
+    /// When those were read.
+    claims_read: Instant,
+    referents: Referents,
+}
+
+impl Listing {
+    fn surroundings(&self) -> hazards::Surroundings<'_> {
+        let objects = self
+            .sets_and_claims
+            .as_ref()
+            .map(|all| list(&all["items"]))
+            .map_err(ToString::to_string);
+        hazards::Surroundings { pods: &self.pods, objects, referents: &self.referents }
     }
 }
+
+type Listed = Result<Arc<Listing>, Error>;
 
 /// What `CONTEXT[/NAMESPACE]` has resolved to.
 #[derive(Clone, Debug)]
@@ -63,56 +104,87 @@ impl std::fmt::Display for KubePlace {
 #[derive(Debug)]
 pub struct Kube {
     pub place: KubePlace,
-    /// The flags that name context and namespace.
-    pub flags: Vec<String>,
+    pub kubectl: Kubectl,
     /// The StatefulSet of the pods.
     group: String,
     selector: Option<String>,
-    listed: parking_lot::Mutex<(Pods, Instant)>,
-    listing: Mutex<()>,
-    forwards: parking_lot::Mutex<HashMap<String, Arc<Mutex<Option<Forward>>>>>,
+    listed: parking_lot::Mutex<(Listed, Instant)>,
+    /// Held while the pods are listed. The time is that at which the referents were first read.
+    referents: Mutex<(Referents, Instant)>,
+    forwards: forward::Forwards,
+    utilities: utility::Utilities,
+    signs: logs::SignCache,
 }
 
-fn kubectl(flags: &[String], arguments: &[&str]) -> Result<Command, Error> {
-    let mut kubectl = child::command("kubectl")?;
-    kubectl.args(flags).args(arguments);
-    Ok(kubectl)
+/// The keys of a ConfigMap or a Secret. Passwords and private keys are dropped at once.
+async fn data_of(
+    kubectl: &Kubectl,
+    reference: &str,
+) -> Result<Option<BTreeMap<String, String>>, Error> {
+    let object = match kubectl.get(&[reference]).await {
+        Ok(object) => object,
+        Err(failure) if failure.reason == kubectl::Reason::NoAnswer => return Err(failure.into()),
+        Err(_) => return Ok(None),
+    };
+    let text = |key: &str, value: &Value| match object["kind"].as_str() {
+        Some("Secret") if crate::commands::is_secret(key) => String::new(),
+        Some("Secret") => {
+            String::from_utf8_lossy(&STANDARD.decode(string(value)).unwrap_or_default())
+                .into_owned()
+        }
+        _ => string(value),
+    };
+    Ok(Some(
+        object["data"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(|(key, value)| (key.clone(), text(key, value)))
+            .collect(),
+    ))
 }
 
-fn failed(why: &str) -> Error {
-    Error::Route(format!("kubectl: {}", why.trim_start_matches("error: ")))
+async fn get_pods(
+    kubectl: &Kubectl,
+    selector: Option<&str>,
+    flags: &[&str],
+) -> Result<Value, Error> {
+    let selector = selector.map(|labels| format!("--selector={labels}"));
+    let arguments = [&["pods"], flags, selector.as_deref().as_slice()].concat();
+    kubectl.get(&arguments).await.map_err(|failure| Error::Route(failure.text))
 }
 
-async fn run(flags: &[String], arguments: &[&str]) -> Result<Vec<u8>, Error> {
-    let output = timeout(ANSWER_WITHIN, kubectl(flags, arguments)?.output()).await;
-    let output = output.map_err(|_| failed("the API server does not respond"))?;
-    let output = output.map_err(|error| child::not_run("kubectl", &error))?;
-    if output.status.success() {
-        Ok(output.stdout)
-    } else {
-        Err(failed(&child::last_words(&output)))
+fn members_in(pods: &Value, referents: &mut Referents) -> Vec<Pod> {
+    list(&pods["items"]).iter().filter_map(|pod| Pod::of(pod, referents)).collect()
+}
+
+/// Reads what the pods refer to. A variable may name a configuration file, so that can take two rounds.
+async fn resolve(
+    kubectl: &Kubectl,
+    pods: &Value,
+    referents: &mut Referents,
+) -> Result<Vec<Pod>, Error> {
+    loop {
+        let members = members_in(pods, referents);
+        if referents.wanted.is_empty() {
+            return Ok(members);
+        }
+        for reference in std::mem::take(&mut referents.wanted) {
+            let data = data_of(kubectl, &reference).await?;
+            referents.read.insert(reference, data);
+        }
     }
 }
 
-async fn list(flags: &[String], selector: Option<&str>) -> Pods {
-    let selector = selector.map(|labels| format!("--selector={labels}"));
-    let mut arguments = vec!["get", "pods", "--output=json", "--request-timeout=5s"];
-    arguments.extend(flags.iter().map(String::as_str).chain(selector.as_deref()));
-    let json = serde_json::from_slice(&run(&[], &arguments).await?);
-    Ok(Pod::all_in(&json.map_err(|error| failed(&format!("its list is not JSON: {error}")))?))
-}
-
-async fn system_uid(flags: &[String]) -> Option<String> {
-    let arguments = ["get", "namespace", "kube-system", "--output=json", "--request-timeout=5s"];
-    let namespace: serde_json::Value =
-        serde_json::from_slice(&run(flags, &arguments).await.ok()?).ok()?;
+async fn system_uid(kubectl: &Kubectl) -> Option<String> {
+    let namespace = kubectl.get(&["namespace", "kube-system"]).await.ok()?;
     namespace["metadata"]["uid"].as_str().map(str::to_owned)
 }
 
 impl Kube {
     /// `place` is `CONTEXT[/NAMESPACE]`. Without a namespace, the context's own is tried before all.
     pub async fn open(place: &str, selector: Option<&str>) -> Result<Self, Error> {
-        let contexts = run(&[], &["config", "get-contexts", "--output=name"]).await?;
+        let contexts = Kubectl::default().run(&["config", "get-contexts", "--output=name"]).await?;
         // The name of a context may have a slash.
         let exists = |it: &str| String::from_utf8_lossy(&contexts).lines().any(|name| name == it);
         let (context, namespace) =
@@ -127,20 +199,27 @@ impl Kube {
         let mut context = context.to_owned();
         // kubectl fails if no context is current.
         if context.is_empty()
-            && let Ok(current) = run(&[], &["config", "current-context"]).await
+            && let Ok(current) = Kubectl::default().run(&["config", "current-context"]).await
         {
             context = String::from_utf8_lossy(&current).trim().to_owned();
         }
         let flag =
             |name: &str, value: &str| (!value.is_empty()).then(|| format!("--{name}={value}"));
-        let with = |scope: Option<String>| -> Vec<String> {
-            flag("context", &context).into_iter().chain(scope).collect()
+        let within = |namespace: &str| Kubectl {
+            flags: flag("context", &context)
+                .into_iter()
+                .chain(flag("namespace", namespace))
+                .collect(),
         };
-        let named = with(flag("namespace", namespace));
-        let (pods, uid) = tokio::join!(list(&named, selector), system_uid(&named));
-        let mut pods = pods?;
+        let (named, mut referents) = (within(namespace), Referents::default());
+        let (pods, uid) = tokio::join!(get_pods(&named, selector, &[]), system_uid(&named));
+        let mut pods = resolve(&named, &pods?, &mut referents).await?;
         if pods.is_empty() && namespace.is_empty() {
-            pods = list(&with(Some("--all-namespaces".to_owned())), selector).await?;
+            referents = Referents::default();
+            pods = members_in(
+                &get_pods(&named, selector, &["--all-namespaces"]).await?,
+                &mut Referents::default(),
+            );
         }
         let groups: BTreeSet<String> = pods.iter().map(Pod::group).collect();
         let (Some(first), 1) = (pods.first(), groups.len()) else {
@@ -153,8 +232,8 @@ impl Kube {
                 ),
             }));
         };
-        Ok(Self {
-            flags: with(flag("namespace", &first.namespace)),
+        let kube = Self {
+            kubectl: within(&first.namespace),
             place: KubePlace {
                 context,
                 namespace: first.namespace.clone(),
@@ -163,130 +242,135 @@ impl Kube {
             },
             group: first.group(),
             selector: selector.map(str::to_owned),
-            listed: parking_lot::Mutex::new((Ok(pods), Instant::now())),
-            listing: Mutex::default(),
-            forwards: parking_lot::Mutex::default(),
-        })
+            listed: parking_lot::Mutex::new((Err(Error::Late), Instant::now())),
+            referents: Mutex::new((referents, Instant::now())),
+            forwards: Default::default(),
+            utilities: Default::default(),
+            signs: Default::default(),
+        };
+        kube.listing_since(Instant::now() + LISTED_FOR).await?;
+        Ok(kube)
     }
 
-    pub async fn run(&self, arguments: &[&str]) -> Result<Vec<u8>, Error> {
-        run(&self.flags, arguments).await
+    async fn read_listing(&self, referents: &mut Referents) -> Listed {
+        let pods = get_pods(&self.kubectl, self.selector.as_deref(), &[]).await?;
+        let mut pods = resolve(&self.kubectl, &pods, referents).await?;
+        // While a StatefulSet is made anew, as for larger volumes, its pods have no owner.
+        let is_orphan = |pod: &Pod| {
+            pod.owner().is_null()
+                && pod
+                    .name
+                    .rsplit_once('-')
+                    .is_some_and(|(set, _)| self.group == format!("{}/{set}", pod.namespace))
+        };
+        pods.retain(|pod| pod.group() == self.group || is_orphan(pod));
+        // The claims are never older than a pod, which would then seem to have the claim of its predecessor.
+        let place = |pod: &Pod| (pod.uid(), pod.node());
+        let (claims_read, sets_and_claims) = match self.last_listing() {
+            Some(last)
+                if last.claims_read.elapsed() < LISTED_FOR
+                    && last.pods.iter().map(place).eq(pods.iter().map(place)) =>
+            {
+                (last.claims_read, last.sets_and_claims.clone())
+            }
+            _ => (Instant::now(), self.kubectl.get(&["statefulsets,persistentvolumeclaims"]).await),
+        };
+        if let Err(failure) = &sets_and_claims
+            && failure.reason == kubectl::Reason::NoAnswer
+        {
+            return Err(failure.clone().into());
+        }
+        Ok(Arc::new(Listing { pods, sets_and_claims, claims_read, referents: referents.clone() }))
     }
 
     /// The pods, as they were after this moment.
-    pub async fn pods_since(&self, since: Instant) -> Pods {
-        let _turn = self.listing.lock().await;
+    async fn listing_since(&self, since: Instant) -> Listed {
+        let mut referents = self.referents.lock().await;
         if self.listed.lock().1 < since {
             let began = Instant::now();
-            let mut pods = list(&self.flags, self.selector.as_deref()).await;
-            pods.iter_mut().for_each(|pods| pods.retain(|pod| pod.group() == self.group));
-            let at = if pods.is_ok() { began } else { Instant::now() };
-            *self.listed.lock() = (pods, at);
+            if referents.1.elapsed() > REFERENTS_KEPT_FOR {
+                *referents = (Referents::default(), began);
+            }
+            let listing = self.read_listing(&mut referents.0).await;
+            let at = if listing.is_ok() { began } else { Instant::now() };
+            *self.listed.lock() = (listing, at);
         }
         self.listed.lock().0.clone()
     }
 
+    fn last_listing(&self) -> Option<Arc<Listing>> {
+        self.listed.lock().0.clone().ok()
+    }
+
     /// The pods of the last moments. After a failure, the next attempt is not waited for.
-    pub async fn pods(self: &Arc<Self>) -> Pods {
+    pub async fn listing(self: &Arc<Self>) -> Listed {
         let (kube, before) = (self.clone(), self.listed.lock().0.clone());
         let recent =
-            tokio::spawn(async move { kube.pods_since(Instant::now() - LISTED_FOR).await });
+            tokio::spawn(async move { kube.listing_since(Instant::now() - LISTED_FOR).await });
         before?;
-        recent.await.unwrap_or_else(|error| Err(failed(&error.to_string())))
+        recent.await.unwrap_or_else(|error| Err(Error::Route(error.to_string())))
     }
 
-    /// Starts the forward of each pod, which may take longer than a client waits for a connection.
+    /// Starts the forward of each pod, which may take longer than a client waits for a connection. After
+    /// a failure, the first connection tries again and tells why.
     pub async fn forward_all(&self) {
-        let pods = self.listed.lock().0.clone().unwrap_or_default();
-        let starts: Vec<_> = pods.iter().map(|pod| self.forward_first(pod)).collect();
-        futures::future::join_all(starts).await;
-    }
-
-    /// After a failure, the first connection tries again and tells why.
-    async fn forward_first(&self, pod: &Pod) {
-        let Some(run) = pod.run() else { return };
-        let port = pod.client_url().rsplit(':').next().and_then(|port| port.parse().ok());
-        let wanted: BTreeSet<u16> = pod.ports().into_iter().chain(port).collect();
-        let started = timeout(ANSWER_WITHIN, self.forward(&pod.name, run, &wanted)).await;
-        *self.slot(pod).lock().await = started.ok().and_then(Result::ok);
-    }
-
-    fn slot(&self, pod: &Pod) -> Arc<Mutex<Option<Forward>>> {
-        self.forwards.lock().entry(pod.name.clone()).or_default().clone()
-    }
-
-    /// A connection through a forward that runs. It does not wait for a new list of the pods.
-    async fn reuse(&self, host: &str, port: u16) -> Option<TcpStream> {
-        let pod = self.listed.lock().0.as_ref().ok()?.iter().find(|pod| pod.has(host))?.clone();
-        self.slot(&pod).lock().await.as_mut()?.connect(&pod.run()?, port).await
-    }
-
-    pub async fn tunnel(self: Arc<Self>, host: String, port: u16) -> Result<TcpStream, NoTunnel> {
-        if let Some(stream) = self.reuse(&host, port).await {
-            return Ok(stream);
-        }
-        let pods = self.pods().await.map_err(NoTunnel::Route)?;
-        // The name of a service stands for any of them.
-        let any = || pods.iter().find(|pod| pod.run().is_some() && !pod.is_sibling(&host));
-        let pod = pods.iter().find(|pod| pod.has(&host)).or_else(any);
-        let pod = pod.ok_or_else(|| NoTunnel::Target(format!("there is no pod for {host}")))?;
-        let run =
-            pod.run().ok_or_else(|| NoTunnel::Target(format!("pod {} does not run", pod.name)))?;
-        let slot = self.slot(pod);
-        let mut slot = slot.lock().await;
-        let mut wanted: BTreeSet<u16> = pod.ports().into_iter().chain([port]).collect();
-        if let Some(forward) = slot.as_mut().filter(|forward| forward.run == run) {
-            wanted.extend(forward.ports.keys());
-            if let Some(stream) = forward.connect(&run, port).await {
-                return Ok(stream);
-            }
-        }
-        *slot = None;
-        let started = timeout(ANSWER_WITHIN, self.forward(&pod.name, run, &wanted)).await;
-        let started = started.unwrap_or_else(|_| Err(failed("port-forward does not respond")));
-        let here = slot.insert(started.map_err(NoTunnel::Route)?).ports[&port];
-        let stream = TcpStream::connect(("127.0.0.1", here)).await;
-        stream.map_err(|error| NoTunnel::Route(failed(&error.to_string())))
-    }
-
-    async fn forward(
-        &self,
-        pod: &str,
-        run: String,
-        wanted: &BTreeSet<u16>,
-    ) -> Result<Forward, Error> {
-        let mut command =
-            kubectl(&self.flags, &["port-forward", "--address=127.0.0.1", &format!("pod/{pod}")])?;
-        command.args(wanted.iter().map(|port| format!(":{port}")));
-        let mut kubectl = command.spawn().map_err(|error| child::not_run("kubectl", &error))?;
-        let mut lines = kubectl.stdout.take().map(|pipe| BufReader::new(pipe).lines());
-        let mut ports = BTreeMap::new();
-        while !wanted.iter().all(|port| ports.contains_key(port)) {
-            let line = match &mut lines {
-                Some(lines) => lines.next_line().await.ok().flatten(),
-                None => None,
-            };
-            let Some(line) = line else {
-                let output = kubectl.wait_with_output().await;
-                return Err(failed(
-                    &output.map_or_else(|it| it.to_string(), |it| child::last_words(&it)),
-                ));
-            };
-            // `Forwarding from 127.0.0.1:40123 -> 2379`
-            let pair = line.rsplit_once(':').and_then(|(_, ports)| ports.split_once(" -> "));
-            ports.extend(
-                pair.and_then(|(here, there)| {
-                    there.parse::<u16>().ok().zip(here.parse::<u16>().ok())
-                }),
+        let Some(listing) = self.last_listing() else { return };
+        let mut starts = Vec::new();
+        for pod in listing.pods.iter().filter(|pod| pod.run().is_some() && !pod.is_on_silent_node())
+        {
+            starts.extend(
+                pod::port_of(&pod.client_url())
+                    .map(|port| self.forwards.start(&self.kubectl, pod, port)),
             );
         }
-        // It writes a line for each connection, and would block on a full pipe.
-        if let (Some(lines), Some(mut errors)) = (lines, kubectl.stderr.take()) {
-            tokio::spawn(async move {
-                tokio::io::copy(&mut lines.into_inner(), &mut tokio::io::sink()).await
-            });
-            tokio::spawn(async move { tokio::io::copy(&mut errors, &mut tokio::io::sink()).await });
+        // The forward to a node that has just died does not fail soon.
+        let _ = tokio::time::timeout(3 * crate::SLOW_AFTER, join_all(starts)).await;
+    }
+
+    pub async fn tunnel(self: Arc<Self>, host: String, port: u16) -> Result<UnixStream, NoTunnel> {
+        // A forward that works does not wait for a new list of the pods.
+        if let Some(listing) = self.last_listing()
+            && let Some(pod) = listing.pods.iter().find(|pod| pod.has(&host))
+            && let Some(stream) = self.forwards.connect(pod, port).await
+        {
+            return Ok(stream);
         }
-        Ok(Forward { run, kubectl, ports })
+        let listing = self.listing().await.map_err(NoTunnel::Route)?;
+        // The name of a service stands for any of them.
+        let any = || {
+            listing
+                .pods
+                .iter()
+                .filter(|pod| pod.run().is_some() && !pod.is_sibling(&host))
+                .min_by_key(|pod| !pod.is_ready())
+        };
+        let pod = listing.pods.iter().find(|pod| pod.has(&host)).or_else(any);
+        let pod = pod.ok_or_else(|| NoTunnel::Target(format!("there is no pod for {host}")))?;
+        if pod.is_on_silent_node() {
+            return Err(NoTunnel::Target(format!(
+                "the node {} does not report to Kubernetes",
+                pod.node()
+            )));
+        }
+        if pod.run().is_none() {
+            return Err(NoTunnel::Target(format!(
+                "the pod {} {}",
+                pod.name,
+                pod.state().trouble().unwrap_or_default()
+            )));
+        }
+        self.forwards.start(&self.kubectl, pod, port).await.map_err(NoTunnel::Route)?;
+        let stream = self.forwards.connect(pod, port).await;
+        stream.ok_or_else(|| NoTunnel::Target(format!("the pod {} refuses connections", pod.name)))
+    }
+
+    /// Returns the names of the pods that had one.
+    pub async fn remove_utility_pods(&self) -> Vec<String> {
+        let wanted = self.utilities.wanted();
+        let closings: Vec<_> =
+            wanted.iter().map(|pod| self.utilities.close(&self.kubectl, pod)).collect();
+        // One that cannot be deleted now ends by itself, and goes with the pod of its member.
+        join_all(closings).await;
+        wanted
     }
 }

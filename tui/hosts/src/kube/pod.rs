@@ -1,109 +1,132 @@
-//! An etcd in a pod, as `kubectl get pods -o json` describes it.
+//! An etcd in a pod, as `kubectl get pods -o json` describes it: its names, its settings and its files. Pure.
 //!
-//! Pure.
+//! Invariant: a file is read from its Secret or ConfigMap where it has one, so the image needs no shell.
+
+use std::path::Path;
 
 use serde_json::Value;
 
+use super::manifests::UTILITY_LABEL;
+use super::settings::{self, Referents, Variables, is_unresolved};
+use super::{list, string};
 use crate::inspect::{host_of, is_loopback};
-use crate::launch::expand;
-use crate::{Launch, Source};
-
-/// Labels and owners by which operators mark what they manage.
-const NOT_OPERATORS: [&str; 3] = ["Helm", "Tiller", "kustomize"];
+use crate::{Ids, Launch, Member, Source};
 
 #[derive(Clone, Debug)]
 pub struct Pod {
     pub name: String,
     pub namespace: String,
     pub launch: Launch,
-    pod: Value,
-    container: Value,
+    /// As the kubelet sets them, before any script.
+    pub variables: Variables,
+    pub json: Value,
+    pub container: Value,
+    /// The Secret of `envFrom` that has the password of root.
+    password_secret: Option<String>,
 }
 
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn string(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
-}
-
-/// The variables of a container whose values the pod itself has.
-fn variables(pod: &Value, container: &Value) -> Vec<(String, String)> {
-    let mut known = vec![("HOSTNAME".to_owned(), string(&pod["metadata"]["name"]))];
-    for variable in list(&container["env"]) {
-        let field = variable["valueFrom"]["fieldRef"]["fieldPath"].as_str();
-        let field = field.and_then(|path| pod.pointer(&format!("/{}", path.replace('.', "/"))));
-        if let Some(value) = field.unwrap_or(&variable["value"]).as_str() {
-            known.push((string(&variable["name"]), expand(value, &known)));
-        }
-    }
-    known
-}
+const ROOT_PASSWORD: &str = "ETCD_ROOT_PASSWORD";
 
 impl Pod {
-    pub fn all_in(json: &Value) -> Vec<Self> {
-        list(&json["items"]).iter().filter_map(Self::of).collect()
+    pub fn of(json: &Value, referents: &mut Referents) -> Option<Self> {
+        let metadata = &json["metadata"];
+        if metadata["ownerReferences"][0]["kind"] == "Job"
+            || metadata["labels"].get(UTILITY_LABEL).is_some()
+        {
+            return None;
+        }
+        let mut found = Vec::new();
+        for container in list(&json["spec"]["containers"])
+            .iter()
+            .filter(|container| settings::may_be_etcd(json, container))
+        {
+            let variables = settings::variables(json, container, referents);
+            if let Some((sign, launch)) = settings::launch(json, container, variables.clone()) {
+                found.push((
+                    (sign, container["name"] == "etcd"),
+                    container.clone(),
+                    launch,
+                    variables,
+                ));
+            }
+        }
+        let (_, container, mut launch, variables) =
+            found.into_iter().rev().max_by_key(|(rank, ..)| *rank)?;
+        launch.directory = string(&container["workingDir"]);
+        let password_secret = list(&container["envFrom"])
+            .iter()
+            .filter_map(|source| source["secretRef"]["name"].as_str())
+            .rfind(|name| {
+                referents.data("secret", name).is_some_and(|data| data.contains_key(ROOT_PASSWORD))
+            })
+            .map(str::to_owned);
+        let (name, namespace) = (string(&metadata["name"]), string(&metadata["namespace"]));
+        let mut pod = Self {
+            name,
+            namespace,
+            launch,
+            variables,
+            json: json.clone(),
+            container,
+            password_secret,
+        };
+        let config_sources =
+            pod.launch.config_file().map(|path| pod.sources(&path)).unwrap_or_default();
+        pod.launch.config = config_sources.iter().find_map(|source| match source {
+            Source::ConfigMap { name, key } => referents.data("configmap", name)?.get(key).cloned(),
+            Source::Secret { name, key } => referents.data("secret", name)?.get(key).cloned(),
+            _ => None,
+        });
+        Some(pod)
     }
 
-    fn of(pod: &Value) -> Option<Self> {
-        let (container, launch) =
-            list(&pod["spec"]["containers"]).iter().find_map(|container| {
-                let command = list(&container["command"]).iter().chain(list(&container["args"]));
-                let command: Vec<String> = command.map(string).collect();
-                let words: Vec<String> =
-                    command.join(" ").split_whitespace().map(Into::into).collect();
-                let variables = variables(pod, container);
-                let launch = Launch::of_words(&words, variables.clone()).or_else(|| {
-                    // The image has a script of its own.
-                    let is_member =
-                        variables.iter().any(|(name, _)| name == "ETCD_LISTEN_PEER_URLS");
-                    let arguments = words.into_iter().filter(|it| it.starts_with("--")).collect();
-                    (is_member || container["name"] == "etcd").then(|| Launch {
-                        arguments,
-                        variables,
-                        ..Launch::default()
-                    })
-                })?;
-                Some((container.clone(), launch))
-            })?;
-        let (name, namespace) =
-            (string(&pod["metadata"]["name"]), string(&pod["metadata"]["namespace"]));
-        let is_job = pod["metadata"]["ownerReferences"][0]["kind"] == "Job";
-        (!is_job).then(|| Self { name, namespace, launch, pod: pod.clone(), container })
+    /// Its name for kubectl.
+    pub fn reference(&self) -> String {
+        format!("pod/{}", self.name)
     }
 
-    pub fn container(&self) -> String {
+    pub fn uid(&self) -> String {
+        string(&self.json["metadata"]["uid"])
+    }
+
+    pub fn container_name(&self) -> String {
         string(&self.container["name"])
     }
 
     pub fn node(&self) -> String {
-        text::printable(&string(&self.pod["spec"]["nodeName"])).to_string()
+        text::printable(&string(&self.json["spec"]["nodeName"]))
+    }
+
+    pub fn owner(&self) -> &Value {
+        &self.json["metadata"]["ownerReferences"][0]
+    }
+
+    /// Its number in its StatefulSet.
+    pub fn ordinal(&self) -> Option<u64> {
+        self.name.rsplit('-').next()?.parse().ok()
     }
 
     /// Its namespace and its StatefulSet. The pods of one cluster have the same.
     pub fn group(&self) -> String {
-        let owner = &self.pod["metadata"]["ownerReferences"][0];
-        let name = if owner["kind"] == "Node" { String::new() } else { string(&owner["name"]) };
+        let name = if self.owner()["kind"] == "Node" {
+            String::new()
+        } else {
+            string(&self.owner()["name"])
+        };
         format!("{}/{name}", self.namespace)
-    }
-
-    /// Tells this run of its container from others; `None` if it does not run.
-    pub fn run(&self) -> Option<String> {
-        let mut statuses = list(&self.pod["status"]["containerStatuses"]).iter();
-        let status =
-            statuses.find(|it| it["name"] == self.container["name"]).unwrap_or(&Value::Null);
-        let runs = self.pod["status"]["phase"] == "Running"
-            && (status.is_null() || status["state"]["running"].is_object());
-        runs.then(|| format!("{}/{}", string(&self.pod["metadata"]["uid"]), status["restartCount"]))
     }
 
     /// Whether this is its address or one of its names.
     pub fn has(&self, host: &str) -> bool {
         let label = host.split('.').next().unwrap_or(host);
-        self.pod["status"]["podIP"] == host
+        self.json["status"]["podIP"] == host
             || self.name == label
-            || self.pod["spec"]["hostname"] == label
+            || self.json["spec"]["hostname"] == label
+    }
+
+    pub fn is_place_of(&self, member: &Member) -> bool {
+        let mut urls = member.peer_urls.iter().chain(&member.client_urls);
+        member.name == self.name || urls.any(|url| host_of(url).is_some_and(|host| self.has(&host)))
     }
 
     /// Whether this can only be the name of a pod like this one.
@@ -115,53 +138,130 @@ impl Pod {
 
     /// Its own client URL.
     pub fn client_url(&self) -> String {
-        let is_own = |url: &String| host_of(url).is_some_and(|host| self.has(&host));
-        self.launch.urls("advertise-client-urls").into_iter().find(is_own).unwrap_or_else(|| {
-            let scheme = if self.launch.get("cert-file").is_some() { "https" } else { "http" };
-            let host = match self.pod["spec"]["subdomain"].as_str() {
-                Some(service) => {
-                    format!("{}.{service}.{}.svc.cluster.local", self.name, self.namespace)
-                }
-                None => self.name.clone(),
-            };
-            format!("{scheme}://{host}:2379")
-        })
+        let is_own =
+            |url: &String| !is_unresolved(url) && host_of(url).is_some_and(|host| self.has(&host));
+        if let Some(url) = self.launch.urls("advertise-client-urls").into_iter().find(is_own) {
+            return url;
+        }
+        let scheme = if self.launch.get("cert-file").is_some() { "https" } else { "http" };
+        let port = self
+            .launch
+            .urls("listen-client-urls")
+            .iter()
+            .find_map(|url| port_of(url))
+            .unwrap_or(2379);
+        match self.json["spec"]["subdomain"].as_str() {
+            Some(service) => format!(
+                "{scheme}://{}.{service}.{}.svc.cluster.local:{port}",
+                self.name, self.namespace
+            ),
+            None => format!("{scheme}://{}:{port}", self.name),
+        }
     }
 
-    /// The ports that it listens on for clients and metrics.
-    pub fn ports(&self) -> Vec<u16> {
-        let urls = ["listen-client-urls", "listen-metrics-urls", "listen-peer-urls"]
-            .map(|it| self.launch.urls(it));
-        urls.iter().flatten().filter_map(|url| url.rsplit(':').next()?.parse().ok()).collect()
+    /// The member that its settings describe, without an id.
+    pub fn member(&self) -> Member {
+        let name = self.launch.get("name").filter(|name| !is_unresolved(name));
+        let mut peer_urls = self.launch.member().peer_urls;
+        peer_urls.retain(|url| !is_unresolved(url));
+        Member {
+            name: name.unwrap_or_else(|| self.name.clone()),
+            peer_urls,
+            client_urls: vec![self.client_url()],
+            ..Member::default()
+        }
     }
 
-    /// The volume that a path of its container is on, and the rest of the path.
-    fn volume(&self, path: &str) -> Option<(&Value, String)> {
-        let path = std::path::Path::new(path);
+    /// The ids that it gives itself when it bootstraps without data.
+    pub fn bootstrap_ids(&self) -> Ids {
+        let token =
+            self.launch.get("initial-cluster-token").unwrap_or_else(|| "etcd-cluster".to_owned());
+        let id = |member: &Member| {
+            state::membership::members::member_id(&member.peer_urls, &token, None)
+        };
+        let cluster = state::membership::members::cluster_id(
+            crate::access::initial_members(&self.launch).iter().map(id),
+        );
+        Ids { member: id(&self.member()), cluster, is_ours: false }
+    }
+
+    /// The mount that a path of its container is on, and its volume.
+    pub fn mount(&self, path: &str) -> Option<(&Value, &Value)> {
+        let path = self.launch.absolute(path);
         let mounts = list(&self.container["volumeMounts"]).iter();
-        let mounts = mounts.filter(|it| path.starts_with(string(&it["mountPath"])));
-        let mount = mounts.max_by_key(|it| string(&it["mountPath"]).len())?;
-        let rest = path.strip_prefix(string(&mount["mountPath"])).ok()?.to_str()?;
-        let rest = if rest.is_empty() { string(&mount["subPath"]) } else { rest.to_owned() };
+        let mounts =
+            mounts.filter(|mount| Path::new(&path).starts_with(string(&mount["mountPath"])));
+        let mount = mounts.max_by_key(|mount| string(&mount["mountPath"]).len())?;
         Some((
-            list(&self.pod["spec"]["volumes"]).iter().find(|it| it["name"] == mount["name"])?,
-            rest,
+            mount,
+            list(&self.json["spec"]["volumes"])
+                .iter()
+                .find(|volume| volume["name"] == mount["name"])?,
         ))
+    }
+
+    /// The mounts of its data and of its log, each once.
+    pub fn data_mounts(&self) -> Vec<(&Value, &Value)> {
+        let directories = [self.launch.data_dir(), self.launch.wal_dir()];
+        let mut mounts: Vec<_> =
+            directories.iter().flatten().filter_map(|path| self.mount(path)).collect();
+        mounts.dedup();
+        mounts
+    }
+
+    /// Where a path of its container is inside its volume.
+    pub fn path_in_volume(&self, path: &str) -> Option<String> {
+        let ((mount, _), path) = (self.mount(path)?, self.launch.absolute(path));
+        let rest = Path::new(&path).strip_prefix(string(&mount["mountPath"])).ok()?.to_str()?;
+        Some(
+            format!("{}/{rest}", settings::mount_sub_path(mount, &self.variables))
+                .trim_matches('/')
+                .to_owned(),
+        )
+    }
+
+    /// The keys from which the kubelet may have made a file. In a projected volume, the last source wins.
+    pub fn sources(&self, path: &str) -> Vec<Source> {
+        let Some(((_, volume), file)) = self.mount(path).zip(self.path_in_volume(path)) else {
+            return Vec::new();
+        };
+        let key_in = |object: &Value| match list(&object["items"]) {
+            [] if file.contains('/') => None,
+            [] => Some(file.clone()),
+            items => items
+                .iter()
+                .find(|item| item["path"] == file.as_str())
+                .map(|item| string(&item["key"])),
+        };
+        let source = |part: &Value| match (part.get("secret"), part.get("configMap")) {
+            (Some(secret), _) => Some(Source::Secret {
+                name: string(&secret["secretName"]) + &string(&secret["name"]),
+                key: key_in(secret)?,
+            }),
+            (_, Some(map)) => {
+                Some(Source::ConfigMap { name: string(&map["name"]), key: key_in(map)? })
+            }
+            _ => None,
+        };
+        list(&volume["projected"]["sources"])
+            .iter()
+            .rev()
+            .chain([volume])
+            .filter_map(source)
+            .collect()
     }
 
     /// Where a file of its container can be read.
     pub fn source(&self, path: &str) -> Source {
-        let in_secret = self.volume(path).and_then(|(volume, file)| {
-            let name = volume["secret"]["secretName"].as_str()?.to_owned();
-            let item =
-                list(&volume["secret"]["items"]).iter().find(|it| it["path"] == file.as_str());
-            Some(Source::Secret { name, key: item.map_or(file.clone(), |it| string(&it["key"])) })
-        });
-        in_secret.unwrap_or_else(|| Source::InPod {
-            pod: self.name.clone(),
-            container: self.container(),
-            path: path.to_owned(),
-        })
+        match &self.sources(path)[..] {
+            [] => Source::InPod {
+                pod: self.name.clone(),
+                container: self.container_name(),
+                path: path.to_owned(),
+            },
+            [only] => only.clone(),
+            several => Source::FirstOf(several.to_vec()),
+        }
     }
 
     /// Where the password of root is, as Bitnami's chart sets it.
@@ -169,99 +269,22 @@ impl Pod {
         if let Some(file) = self.launch.variable("ETCD_ROOT_PASSWORD_FILE") {
             return Some(self.source(file));
         }
-        let variable =
-            list(&self.container["env"]).iter().find(|it| it["name"] == "ETCD_ROOT_PASSWORD")?;
+        let Some(variable) =
+            list(&self.container["env"]).iter().find(|variable| variable["name"] == ROOT_PASSWORD)
+        else {
+            return Some(Source::Secret {
+                name: self.password_secret.clone()?,
+                key: ROOT_PASSWORD.to_owned(),
+            });
+        };
         let secret = &variable["valueFrom"]["secretKeyRef"];
         Some(Source::Secret {
             name: secret["name"].as_str()?.to_owned(),
             key: string(&secret["key"]),
         })
     }
-
-    /// Why it must not be deleted.
-    pub fn obstacle(&self) -> Option<String> {
-        let owner = &self.pod["metadata"]["ownerReferences"][0]["kind"];
-        let manager = self.pod["metadata"]["labels"]["app.kubernetes.io/managed-by"].as_str();
-        let data = self.launch.get("data-dir");
-        let is_kept =
-            |dir: String| self.volume(&dir).is_some_and(|(it, _)| it.get("emptyDir").is_none());
-        let has_claim = list(&self.pod["spec"]["volumes"])
-            .iter()
-            .any(|it| it.get("persistentVolumeClaim").is_some());
-        Some(match manager.filter(|it| !NOT_OPERATORS.contains(it)) {
-            _ if owner == "Node" => {
-                "it is a static pod, which the API server cannot stop: use --ssh".to_owned()
-            }
-            Some(operator) => format!(
-                "the operator {} manages it, and would undo the change",
-                text::printable(operator)
-            ),
-            None if owner != "StatefulSet" => {
-                "no StatefulSet would create its pod again".to_owned()
-            }
-            None if !data.map_or(has_claim, is_kept) => {
-                "its data would be deleted with its pod".to_owned()
-            }
-            None => return None,
-        })
-    }
 }
 
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn chart() -> Value {
-        json!({
-            "metadata": {"name": "db-etcd-1", "namespace": "shop", "ownerReferences": [{"kind": "StatefulSet", "name": "db-etcd"}],
-                "labels": {"app.kubernetes.io/managed-by": "Helm"}},
-            "spec": {
-                "containers": [{"name": "main", "volumeMounts": [{"name": "certs", "mountPath": "/certs/"}, {"name": "data", "mountPath": "/etcd"}],
-                    "env": [
-                        {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
-                        {"name": "ETCD_DATA_DIR", "value": "/etcd/data"},
-                        {"name": "ETCD_LISTEN_PEER_URLS", "value": "http://0.0.0.0:2380"},
-                        {"name": "ETCD_ADVERTISE_CLIENT_URLS", "value": "https://db-etcd.shop:2379,https://$(POD).peers.shop:2379"},
-                        {"name": "ETCD_ROOT_PASSWORD", "valueFrom": {"secretKeyRef": {"name": "db", "key": "root"}}}]}],
-                "volumes": [{"name": "certs", "secret": {"secretName": "tls"}}, {"name": "data", "persistentVolumeClaim": {}}]},
-            "status": {"phase": "Running", "podIP": "10.1.0.7"}})
-    }
-
-    #[test]
-    fn a_pod_of_a_chart_names_its_own_url_and_its_secrets() {
-        let pod = Pod::of(&chart()).unwrap();
-        assert_eq!(pod.client_url(), "https://db-etcd-1.peers.shop:2379");
-        assert_eq!(
-            pod.source("/certs/ca.crt"),
-            Source::Secret { name: "tls".into(), key: "ca.crt".into() }
-        );
-        assert_eq!(
-            pod.root_password(),
-            Some(Source::Secret { name: "db".into(), key: "root".into() })
-        );
-        assert_eq!(pod.obstacle(), None);
-        assert!(pod.has("10.1.0.7") && !pod.has("db-etcd-10.peers"));
-        assert!(pod.is_sibling("db-etcd-10.peers") && !pod.is_sibling("db-etcd.shop"));
-    }
-
-    #[test]
-    fn a_pod_is_not_deleted_if_that_loses_it_or_is_undone() {
-        let cases = [
-            (
-                "/metadata/labels",
-                json!({"app.kubernetes.io/managed-by": "etcd-druid"}),
-                "etcd-druid",
-            ),
-            ("/metadata/ownerReferences", json!([{"kind": "Node"}]), "--ssh"),
-            ("/metadata/ownerReferences", json!([]), "no StatefulSet"),
-            ("/spec/volumes/1", json!({"name": "data", "emptyDir": {}}), "its data"),
-        ];
-        for (path, value, reason) in cases {
-            let mut pod = chart();
-            *pod.pointer_mut(path).unwrap() = value;
-            assert!(Pod::of(&pod).unwrap().obstacle().unwrap().contains(reason), "{reason}");
-        }
-    }
+pub fn port_of(url: &str) -> Option<u16> {
+    url.rsplit(':').next()?.parse().ok()
 }

@@ -104,6 +104,11 @@ pub trait ServiceManager: Send + Sync {
         crate::lines::command_line(launch)
     }
 
+    /// A task as it is shown, if there is more to it than its script.
+    fn shown(&self, _site: &Site, _task: &crate::Task, script: Vec<String>) -> Vec<String> {
+        script
+    }
+
     /// The image, if the service manager itself names it.
     fn image(&self) -> Option<&str> {
         None
@@ -235,9 +240,15 @@ impl Site {
         }
     }
 
-    /// Whether scripts can run on its host now.
+    /// Whether scripts can run on its host, or in its utility pod, now.
     pub fn has_shell(&self) -> bool {
-        self.known().is_ok_and(|runs| runs.manager(&self.launch).node().is_none())
+        let has_utility = self.pod.as_ref().is_some_and(|pod| pod.has_utility);
+        self.known().is_ok_and(|runs| has_utility || runs.manager(&self.launch).node().is_none())
+    }
+
+    /// Equal for members whose scripts run in the same place.
+    pub fn shell_name(&self) -> String {
+        self.pod.as_ref().map_or_else(|| self.host(), |pod| pod.name.clone())
     }
 
     /// Whether it is a node of a local cluster.

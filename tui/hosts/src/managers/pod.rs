@@ -1,17 +1,16 @@
-//! A pod that Kubernetes keeps running. Its commands run on this machine, through kubectl.
+//! A pod of a StatefulSet. `kube::tasks` stops and starts it through the API server, so its scripts only work
+//! on files.
 //!
-//! Invariant: the only change is to delete the pod, which then comes back by itself.
+//! Invariant: the commands that are shown have the effect of those requests.
 
 use protocol::NodeAction;
 use text::shell::quote;
 
 use super::{Identity, Operation, Preflight, ServiceManager, Tail, TrialPlan};
+use crate::kube::manifests::{NO_IMAGE, utility_name};
 use crate::lines::words;
 use crate::owner::FirstStart;
-use crate::{Site, StartKind};
-
-const KEPT_RUNNING: &str =
-    "Kubernetes keeps a pod running: it can be killed or restarted, and comes back by itself";
+use crate::{PodPhase, PodTask, Site, StartKind, Task};
 
 pub struct Pod<'a> {
     pub kubectl: &'a [String],
@@ -32,30 +31,76 @@ impl ServiceManager for Pod<'_> {
         Identity::Pod(self.name.to_owned())
     }
 
-    fn refusal(&self, _site: &Site, operation: Operation) -> Option<&str> {
-        match operation {
-            Operation::Act(NodeAction::Kill | NodeAction::Restart) => self.obstacle,
-            Operation::Act(_) => self.obstacle.or(Some(KEPT_RUNNING)),
-            Operation::Rebuild => Some(
-                "its chart or operator decides how a pod joins: its manual says how to replace one",
-            ),
-            Operation::Upgrade => {
-                Some("its chart or operator would undo this: change the image there")
+    fn refusal(&self, site: &Site, operation: Operation) -> Option<&str> {
+        self.obstacle.or(match (operation, site.pod.as_ref().map(|pod| &pod.phase)) {
+            (Operation::Upgrade, _) => Some("its image belongs to its chart"),
+            (Operation::Act(NodeAction::Pause | NodeAction::Resume), _) => {
+                Some("Kubernetes cannot pause a pod: use `stop` and `start`")
             }
-        }
+            (_, Some(PodPhase::Absent)) => {
+                Some("its pod does not exist: `kubectl describe statefulset` says why")
+            }
+            (Operation::Act(NodeAction::Stop), Some(PodPhase::Unscheduled(_))) => {
+                Some("its pod is Pending")
+            }
+            _ => None,
+        })
     }
 
-    fn preflight(&self, _site: &Site, _preflight: Preflight) -> Vec<String> {
-        Vec::new()
+    fn preflight(&self, site: &Site, preflight: Preflight) -> Vec<String> {
+        match preflight {
+            Preflight::Control => vec![format!("has_room {} 1", quote(&site.work_path("")))],
+            Preflight::FirstStart | Preflight::Upgrade(_) => Vec::new(),
+        }
     }
 
     fn trial(&self, _site: &Site, _kind: &StartKind) -> TrialPlan {
         TrialPlan::Impossible("it runs in a pod, on whose host no script can run")
     }
 
-    fn act(&self, _site: &Site, action: NodeAction) -> Vec<String> {
-        let now = if action == NodeAction::Kill { " --now" } else { "" };
-        vec![self.kubectl("delete") + now]
+    fn act(&self, _site: &Site, _action: NodeAction) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn shown(&self, site: &Site, task: &Task, mut script: Vec<String>) -> Vec<String> {
+        let set_image =
+            |image| format!("{} {}={image}", self.kubectl("set image"), quote(self.container));
+        let first_start =
+            |what: &str| format!("# etcd runs in an ephemeral container of {}, {what}", self.name);
+        if !script.is_empty() {
+            script.insert(0, format!("# in the pod {}", utility_name(self.name)));
+        }
+        match task {
+            Task::Act(NodeAction::Kill) => script.push(self.kubectl("delete") + " --now"),
+            Task::Act(NodeAction::Start) if site.pod.as_ref().is_some_and(|pod| pod.is_held()) => {
+                let original = format!(
+                    "\"$({} -o 'jsonpath={{.metadata.annotations.etcd-tui/image}}')\"",
+                    self.kubectl("get")
+                );
+                script.push(set_image(original));
+            }
+            Task::Act(NodeAction::Start | NodeAction::Restart) | Task::Pod(PodTask::Release) => {
+                script.push(self.kubectl("delete"))
+            }
+            Task::Pod(PodTask::Evict) => script.push(
+                self.kubectl("delete") + "  # as an eviction, which respects disruption budgets",
+            ),
+            Task::Act(NodeAction::Stop) | Task::MoveAside { .. } => {
+                script.insert(0, set_image(NO_IMAGE.to_owned()))
+            }
+            Task::Act(NodeAction::Wipe) => {
+                let moving = Task::MoveAside {
+                    work: "etcd-tui-wiped-TIME".to_owned(),
+                    cluster: 0,
+                    member: 0,
+                };
+                return crate::commands(site, &moving);
+            }
+            Task::Join { .. } => script.push(first_start("with --initial-cluster-state=existing")),
+            Task::NewCluster { .. } => script.push(first_start("with the new data")),
+            _ => {}
+        }
+        script
     }
 
     fn hold(&self, _site: &Site) -> Vec<String> {
@@ -63,7 +108,7 @@ impl ServiceManager for Pod<'_> {
     }
 
     fn start(&self, _site: &Site) -> Vec<String> {
-        Vec::new()
+        vec![r#"forget_removal "$data" "$work""#.to_owned()]
     }
 
     fn first_start(&self, _site: &Site, _initial_cluster: &str) -> Option<FirstStart> {
@@ -74,13 +119,8 @@ impl ServiceManager for Pod<'_> {
         Vec::new()
     }
 
-    fn log(&self, _site: &Site, tail: Tail) -> Option<String> {
-        Some(format!(
-            "{} -c {} --tail={}",
-            self.kubectl("logs"),
-            quote(self.container),
-            tail.arguments()
-        ))
+    fn log(&self, _site: &Site, _tail: Tail) -> Option<String> {
+        None
     }
 
     fn node(&self) -> Option<&str> {

@@ -33,7 +33,16 @@ impl Site {
                 "{why}: stop and start it by hand, or name the commands with --stop-command and --start-command"
             ));
         }
-        if matches!(action, Start | Restart) && self.launch.is_set("force-new-cluster") {
+        // The next pod takes its settings from the StatefulSet, where this one may have been removed.
+        let is_changed = self
+            .pod
+            .iter()
+            .flat_map(|pod| &pod.hazards)
+            .any(|hazard| matches!(hazard, crate::Hazard::NewSetting(_)));
+        if matches!(action, Start | Restart)
+            && self.launch.is_set("force-new-cluster")
+            && !is_changed
+        {
             let why =
                 "it has the setting force-new-cluster, so it would leave the others: remove that";
             return Some(why.to_owned());
@@ -50,10 +59,20 @@ impl Site {
             return Some(why.to_owned());
         }
         match self.manager_refusal(Operation::Act(action)) {
+            None if action == Wipe && self.pod.is_some() => self.rebuild_refusal(),
             None if action == Wipe && self.launch.data_dir().is_none() => {
                 Some("its data is not on a volume".to_owned())
             }
             refusal => refusal,
+        }
+    }
+
+    /// Whether its data directory is known to have no member's data.
+    pub fn has_lost_data(&self) -> bool {
+        if self.has_known_data_dir() {
+            self.data.is_none()
+        } else {
+            self.process.is_none() && self.pod.as_ref().is_some_and(|pod| pod.is_emptied)
         }
     }
 
@@ -62,7 +81,7 @@ impl Site {
     pub fn start_refusal(&self) -> Option<String> {
         let joins = self.member.is_learner
             && self.launch.get("initial-cluster-state").is_some_and(|it| it == "existing");
-        (self.has_known_data_dir() && self.data.is_none() && !joins).then(|| {
+        (self.has_lost_data() && !joins).then(|| {
             format!(
                 "the data of {} is gone, and a start could bootstrap a second cluster: `replace` it",
                 self.name
@@ -74,6 +93,9 @@ impl Site {
     pub fn rebuild_refusal(&self) -> Option<String> {
         if let Some(why) = self.manager_refusal(Operation::Rebuild) {
             return Some(why);
+        }
+        if let Some(pod) = &self.pod {
+            return pod.rebuild_obstacle.clone();
         }
         let why = if self.launch.program.is_empty() {
             "its flags are not known: they are read while it runs"

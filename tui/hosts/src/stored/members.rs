@@ -41,7 +41,7 @@ pub async fn read_members(shell: &Shell, site: &Site) -> Result<StoredMembers, E
     let (data, wal) = site.launch.data_dir().zip(site.launch.wal_dir()).ok_or_else(unreadable)?;
     let (snap, wal) = (format!("{data}/member/snap"), quote(&wal));
     let script = format!("stat -Lc '%n %i %s %z' {}/* {wal}/*.wal || true", quote(&snap));
-    let (place, files) = ((site.host(), data), shell.run(&script).await?);
+    let (place, files) = ((site.shell_name(), data), shell.run(&script).await?);
     if let Some((before, list)) = READINGS.lock().get(&place)
         && *before == files
         && !files.is_empty()

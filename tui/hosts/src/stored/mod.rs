@@ -30,7 +30,7 @@ pub async fn examine(shell: &Shell, site: &Site) -> Result<Outcome, Error> {
 
 /// Whether the database of the member with these ids has a key; `None` if it cannot be read.
 pub async fn has_keys(site: &Site, ids: crate::Ids) -> Option<bool> {
-    let shell = Shell::at(site.ssh.as_ref()).ok()?;
+    let shell = Shell::of(site).ok()?;
     let path = match site.pid() {
         // The configuration may name another directory by now.
         Some(pid) if site.data != Some(ids) => {

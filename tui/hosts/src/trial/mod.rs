@@ -49,7 +49,7 @@ pub async fn try_peers(site: &Site, names: &[String], sites: &[Site]) -> Result<
 
 /// Runs a script on the host of `site`. Its input stays open until this future is dropped.
 async fn run(site: &Site, lines: &[String]) -> Result<String, NotPassed> {
-    let shell = Shell::at(site.ssh.as_ref())?;
+    let shell = Shell::of(site)?;
     let script = format!(
         "{FUNCTIONS}\nprintf '\\0'\nexec 3<&0\n(\n{}\n) </dev/null\nexit",
         lines.join("\n")

@@ -71,9 +71,11 @@ fn quorum(cluster: &Cluster) -> Found {
             Verdict::Unknown
         }
         // Members answer, and no read through them does.
-        State::WritesRefused | State::NoLeader | State::NoQuorum | State::Unknown => {
-            Verdict::Critical
-        }
+        State::WritesRefused
+        | State::NoLeader
+        | State::NoQuorum
+        | State::Split
+        | State::Unknown => Verdict::Critical,
     };
     vec![(verdict, health.reason)]
 }
@@ -248,12 +250,16 @@ fn hosts(survey: &Survey) -> Found {
     let causes = [
         Cause::DiskFull,
         Cause::AddressChanged,
+        Cause::ClaimDeleted,
         Cause::CertificateUnusable,
         Cause::CertificateLacksName,
     ];
     let faults = survey.faults.iter().filter(|fault| causes.contains(&fault.cause));
     let found: Found = faults.map(|fault| (Verdict::Warning, fault.why.clone())).collect();
     let members = || survey.examination.evidence.listed();
+    if members().any(|member| member.pod().is_some()) {
+        return pods(survey, found);
+    }
     match members().filter(|member| survey.examination.condition(&member.name).is_some()).count() {
         0 => found,
         examined => or_fine(
@@ -264,6 +270,36 @@ fn hosts(survey: &Survey) -> Found {
             ),
         ),
     }
+}
+
+fn pods(survey: &Survey, mut found: Found) -> Found {
+    let (mut count, mut ready, mut restarts) = (0, 0, 0);
+    for member in &survey.examination.evidence.witnesses {
+        let Some(pod) =
+            member.pod().filter(|pod| member.is_listed || pod.phase != hosts::PodPhase::Absent)
+        else {
+            continue;
+        };
+        (count, ready, restarts) =
+            (count + 1, ready + usize::from(pod.is_ready), restarts + pod.restarts as usize);
+        found.extend(
+            pod.trouble()
+                .map(|trouble| (Verdict::Warning, format!("the pod {} {trouble}", pod.name))),
+        );
+    }
+    if ready == 0 {
+        found.push((
+            Verdict::Critical,
+            "no pod is ready, so clients of the Service reach no member".to_owned(),
+        ));
+    }
+    or_fine(
+        found,
+        format!(
+            "{ready} of {count} pods are ready, after {}; their disks are not examined",
+            text::count(restarts, "restart")
+        ),
+    )
 }
 
 /// A few seconds are a small sample. So only the limits of etcd's own alerts warn.

@@ -2,8 +2,8 @@
 //!
 //! Invariant: a process is down only if its host says so. A host that does not answer says nothing.
 
-use hosts::{Runs, Site};
-use protocol::view::HostView;
+use hosts::{PodPhase, Runs, Site};
+use protocol::view::{HostView, PodView};
 use protocol::{Capability, ClusterView, NodeAction, NodeState, NodeView, Role};
 
 use super::Cluster;
@@ -18,15 +18,28 @@ fn host_view(site: &Site) -> HostView {
         name: site.host(),
         runs: site.runs.as_ref().map(Runs::to_string).unwrap_or_default(),
         refusals: refusals.filter_map(|(action, why)| Some((action.to_owned(), why?))).collect(),
+        pod: site.pod.as_ref().filter(|_| site.known().is_ok()).map(|pod| PodView {
+            status: pod.status().to_owned(),
+            ready: pod.is_ready,
+            restarts: pod.restarts,
+            trouble: pod.trouble().map(|trouble| format!("its pod {trouble}")),
+        }),
     }
 }
 
 fn node(site: &Site, row: Option<&MemberRow>) -> NodeView {
     let answers = row.is_some_and(|row| row.status.is_some() && row.failure.is_none());
+    let (host, phase) = (host_view(site), site.pod.as_ref().map(|pod| &pod.phase));
     let state = match (site.known(), &site.process) {
+        (Ok(_), _) if site.is_listed && phase == Some(&PodPhase::Crashing) && !answers => {
+            NodeState::Exited
+        }
         (Ok(_), Some(process)) if process.is_paused => NodeState::Paused,
         (Ok(_), Some(_)) => NodeState::Running,
         _ if !site.is_listed => NodeState::Removed,
+        (Ok(_), None) if matches!(phase, Some(PodPhase::Creating | PodPhase::Blocked(_))) => {
+            NodeState::Starting
+        }
         (Ok(_), None) => NodeState::Stopped,
         (Err(_), _) if answers => NodeState::Running,
         (Err(_), _) => NodeState::Unknown,
@@ -57,8 +70,9 @@ fn node(site: &Site, row: Option<&MemberRow>) -> NodeView {
             .seen
             .clone()
             .and_then(Result::err)
+            .or(host.pod.as_ref().and_then(|pod| pod.trouble.clone()))
             .or(has_lost_data.then(|| "its data is gone: replace it".to_owned())),
-        host: Some(host_view(site)),
+        host: Some(host),
         ..NodeView::new(
             &site.name,
             state,

@@ -59,6 +59,10 @@ impl MemberRow {
         self.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::OtherCluster)
     }
 
+    pub fn pod(&self) -> Option<&protocol::view::PodView> {
+        self.process.as_ref()?.pod()
+    }
+
     pub fn is_removed(&self) -> bool {
         self.node.as_ref().is_some_and(|node| node.state == NodeState::Removed)
     }
@@ -116,6 +120,7 @@ impl MemberRow {
         match (&self.node, self.reach) {
             (Some(node), Reach::Silent) if node.state == NodeState::Running => "not answering",
             (Some(node), _) => node.state.as_str(),
+            (None, Reach::Answers) if self.pod().is_some_and(|pod| !pod.ready) => "not ready",
             (None, Reach::Answers) => "up",
             (None, Reach::Slow) => "slow",
             (None, Reach::Silent) if self.has_no_route() => "route down",

@@ -16,6 +16,7 @@ pub mod rounds;
 pub mod samples;
 pub mod saved_plan;
 mod saved_steps;
+pub mod split;
 mod updates;
 
 use crate::certificates::Certificate;
@@ -253,6 +254,14 @@ impl Cluster {
     /// What clients can do. For a local cluster this is the supervisor's verdict, the same as in
     /// `ps`.
     pub fn health(&self) -> Health {
+        match self.split() {
+            Some(split) => Health { state: State::Split, reason: split.to_string() },
+            None => self.own_health(),
+        }
+    }
+
+    /// That of the cluster to which the session belongs.
+    fn own_health(&self) -> Health {
         if let Some(reported) = self.reported_health() {
             return reported;
         }
@@ -429,7 +438,7 @@ impl Cluster {
 
     /// Whether a read has just proved a quorum, or enough voters serve under a leader.
     pub fn has_quorum(&self) -> bool {
-        !matches!(self.health().state, State::NoLeader | State::NoQuorum | State::Unknown)
+        !matches!(self.own_health().state, State::NoLeader | State::NoQuorum | State::Unknown)
     }
 
     /// Whether what is seen calls for a recovery, if it lasts.

@@ -40,6 +40,13 @@ pub enum RiskKind {
     ClearsHost(String, hosts::Ids),
     /// The cluster that a backup was taken from may serve beside the restored one.
     OriginMayServe,
+    /// The pod of this member may not come back as it is.
+    Pod(String, hosts::Hazard),
+    /// These pods may bootstrap an empty cluster.
+    EmptyMajority(Vec<String>),
+    /// These are the only pods behind the Service.
+    LastReady(Vec<String>),
+    WipesRunning(String),
     /// The plan cannot be resumed after an interruption.
     NotSaved,
 }
@@ -53,7 +60,12 @@ impl RiskKind {
     /// Whether it is asked before the first step, and not only before the one that it is about. By then
     /// a member would be removed.
     pub fn is_asked_early(&self) -> bool {
-        matches!(self, Self::DeadAddress(_) | Self::ClearsHost(..))
+        match self {
+            // The steps before it may make the other pod ready.
+            Self::Pod(_, hosts::Hazard::WaitsFor(_)) => false,
+            Self::DeadAddress(_) | Self::ClearsHost(..) | Self::Pod(..) => true,
+            _ => false,
+        }
     }
 
     /// Whether a resumed plan keeps the consent.

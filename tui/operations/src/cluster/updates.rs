@@ -236,7 +236,7 @@ impl Cluster {
         self.announced.health = Some(health.state);
         let level = match health.state {
             State::Healthy => Level::Good,
-            State::WritesRefused | State::NoQuorum => Level::Bad,
+            State::WritesRefused | State::NoQuorum | State::Split => Level::Bad,
             _ => Level::Warn,
         };
         self.note(self.now, level, format!("{}: {}", health.state.label(), health.reason));

@@ -27,6 +27,8 @@ pub enum Cause {
     Stopped,
     Paused,
     DoesNotStart,
+    PodNotRunning,
+    ClaimDeleted,
     QuorumLost,
     AllDataLost,
     AddressChanged,

@@ -10,7 +10,7 @@ use protocol::NodeAction;
 
 use super::fault::Subject;
 use super::state::{self, State};
-use super::{Case, Cause, Fault, Repair, data, listed, unfinished};
+use super::{Case, Cause, Fault, Repair, data, listed, pods, unfinished};
 use crate::maintenance::Witness;
 
 pub const NEEDS_HOSTS: &str = "the cause is unknown without the members' hosts: run `check` with --ssh HOST or --kube CONTEXT";
@@ -98,6 +98,7 @@ pub fn obstacle(case: Case<'_>, member: &Witness, state: &State) -> Fault {
             let step = "correct what that line names, on its host; `logs` shows more. If its data is at fault, `replace` it, or `recover` if there is no quorum";
             return Cause::DoesNotStart.by_hand(names, why, step, Some(Repair::Act(NodeAction::Start, names.to_vec())));
         }
+        (State::PodFails(_), _) if let Some(pod) = member.pod() => return pods::failure(case, member, pod, why),
         (State::CutOff, _) => {
             return Cause::Network.by_hand(names, why, "repair the network or the firewall between these hosts", None);
         }
@@ -151,6 +152,9 @@ fn loss(case: Case<'_>, member: &Witness, state: &State, must_leave: bool) -> Fa
         why += "; it has to leave first, because etcd accepts no new member beside it";
     }
     match state {
+        State::HostDown(_) if let Some(fault) = pods::silent_node(case, member, why.clone()) => {
+            fault
+        }
         State::HostDown(_) if must_leave || member.member.learner => cause.by_hand(
             names,
             why,
@@ -184,9 +188,11 @@ pub fn to_change(case: Case<'_>) -> Vec<Fault> {
         match state {
             _ if state.is_lost() => lost.push((*member, state)),
             _ if wrong.contains(&member.name) => diverged.push(*member),
-            State::DoesNotStart(_) | State::CutOff | State::LinkFault | State::Unknown => {
-                faults.push(obstacle(case, member, state))
-            }
+            State::DoesNotStart(_)
+            | State::PodFails(_)
+            | State::CutOff
+            | State::LinkFault
+            | State::Unknown => faults.push(obstacle(case, member, state)),
             State::Serves if member.member.learner => {
                 let why = format!(
                     "{} is a learner, which does not vote and keeps other members from joining",
@@ -220,6 +226,15 @@ pub fn to_change(case: Case<'_>) -> Vec<Fault> {
 
 /// For a cluster whose members all serve.
 pub fn too_few(case: Case<'_>) -> Option<Fault> {
+    if let Some(member) = pods::without_member(case) {
+        let why = format!("the pod of {} runs no member of the cluster", member.name);
+        return Some(match member.pod() {
+            Some(pod) if matches!(pod.phase, hosts::PodPhase::Unscheduled(_)) => {
+                pods::failure(case, member, pod, why)
+            }
+            _ => replacement(case, member, Cause::TooFewVoters, why),
+        });
+    }
     let (now, before) = (case.evidence().voters().count(), case.found.voters_before);
     if now == 0 || case.is_local() || now >= before && now != 2 {
         return None;
@@ -239,6 +254,14 @@ pub fn too_few(case: Case<'_>) -> Option<Fault> {
     {
         let why = format!("{why}; the host of the former member {} responds", member.name);
         return Some(replacement(case, member, Cause::TooFewVoters, why));
+    }
+    if case.evidence().listed().any(|member| member.pod().is_some()) {
+        return Some(Cause::TooFewVoters.by_hand(
+            &[],
+            why,
+            "raise the number of replicas in its chart, and `check` again",
+            None,
+        ));
     }
     let repair = Repair::Resize { hosts: vec!["HOST".to_owned()], leaving: Vec::new() };
     Some(Cause::TooFewVoters.by_hand(&[], why, PREPARE_HOST, Some(repair)))

@@ -10,6 +10,7 @@ mod data;
 mod fault;
 mod hosts;
 mod members;
+mod pods;
 mod quorum;
 mod state;
 #[cfg(test)]
@@ -62,7 +63,7 @@ impl<'a> Case<'a> {
 /// The faults in the order in which they are to be repaired.
 pub fn diagnose(case: Case<'_>) -> Vec<Fault> {
     // Everything else depends on which cluster is the right one.
-    if let Some(fault) = quorum::second_cluster(case) {
+    if let Some(fault) = pods::two_clusters(case).or_else(|| quorum::second_cluster(case)) {
         return vec![fault];
     }
     let mut faults = hosts::disks(case);
@@ -85,13 +86,16 @@ fn of_members(case: Case<'_>) -> Vec<Fault> {
     let mut faults = members::stopped(case);
     if !case.has_quorum() {
         if faults.is_empty() {
-            faults.push(quorum::lost(case));
+            faults.push(pods::bootstrapped(case).unwrap_or_else(|| quorum::lost(case)));
         }
         return faults;
     }
     faults.extend(members::moved(case));
     faults.extend(data::no_space(case));
     faults.extend(members::to_change(case));
+    if faults.iter().all(|fault| fault.cause != Cause::UnfinishedPlan) {
+        faults.extend(pods::of_serving(case));
+    }
     faults.extend(data::without_culprit(case));
     faults.extend(unfinished::restart(case));
     faults.extend(data::nearly_full(case));
@@ -105,6 +109,11 @@ fn of_members(case: Case<'_>) -> Vec<Fault> {
 pub fn is_suspect(cluster: &Cluster) -> bool {
     cluster.health().state != health::State::Healthy
         || cluster.members.iter().any(|member| member.learner)
+        || cluster
+            .sites
+            .iter()
+            .filter_map(|site| site.pod.as_ref())
+            .any(|pod| !pod.is_ready || pod.deleted_claim().is_some())
         || cluster.sites.iter().any(|site| site.is_listed && site.is_configured_elsewhere())
 }
 

@@ -124,7 +124,10 @@ pub fn lost(case: Case<'_>) -> Fault {
     }
     let telling = voters.iter().filter(|(_, state)| !state.is_lost());
     match telling.min_by_key(|(member, state)| {
-        (!matches!(state, State::CutOff | State::LinkFault), member.host().is_some())
+        (
+            !matches!(state, State::CutOff | State::LinkFault | State::PodFails(_)),
+            member.host().is_some(),
+        )
     }) {
         Some((member, state)) => Fault { why, ..members::obstacle(case, member, state) },
         None => without_hosts(case, why),

@@ -19,6 +19,10 @@ pub enum State {
     WithoutData,
     /// Its data directory has that of another member.
     Displaced,
+    /// Its pod has started without data, under the id of its first start.
+    Bootstrapped,
+    /// With what Kubernetes says about its pod.
+    PodFails(String),
     NeverStarted,
     Moved,
     /// With ssh's words.
@@ -37,6 +41,7 @@ impl State {
             return Self::Serves;
         }
         match (&member.site, member.host()) {
+            _ if let Some(pod) = member.pod() => super::pods::state(member, pod),
             (_, Some(site)) => Self::on_host(case, member, site),
             _ if member.member.name.is_empty() => Self::NeverStarted,
             (Some(site), None) if site.is_unreachable && !member.responds() => {
@@ -55,7 +60,9 @@ impl State {
             _ if site.ids().is_some_and(|ids| ids.member != member.member.id) => Self::Displaced,
             _ if has_no_data && member.member.name.is_empty() => Self::NeverStarted,
             _ if has_no_data => Self::WithoutData,
-            (_, Some(exit)) if exit.kind == ExitKind::DamagedData => Self::Damaged(exit.line),
+            (_, Some(exit)) if matches!(exit.kind, ExitKind::DamagedData | ExitKind::LostData) => {
+                Self::Damaged(exit.line)
+            }
             (_, Some(exit)) if exit.kind == ExitKind::Fatal => Self::DoesNotStart(exit.line),
             (None, _) => Self::Stopped,
             _ if condition.is_some_and(|condition| condition.has_link_fault) => Self::LinkFault,
@@ -72,6 +79,7 @@ impl State {
             Self::Damaged(_)
                 | Self::WithoutData
                 | Self::Displaced
+                | Self::Bootstrapped
                 | Self::NeverStarted
                 | Self::HostDown(_)
         )
@@ -85,7 +93,8 @@ impl State {
             Self::Stopped => format!("{name} is stopped"),
             Self::DoesNotStart(line) => format!("{name} has exited with an error ({line})"),
             Self::Damaged(line) => format!("the data of {name} is damaged ({line})"),
-            Self::WithoutData => format!("the data of {name} is gone"),
+            Self::WithoutData | Self::Bootstrapped => format!("the data of {name} is gone"),
+            Self::PodFails(trouble) => format!("the pod of {name} {trouble}"),
             Self::Displaced => format!("the host of {name} has the data of another member"),
             Self::NeverStarted => format!("{name} was added at {urls}, and has never started"),
             Self::Moved => {

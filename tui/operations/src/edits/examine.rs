@@ -41,7 +41,7 @@ impl EditContext {
     }
 
     async fn condition(&self, member: &Witness) -> Option<(String, Condition)> {
-        member.host().filter(|site| site.has_shell())?;
+        member.host().filter(|site| site.has_shell() || site.pod.is_some())?;
         let task = Task::ReadCondition { with_log: member.contact < Contact::Learner };
         match self.means.control.clone()?.perform(member.name.clone(), task, None).await.outcome {
             Ok(Outcome::Condition(condition)) => Some((member.name.clone(), condition)),

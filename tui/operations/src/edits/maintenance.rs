@@ -50,6 +50,10 @@ impl EditContext {
                     self.means.lock.take(&self.pool, &sites, &self.cluster, &request).await,
                 ));
             }
+            Maintenance::RemoveUtilityPods => {
+                self.remove_utility_pods().await;
+                return Ok(Answer::Done);
+            }
             Maintenance::Unlock => {
                 self.means.lock.release(&self.pool).await;
                 return Ok(Answer::Done);

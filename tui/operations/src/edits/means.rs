@@ -106,6 +106,12 @@ impl EditContext {
         }
     }
 
+    pub async fn remove_utility_pods(&self) {
+        if let Some(control) = self.means.control.clone() {
+            control.remove_utility_pods().await;
+        }
+    }
+
     pub(super) fn update_context(&self, accepts_size: bool) -> Result<bool, Failure> {
         if let Some(memory) = self.memory("identities").filter(|_| accepts_size) {
             // Otherwise `check` goes on suggesting more members.

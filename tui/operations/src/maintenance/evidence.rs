@@ -64,6 +64,11 @@ impl Witness {
         self.site.as_ref().filter(|site| site.known().is_ok())
     }
 
+    /// Its pod, if Kubernetes has responded.
+    pub fn pod(&self) -> Option<&hosts::PodState> {
+        self.host()?.pod.as_ref()
+    }
+
     pub fn is_voter(&self) -> bool {
         self.is_listed && !self.member.learner
     }
@@ -97,7 +102,9 @@ impl Witness {
     /// Whether it is stopped on a host that responds, where its data directory is not known.
     pub fn has_unseen_data(&self) -> bool {
         !self.runs()
-            && self.host().is_some_and(|site| site.has_shell() && !site.has_known_data_dir())
+            && self.host().is_some_and(|site| {
+                (site.has_shell() || site.pod.is_some()) && !site.has_known_data_dir()
+            })
     }
 
     /// The cluster whose data it has, as far as that is known.

@@ -199,7 +199,7 @@ impl Tenure {
 
         let reached = || sites.iter().filter(|site| site.has_shell() && !keys(site).is_empty());
         let mut hosts: BTreeMap<String, &Site> =
-            reached().map(|site| (site.host(), site)).collect();
+            reached().map(|site| (site.shell_name(), site)).collect();
         self.claim.keys = sites.iter().flat_map(keys).collect();
         let here = Site::default();
         if hosts.is_empty() {
@@ -217,7 +217,7 @@ impl Tenure {
                 Err(_) => {}
             }
         }
-        let locked = reached().filter(|site| self.markers.contains_key(&site.host()));
+        let locked = reached().filter(|site| self.markers.contains_key(&site.shell_name()));
         Ok(locked.map(|site| site.name.clone()).collect())
     }
 

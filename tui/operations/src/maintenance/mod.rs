@@ -76,6 +76,7 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         | Maintenance::TestSaving
         | Maintenance::Lock(_)
         | Maintenance::Unlock
+        | Maintenance::RemoveUtilityPods
         | Maintenance::Host(..)
         | Maintenance::Snapshot { .. } => {
             return Err(Failure::local("this session cannot do that"));

@@ -125,6 +125,7 @@ pub enum Maintenance {
     /// Take the operator lock, or confirm that it is still held.
     Lock(LockRequest),
     Unlock,
+    RemoveUtilityPods,
     Authentication,
     Listens {
         url: String,
@@ -216,6 +217,7 @@ impl Maintenance {
             | Self::OwnCertificate
             | Self::InstallOwnCertificate { .. }
             | Self::Unlock
+            | Self::RemoveUtilityPods
             | Self::TestSaving
             | Self::Authentication
             | Self::TestRead { .. } => false,
@@ -267,6 +269,9 @@ impl Maintenance {
                 "# renew the client certificate".to_owned()
             }
             Self::Inspect(_) | Self::Examine(_) => "etcdctl endpoint health --cluster".to_owned(),
+            Self::RemoveUtilityPods => {
+                "kubectl delete pods --selector=etcd-tui/utility-of".to_owned()
+            }
             Self::Lock(_) | Self::Unlock => "etcdctl get /etcd-tui/lock".to_owned(),
             Self::Authentication => "etcdctl auth status".to_owned(),
             Self::Listens { url } | Self::Presented { url } => {

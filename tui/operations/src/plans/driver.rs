@@ -13,7 +13,7 @@ use client::Failure;
 use super::runner::{Runner, Signal, State, WayOn};
 use super::{Argument, Check, Plan, PlanError, Rule, Situation};
 use crate::cluster::risk::Risk;
-use crate::cluster::saved_plan::SavedPlan;
+use crate::cluster::saved_plan::{SavedPlan, StepId};
 use crate::maintenance::{Answer, Maintenance};
 
 /// What the driver wants done, in this order.
@@ -115,6 +115,24 @@ impl Driver {
     /// Whether it stops after the step that runs.
     pub fn is_stopping(&self) -> bool {
         self.then == Then::Stop
+    }
+
+    /// Whether the plan starts utility pods, which are to be removed when it ends or is left.
+    pub fn has_utility_pods(&self) -> bool {
+        self.runner.rows.iter().any(|row| row.step.id() == StepId::StartUtilities)
+    }
+
+    /// After their removal, a plan that has not ended starts them again.
+    pub fn forget_utility_pods(&mut self) {
+        let is_paused = self.next().is_some();
+        for row in self
+            .runner
+            .rows
+            .iter_mut()
+            .filter(|row| is_paused && row.step.id() == StepId::StartUtilities)
+        {
+            row.state = State::Waiting;
+        }
     }
 
     pub fn is_untouched(&self) -> bool {

@@ -9,7 +9,7 @@
 use hosts::Holder;
 
 use super::preflight::{Findings, Preflight, Status};
-use super::rules::{Intent, Objection, Rule, judge};
+use super::rules::{Intent, Objection, Rule, judge, pods};
 use super::step::{Event, Situation};
 use crate::cluster::risk::{Risk, RiskKind};
 use crate::maintenance::lock::{Coverage, KeyState, LockRequest, Scope};
@@ -130,7 +130,8 @@ impl Gate {
             }
             Event::Answered(Ok(Answer::Lock(Err(holder)))) => self.await_holder(seen.now, &holder),
             Event::Answered(Ok(Answer::Evidence(evidence))) => {
-                self.decide(seen.now, agenda, &evidence)
+                pods::one_cluster(seen.cluster, &agenda.now)
+                    .and_then(|()| self.decide(seen.now, agenda, &evidence))
             }
             Event::Answered(answer) => self
                 .preflight

@@ -1,5 +1,7 @@
 //! What the steps that work on a member's host have in common.
 
+use std::time::Duration;
+
 use client::FailureKind;
 use hosts::{Outcome, Site, Task};
 
@@ -78,9 +80,13 @@ pub fn answered_since(seen: &Situation<'_>, id: u64, since: Now) -> Option<Membe
 /// Says so if a member that was started at this moment has no process.
 pub fn has_ended(seen: &Situation<'_>, name: &str, since: Now) -> Option<Next> {
     let site = seen.cluster.site(name).filter(|site| site.process.is_none())?;
+    if let Some(pod) = &site.pod {
+        let why = pod.failure_to_start(Duration::from_millis(seen.now.since(since)))?;
+        return Some(Next::Failed(why));
+    }
     let limit = match site.known().ok()?.kind() {
         _ if site.is_slow || site.launch.owner.is_starting => SLOW_HOST_MS,
-        hosts::ControlKind::Pod | hosts::ControlKind::StaticPod => APPEARS_WITHIN_MS,
+        hosts::ControlKind::StaticPod => APPEARS_WITHIN_MS,
         _ if site.is_local() => STAYS_FOR_MS / 4,
         _ => STAYS_FOR_MS,
     };

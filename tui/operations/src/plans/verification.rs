@@ -80,6 +80,7 @@ impl Goal {
             Intent::Compact(_) => self.frees_space = true,
             Intent::Act(..)
             | Intent::RestartByHand(_)
+            | Intent::Pod(..)
             | Intent::MoveLeader
             | Intent::MakeLeader(_)
             | Intent::Defragment(_)

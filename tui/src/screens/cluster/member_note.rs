@@ -45,6 +45,9 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
     if is_changed && !is_member(&shared.cluster, row) {
         return Some((Tone::Text, "it is not a member at this step of the change".to_owned()));
     }
+    if let Some(trouble) = row.pod().and_then(|pod| pod.trouble.clone()) {
+        return Some((Tone::Warn, trouble));
+    }
     if row.status.is_none() || !row.healthy() {
         let site = row.node.as_ref().and_then(|node| shared.cluster.site(&node.name));
         let is_wiped = site.is_some_and(|it| it.is_local() && it.start_refusal().is_some());

@@ -79,8 +79,9 @@ impl Row for MemberLine {
             Some(it.row.node.as_ref()?.uptime_seconds? as i64 * 1_000)
         })
         .priority(4),
-        Column::<Self>::number("RESTARTS", |it| {
-            Some(it.row.node.as_ref().filter(|node| node.host.is_none())?.restarts.into())
+        Column::<Self>::number("RESTARTS", |it| match it.row.pod() {
+            Some(pod) => Some(pod.restarts.into()),
+            None => Some(it.row.node.as_ref().filter(|node| node.host.is_none())?.restarts.into()),
         })
         .priority(8),
         Column::<Self>::text("VERSION", |it| it.status().map_or("", |it| &it.version).into())
@@ -115,6 +116,7 @@ pub fn state_cell(row: &MemberRow) -> (Tone, String) {
             (Tone::Bad, "✗")
         }
         (Some(node), _) if node.state != NodeState::Running => (Tone::Warn, "◌"),
+        (_, Reach::Answers) if row.pod().is_some_and(|pod| !pod.ready) => (Tone::Warn, "▲"),
         (_, Reach::Answers) => (Tone::Good, "●"),
         (_, Reach::Slow) => (Tone::Warn, "▲"),
         (_, Reach::Silent) if row.has_no_route() => (Tone::Warn, "?"),

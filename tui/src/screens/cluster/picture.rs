@@ -100,6 +100,7 @@ fn seats(cluster: &Cluster, rows: &[&MemberRow], width: u16) -> Vec<Piece> {
             (Tone::Good, "● writes work")
         }
         State::NoLeader => (Tone::Warn, "▲ writes wait"),
+        State::Split => (Tone::Bad, "✗ two clusters"),
         State::WritesRefused | State::NoQuorum => (Tone::Bad, "✗ writes fail"),
         State::Unknown => (Tone::Dim, "? writes"),
     };

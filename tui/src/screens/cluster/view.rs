@@ -30,7 +30,7 @@ pub fn health_style(state: State) -> (Tone, &'static str) {
         State::Unknown => (Tone::Dim, "…"),
         State::Healthy => (Tone::Good, "●"),
         State::Working | State::Degraded | State::AtRisk | State::NoLeader => (Tone::Warn, "▲"),
-        State::WritesRefused | State::NoQuorum => (Tone::Bad, "✗"),
+        State::WritesRefused | State::NoQuorum | State::Split => (Tone::Bad, "✗"),
     }
 }
 

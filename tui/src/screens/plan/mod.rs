@@ -201,12 +201,23 @@ impl OpenPlan {
                 }
             }
             Action::Back if self.driver.is_busy() => self.drive(shared, out, Driver::stop),
-            Action::Back => out.run(Command::Return),
+            Action::Back => {
+                self.remove_utility_pods(out);
+                out.run(Command::Return);
+            }
             Action::CopyCommand => self.copy_command(shared, out),
             Action::Edit => self.ask_for_setting(shared, out),
             _ => {
                 self.list.act(action, self.driver.runner().rows.len(), 5);
             }
+        }
+    }
+
+    fn remove_utility_pods(&mut self, out: &mut Outbox) {
+        if self.driver.has_utility_pods() {
+            self.driver.forget_utility_pods();
+            let id = out.next_id();
+            out.send(Effect::Maintain(id, Maintenance::RemoveUtilityPods));
         }
     }
 
@@ -256,6 +267,9 @@ impl OpenPlan {
         let failed = before.filter(|at| *at < self.driver.runner().rows.len()).filter(failed);
         if let Some(next) = running.or(failed).or_else(|| self.driver.runner().next()) {
             self.list.cursor = next;
+        }
+        if running.is_none() && self.driver.next().is_none() {
+            self.remove_utility_pods(out);
         }
         if running.is_none() && !is_shown {
             let title = self.driver.plan().title(&shared.situation());

@@ -80,7 +80,7 @@ impl MoveAside {
         let data = site.and_then(|site| site.launch.data_dir()).unwrap_or_default();
         match site.is_some_and(hosts::Site::is_local) {
             true => format!("{data}.trash-TIME"),
-            false => format!("{data}/{}", self.replacement.work),
+            false => site.map(|site| site.work_path(&self.replacement.work)).unwrap_or_default(),
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::cluster::saved_plan::{Choices, Place, Replacement, SavedPlan, StepId}
 use crate::cluster::{as_listed, on_host};
 use crate::level::Level;
 use crate::plans::on_host::work_directory;
+use crate::plans::pods::{self, Hold, Release, StartUtilities};
 use crate::plans::step::{Plan, Situation, Step};
 use crate::plans::{Argument, PlanError};
 
@@ -94,6 +95,20 @@ fn new_goal(seen: &Situation<'_>, id: u64) -> Replacement {
     }
 }
 
+fn in_pod(goal: &Replacement) -> Vec<Box<dyn Step>> {
+    let name = || goal.name.clone();
+    let mut steps: Vec<Box<dyn Step>> =
+        vec![Box::new(StartUtilities { names: vec![name()], recovery: None })];
+    for step in replace(goal) {
+        if step.id() == StepId::Remove {
+            steps.push(Box::new(Hold { name: name(), id: goal.old.id }));
+        }
+        steps.push(step);
+    }
+    steps.push(Box::new(Release::new(name(), true)));
+    steps
+}
+
 impl Replace {
     pub fn new(seen: &Situation<'_>, id: u64) -> Self {
         let saved = seen.cluster.saved_plans.iter().find_map(|saved| resumable(seen, saved, id));
@@ -149,7 +164,10 @@ impl Plan for Replace {
         lines
     }
 
-    fn steps(&self, _seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
+    fn steps(&self, seen: &Situation<'_>) -> Vec<Box<dyn Step>> {
+        if pods::pod(seen, &self.goal.name).is_some() && self.goal.elsewhere.is_none() {
+            return in_pod(&Replacement { is_by_hand: false, ..self.goal.clone() });
+        }
         if !self.goal.is_by_hand {
             return replace(&self.goal);
         }

@@ -107,6 +107,17 @@ impl Found {
                 return Err(Next::Ask(Maintenance::Inspect(wanted), doing));
             }
         };
+        // Its node was alive a moment ago, so its data must not be passed over.
+        for site in evidence.listed().filter_map(|member| member.site.as_ref()) {
+            if let (Some(true), Err(why)) =
+                (site.pod.as_ref().map(|pod| pod.has_utility), site.known())
+            {
+                return Err(Next::Failed(format!(
+                    "the volume of {} cannot be read: {why}",
+                    site.name
+                )));
+            }
+        }
         (recovery.members, recovery.quorum) = (members_of(&evidence, recovery), evidence.quorum());
         recovery.cluster = evidence.cluster_id().unwrap_or(0);
         proves_loss(&evidence, recovery).map_err(|it| {

@@ -29,6 +29,11 @@ fn unasked(
     name: &str,
 ) -> Option<Result<LogEnd, String>> {
     if has_new_data(seen, recovery, name) {
+        if recovery.cluster == 0 && !recovery.has_begun && !recovery.is_new_host(name) {
+            return Some(Err(
+                "its data has appeared during the comparison, so run this again".to_owned()
+            ));
+        }
         return Some(Err("it has the data of another cluster".to_owned()));
     }
     if recovery.has_never_started(name) {

@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 
 use super::members::former::{Retire, UpdateContext};
 use super::on_host::{by_hand, work_directory};
+use super::pods::{self, Release, StartUtilities};
 use super::rules::Intent;
 use super::step::{Check, Plan, Situation, Step};
 use super::{Argument, PlanError};
@@ -43,7 +44,7 @@ use text::order::Order as _;
 
 /// What the steps of one plan share.
 #[derive(Clone, Debug)]
-struct Shared(Arc<Mutex<Recovery>>);
+pub struct Shared(Arc<Mutex<Recovery>>);
 
 impl Shared {
     fn get(&self) -> Recovery {
@@ -51,7 +52,12 @@ impl Shared {
     }
 
     /// A step with this effect is ready, unless the cluster has its quorum back.
-    fn check(&self, seen: &Situation<'_>, severity: Severity, effect: impl Into<String>) -> Check {
+    pub fn check(
+        &self,
+        seen: &Situation<'_>,
+        severity: Severity,
+        effect: impl Into<String>,
+    ) -> Check {
         match self.is_needed(seen) {
             true => Check::Ready(Consequence::new(severity, effect)),
             false if self.0.lock().snapshot.is_some() => Check::LeftOut(
@@ -194,6 +200,20 @@ impl Plan for Recover {
         }
         for (name, _) in members().filter(|(name, _)| recovery.keeps(name)) {
             steps.push(Box::new(Rejoin::new(shared(), name)));
+        }
+        // A StatefulSet may create its pods only in ascending order.
+        let mut names: Vec<String> = members()
+            .map(|(name, _)| name)
+            .filter(|name| pods::pod(seen, name).is_some())
+            .collect();
+        names.order_by_key(|name| text::natural(name));
+        for name in &names {
+            let mut release = Release::new(name.clone(), Some(name) == names.last());
+            release.recovery = Some(shared());
+            steps.push(Box::new(release));
+        }
+        if !names.is_empty() {
+            steps.insert(0, Box::new(StartUtilities { names, recovery: Some(shared()) }));
         }
         let has_new_hosts = !recovery.new_hosts().is_empty();
         if has_new_hosts || seen.cluster.sites.iter().any(Site::is_configured_elsewhere) {

@@ -238,8 +238,8 @@ impl Step for OnSource {
             recovery.is_before_founding = false;
             (self.logs, event) = (None, Event::Started);
         }
-        let data =
-            seen.cluster.site(&source).and_then(|site| site.launch.data_dir()).unwrap_or_default();
+        let kept_in =
+            seen.cluster.site(&source).map(|site| site.work_path(&work)).unwrap_or_default();
         match (
             on_host::ask(context, event, &source, self.task(), &format!("on the host of {source}")),
             self.phase,
@@ -257,9 +257,7 @@ impl Step for OnSource {
             (Ok(_), Phase::Prepare) => {
                 Next::Done("they are there, with enough free space".to_owned())
             }
-            (Ok(_), Phase::Copy) => {
-                Next::Done(format!("the original will be kept in {data}/{work}"))
-            }
+            (Ok(_), Phase::Copy) => Next::Done(format!("the original will be kept in {kept_in}")),
             (Ok(_), Phase::Start) => self.await_cluster(seen, &source),
         }
     }

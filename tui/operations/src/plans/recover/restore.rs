@@ -68,10 +68,10 @@ impl Plan for Restore {
             (Err(why), _) => Some(why),
             (Ok(new_hosts), _)
                 if new_hosts.is_empty()
-                    && !seen.cluster.sites.iter().any(hosts::Site::has_shell) =>
+                    && !seen.cluster.sites.iter().any(|site| site.has_shell() || site.pod.is_some()) =>
             {
                 Some(
-                    "no member's host is reached: connect with --ssh, or name new hosts with --on"
+                    "no member's host is reached: connect with --ssh or --kube, or name new hosts with --on"
                         .to_owned(),
                 )
             }

@@ -3,7 +3,7 @@
 //! Invariant: once the old cluster has been stopped, only members of the new one are started.
 
 use client::FailureKind;
-use hosts::{Runs, Site, Task};
+use hosts::{ExitKind, Runs, Site, Task};
 use protocol::NodeAction;
 
 use super::{Shared, has_new_data};
@@ -32,6 +32,15 @@ fn revival(site: &Site) -> Option<(String, NodeAction)> {
         None if site.data.is_some_and(|ids| ids.member == site.member.id) => match site.runs {
             // The kubelet may be waiting minutes for its next attempt.
             Some(Runs::StaticPod { .. }) => NodeAction::Restart,
+            // A new pod would fail like the last one.
+            _ if site
+                .pod
+                .as_ref()
+                .and_then(|pod| pod.exit.as_ref())
+                .is_some_and(|exit| exit.kind == ExitKind::DamagedData) =>
+            {
+                return None;
+            }
             _ => NodeAction::Start,
         },
         _ => return None,
@@ -159,7 +168,13 @@ impl Step for StartStopped {
             return Next::Done("the old cluster stays stopped".to_owned());
         }
         let is_by_hand = seen.cluster.sites.is_empty();
-        let limit = ELECTED_WITHIN_MS[usize::from(self.notes.is_empty() && !is_by_hand)];
+        let mut limit = ELECTED_WITHIN_MS[usize::from(self.notes.is_empty() && !is_by_hand)];
+        // A new pod may have to wait for its image and its volume.
+        if seen.cluster.sites.iter().any(|site| {
+            site.pod.is_some() && site.process.is_none() && site.launch.owner.is_starting
+        }) {
+            limit = crate::plans::pods::READY_WITHIN_MS;
+        }
         let said =
             |result: &str| Next::Done([&self.notes[..], &[result.to_owned()]].concat().join("; "));
         match seen.cluster.has_quorum() {

@@ -141,6 +141,9 @@ impl Step for StopAll {
     fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
         let of_member = |(name, _): (String, _)| match can_stop(seen, &name) {
             true => on_host::commands(seen, &name, &Task::Act(NodeAction::Stop)),
+            false if crate::plans::pods::pod(seen, &name).is_some() => {
+                vec![format!("# Make sure that {name} does not run")]
+            }
             false => vec![format!("# Stop {name}, if it runs: systemctl stop etcd")],
         };
         self.shared.get().members.into_iter().flat_map(of_member).collect()
@@ -155,6 +158,10 @@ impl Step for StopAll {
             self.targets(seen).into_iter().partition(|(name, _)| can_stop(seen, name));
         if event == Event::Started {
             self.to_stop = reached.into_iter().map(|(name, _)| name).collect();
+            // Members that are started again and again without data bootstrap as soon as no other one responds.
+            self.to_stop.sort_by_key(|name| {
+                seen.cluster.site(name).is_some_and(|site| site.data.is_some())
+            });
             self.watched = unseen
                 .iter()
                 .flat_map(|(name, it)| {

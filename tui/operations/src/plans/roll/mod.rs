@@ -30,7 +30,10 @@ fn anew(seen: &Situation<'_>, program: Option<String>) -> Rolling {
     let mut order: Vec<(String, u64)> =
         members.filter_map(|row| Some((row.name, row.id?))).collect();
     // Those that are down come first: each one that is back makes the next restart safer.
-    order.order_by_key(|(_, id)| (seen.cluster.target(*id).healthy, Some(*id) == leader));
+    let is_ready = |name: &str| super::pods::pod(seen, name).is_none_or(|pod| pod.is_ready);
+    order.order_by_key(|(name, id)| {
+        (seen.cluster.target(*id).healthy, is_ready(name), Some(*id) == leader)
+    });
     Rolling { order, program, version: None }
 }
 
@@ -42,8 +45,10 @@ impl Roll {
                 && rolling.program.is_some() == is_upgrade
             {
                 // A member that was added or replaced since then gets its turn too.
-                let is_new =
-                    |(_, id): &(String, u64)| rolling.order.iter().all(|(_, old)| old != id);
+                let is_new = |(name, id): &(String, u64)| {
+                    let is_pod = super::pods::pod(seen, name).is_some();
+                    !rolling.order.iter().any(|(known, old)| old == id || is_pod && known == name)
+                };
                 let mut resumed = rolling.clone();
                 resumed.order.extend(present.order.into_iter().filter(is_new));
                 return Self(Arc::new(Mutex::new(resumed)));
@@ -98,7 +103,7 @@ impl Plan for Roll {
 
     fn setting(&self, seen: &Situation<'_>) -> Option<(&'static str, String)> {
         let name = match seen.cluster.sites.iter().find_map(|site| site.runs.as_ref()) {
-            None => "new version",
+            None | Some(hosts::Runs::Pod { .. }) => "new version",
             Some(hosts::Runs::StaticPod { .. }) => "new image",
             Some(_) => "new etcd (its path on the hosts)",
         };

@@ -1,7 +1,7 @@
 //! The turn of one member: it hands leadership over, is restarted, and catches up.
 
 use client::FailureKind;
-use hosts::{Site, Task};
+use hosts::{Outcome, PodTask, Site, Task};
 use protocol::NodeAction;
 
 use super::Shared;
@@ -11,6 +11,7 @@ use crate::cluster::quorum::{self, Consequence, MemberAction, Severity};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::members::HandOver;
 use crate::plans::on_host::{self, answered_since, has_ended};
+use crate::plans::pods;
 use crate::plans::rules::Intent;
 use crate::plans::sequence::Sequence;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
@@ -30,8 +31,16 @@ struct Subject {
 }
 
 impl Subject {
+    /// The hook and the start script of a chart may bring the member back with another id.
+    fn present_id(&self, seen: &Situation<'_>) -> u64 {
+        seen.cluster
+            .site(&self.name)
+            .filter(|site| site.pod.is_some())
+            .map_or(self.id, |site| site.member.id)
+    }
+
     fn row(&self, seen: &Situation<'_>) -> Option<MemberRow> {
-        seen.cluster.rows().into_iter().find(|row| row.id == Some(self.id))
+        seen.cluster.rows().into_iter().find(|row| row.id == Some(self.present_id(seen)))
     }
 
     /// The task, or why the user restarts it.
@@ -41,12 +50,15 @@ impl Subject {
             Some(program) if is_version(program) => Some("only a version is named".to_owned()),
             Some(_) => site.upgrade_refusal(),
             // The preflight refuses it, before any member is restarted.
-            None if site.launch.owner.obstacle.is_some() => None,
+            None if site.launch.owner.obstacle.is_some() || site.pod.is_some() => None,
             None => site.refusal(NodeAction::Restart),
         };
-        let by_hand = on_host::by_hand(seen, &self.name, refusal);
-        by_hand
-            .map_or(Ok(program.clone().map_or(Task::Act(NodeAction::Restart), Task::Upgrade)), Err)
+        match (on_host::by_hand(seen, &self.name, refusal), program) {
+            (Some(why), _) => Err(why),
+            (None, Some(program)) => Ok(Task::Upgrade(program)),
+            (None, None) if pods::pod(seen, &self.name).is_some() => Ok(Task::Pod(PodTask::Evict)),
+            (None, None) => Ok(Task::Act(NodeAction::Restart)),
+        }
     }
 
     /// Whether it runs the new version; `None` if this is no upgrade.
@@ -123,8 +135,9 @@ impl Step for Turn {
             }
             return Check::Done("it is no longer a member".to_owned());
         };
-        let has_caught_up =
-            row.serves(true) && row.lag.is_some_and(|lag| lag < health::rules::LAG_HIGH);
+        let has_caught_up = pods::pod(seen, &self.subject.name).is_none_or(|pod| pod.is_ready)
+            && row.serves(true)
+            && row.lag.is_some_and(|lag| lag < health::rules::LAG_HIGH);
         match (self.subject.is_upgraded(&row), rolling.program) {
             (Some(true), _) if has_caught_up => {
                 Check::Done(format!("it runs {}", rolling.version.unwrap_or_default()))
@@ -224,6 +237,14 @@ impl Step for Restart {
         let (name, program) = (&self.subject.name, self.subject.shared.lock().program.clone());
         match self.subject.task(seen) {
             Ok(task) => on_host::commands(seen, name, &task),
+            Err(_) if pods::pod(seen, name).is_some() => {
+                let advice = format!(
+                    "# In the chart, set updateStrategy to OnDelete and the image to etcd {}. Then:",
+                    program.unwrap_or_default()
+                );
+                [vec![advice], on_host::commands(seen, name, &Task::Act(NodeAction::Restart))]
+                    .concat()
+            }
             Err(why) => {
                 let install =
                     program.map(|it| format!(" install etcd {it}, and")).unwrap_or_default();
@@ -239,8 +260,11 @@ impl Step for Restart {
         let Ok(task) = self.subject.task(context.seen) else {
             return self.watch_user(context, event);
         };
-        on_host::ask(context, event, &self.subject.name, task, "restarting")
-            .map_or_else(|next| next, |_| Next::Done(String::new()))
+        match on_host::ask(context, event, &self.subject.name, task, "restarting") {
+            Ok(Outcome::OverBudget) => pods::over_budget(context, &self.subject.name),
+            Ok(_) => Next::Done(String::new()),
+            Err(next) => next,
+        }
     }
 }
 
@@ -269,7 +293,7 @@ impl Step for CatchUp {
     }
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
-        let (seen, Subject { name, id, .. }) = (context.seen, &self.subject);
+        let (seen, name) = (context.seen, &self.subject.name);
         self.since.take_if(|_| event == Event::Started);
         let since = *self.since.get_or_insert(seen.now);
         if context.running_ms > CATCHES_UP_WITHIN_MS {
@@ -277,7 +301,7 @@ impl Step for CatchUp {
                 "{name} has not caught up in 10 minutes: its log says why"
             ));
         }
-        let Some(row) = answered_since(seen, *id, since) else {
+        let Some(row) = answered_since(seen, self.subject.present_id(seen), since) else {
             return has_ended(seen, name, since)
                 .unwrap_or(Next::Wait("waiting for its response".to_owned()));
         };
@@ -296,7 +320,10 @@ impl Step for CatchUp {
                 "{name} still runs {version}: something else decides its binary"
             )),
             _ if has_read && row.serves(true) => {
-                Next::Done(format!("it has caught up, and runs {version}"))
+                let is_new = self.subject.present_id(seen) != self.subject.id;
+                let how = if is_new { "rejoined as a new member" } else { "caught up" };
+                pods::await_ready(seen, name, since)
+                    .unwrap_or(Next::Done(format!("it has {how}, and runs {version}")))
             }
             (_, Some(endpoint)) if event == Event::Polled && !context.awaiting => {
                 Next::Ask(Maintenance::TestRead { endpoint }, "catching up".to_owned())

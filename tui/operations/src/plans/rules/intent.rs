@@ -6,7 +6,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use client::members::Member;
-use hosts::{Need, NewHost, Process, StartKind, Task};
+use hosts::{Need, NewHost, PodTask, Process, StartKind, Task};
 use protocol::NodeAction;
 
 use super::versions::Version;
@@ -23,6 +23,7 @@ pub enum Intent {
         program: String,
         version: String,
     },
+    Pod(String, PodChange),
     /// The user restarts it.
     RestartByHand(u64),
     /// Move leadership away from a member that is about to stop.
@@ -52,6 +53,14 @@ pub enum Intent {
     Found(Recovery),
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PodChange {
+    /// Stop the pod of a member that is about to be removed.
+    Hold,
+    /// Delete the pod of a member that a plan has rebuilt.
+    Release,
+}
+
 impl Intent {
     pub fn covers(&self, request: &Maintenance) -> bool {
         use Maintenance::{Host, Members};
@@ -62,7 +71,12 @@ impl Intent {
             (Self::Act(names, own), Host(name, Task::Act(action))) => {
                 names.contains(name) && own == action
             }
+            (Self::Act(names, NodeAction::Restart), Host(name, Task::Pod(PodTask::Evict))) => {
+                names.contains(name)
+            }
             (Self::Upgrade { name: own, .. }, Host(name, Task::Upgrade(_)))
+            | (Self::Pod(own, PodChange::Hold), Host(name, Task::Act(NodeAction::Stop)))
+            | (Self::Pod(own, PodChange::Release), Host(name, Task::Pod(PodTask::Release)))
             | (Self::Forget(own), Host(name, Task::Forget | Task::MoveAside { .. }))
             | (Self::ClearHost(NewHost { site: own, .. }), Host(name, Task::MoveAside { .. }))
             | (
@@ -97,6 +111,7 @@ impl Intent {
                 Self::Act(..)
                 | Self::Upgrade { .. }
                 | Self::RestartByHand(_)
+                | Self::Pod(..)
                 | Self::MoveLeader
                 | Self::MakeLeader(_)
                 | Self::Compact(_)
@@ -124,6 +139,7 @@ impl Intent {
             Self::Act(_, action) => !matches!(action, NodeAction::Start | NodeAction::Resume),
             Self::Upgrade { .. }
             | Self::RestartByHand(_)
+            | Self::Pod(..)
             | Self::Compact(_)
             | Self::Defragment(_)
             | Self::Relocate(..)
@@ -148,6 +164,7 @@ impl Intent {
             Self::Act(..)
             | Self::Upgrade { .. }
             | Self::RestartByHand(_)
+            | Self::Pod(..)
             | Self::MoveLeader
             | Self::MakeLeader(_)
             | Self::Compact(_)
@@ -171,6 +188,7 @@ impl Intent {
             Self::Act(..)
             | Self::Upgrade { .. }
             | Self::RestartByHand(_)
+            | Self::Pod(..)
             | Self::MoveLeader
             | Self::MakeLeader(_)
             | Self::Compact(_)
@@ -193,6 +211,7 @@ impl Intent {
             Self::RestartByHand(id) => evidence.member(*id),
             Self::Add { peer_urls, follows_healthy: true } => evidence.at(peer_urls),
             Self::Act(..)
+            | Self::Pod(..)
             | Self::Upgrade { .. }
             | Self::MoveLeader
             | Self::MakeLeader(_)
@@ -222,6 +241,7 @@ impl Intent {
             Self::MoveAside(it) if !it.has_successor(evidence) => (Some(&it.name), StartKind::Join),
             Self::Act(..)
             | Self::RestartByHand(_)
+            | Self::Pod(..)
             | Self::MoveLeader
             | Self::MakeLeader(_)
             | Self::Compact(_)
@@ -251,6 +271,10 @@ impl Intent {
         else {
             return Vec::new();
         };
+        // The checks of `Need::Start` and of the utility pod take their place.
+        if member.pod().is_some() {
+            return Vec::new();
+        }
         let peers = super::names(working().filter(|it| it.name != member.name));
         let mut needs = vec![Need::TrialStart(start)];
         let has_tls = |it: &Witness| it.member.peer_urls.iter().any(|url| url.starts_with("https"));
@@ -297,6 +321,7 @@ impl Intent {
             }
             Self::Act(..)
             | Self::RestartByHand(_)
+            | Self::Pod(..)
             | Self::MoveLeader
             | Self::MakeLeader(_)
             | Self::Compact(_)
@@ -313,8 +338,9 @@ impl Intent {
             | Self::Dissolve(_)
             | Self::Found(_) => return None,
         };
-        let is_checked =
-            witness.host()?.has_known_data_dir() || matches!(need, Need::Upgrade { .. });
+        let is_checked = witness.host()?.has_known_data_dir()
+            || matches!(need, Need::Upgrade { .. })
+            || need == Need::Start && witness.pod().is_some();
         is_checked.then(|| (witness.name.clone(), need))
     }
 
@@ -373,6 +399,7 @@ impl Intent {
                 Self::Act(..)
                 | Self::Upgrade { .. }
                 | Self::RestartByHand(_)
+                | Self::Pod(..)
                 | Self::MoveLeader
                 | Self::MakeLeader(_)
                 | Self::Compact(_)

@@ -10,11 +10,12 @@ pub mod copies;
 mod intent;
 mod membership;
 pub mod new_hosts;
+pub mod pods;
 mod processes;
 pub mod recovery;
 pub mod versions;
 
-pub use intent::{Intent, has_other_data};
+pub use intent::{Intent, PodChange, has_other_data};
 use protocol::NodeAction;
 use serde::Serialize;
 
@@ -74,6 +75,8 @@ pub fn judge(intent: &Intent, evidence: &Evidence) -> Judgement {
         Intent::Upgrade { name, .. } => {
             processes::act(evidence, std::slice::from_ref(name), NodeAction::Restart)
         }
+        Intent::Pod(name, PodChange::Hold) => pods::hold(evidence, name),
+        Intent::Pod(name, PodChange::Release) => Ok(pods::release(evidence, name)),
         Intent::ClearHost(new) => new_hosts::clear(evidence, new),
         Intent::Relocate(id, urls)
             if evidence.member(*id).is_some_and(|member| is_at(member, urls)) =>

@@ -30,10 +30,12 @@ pub fn act(evidence: &Evidence, targets: &[String], action: NodeAction) -> Judge
             }
         }
     }
+    risks.extend(super::pods::act(evidence, targets, action));
     let is_target = |it: &Witness| targets.contains(&it.name);
     match action {
         Kill | Stop | Pause | Restart => risks.extend(outage(evidence, is_target)),
-        Wipe if !evidence.has_quorum() && evidence.voters().any(is_target) => {
+        Wipe if evidence.has_quorum() => risks.extend(outage(evidence, is_target)),
+        Wipe if evidence.voters().any(is_target) => {
             let absent = names(evidence.voters().filter(|it| !is_target(it) && !it.responds()));
             let text =
                 "no quorum is proven, so the others cannot restore the data that is moved aside"

@@ -103,7 +103,7 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
             )));
         }
         return Err(Rule::Evidence.refuses(format!(
-            "{name} has the data of another cluster, perhaps of an earlier recovery: to keep that one, stop the other members and `replace` them; otherwise stop {name} and move its data away"
+            "{name} has the data of another cluster, perhaps of an earlier recovery: to keep that one, stop the other members and `replace` them; otherwise stop {name} and move its data away with `wipe`"
         )));
     }
     if recovery.expects_writes() {
@@ -212,6 +212,7 @@ pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
         let text =
             format!("a new cluster of {source} takes the place of this one; {}", losses.join("; "));
         risks.push(Risk { kind: RiskKind::NewCluster { source, losses }, text });
+        risks.extend(super::pods::hooks(evidence));
         // The supervisor of a local cluster knows all of its nodes.
         if !evidence.witnesses.iter().filter_map(Witness::host).any(hosts::Site::is_local) {
             risks.extend(unconfirmed_members(recovery));

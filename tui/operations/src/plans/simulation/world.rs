@@ -301,6 +301,7 @@ impl World {
             | Task::ReadCondition { .. }
             | Task::InstallCertificate { .. }
             | Task::Forget
+            | Task::Pod(_)
             | Task::Prepare { snapshot: None, .. } => {}
             Task::Act(NodeAction::Start) => self.disrupt(warrant, |world| world.etcd.start(at)),
             Task::Act(_) => self.disrupt(warrant, |world| world.etcd.stop(at)),

@@ -1,0 +1,124 @@
+//! The log of a member's pod, and what it shows about the member.
+//!
+//! Invariant: while a restarted container is not ready, the log of its previous run comes first.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use tokio::process::Child;
+use tokio::time::Instant;
+
+use super::{Kube, Pod, PodPhase};
+use crate::{Error, Exit, ExitKind, child};
+
+const LINES_FOR_SIGNS: usize = 300;
+/// For a container that runs, and is not ready.
+const READ_AGAIN_AFTER: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Debug, Default)]
+pub struct Signs {
+    pub exit: Option<Exit>,
+    /// The id under which etcd has last run.
+    pub member: Option<u64>,
+    /// Whether that exit was one of the previous run, and the present one has not come further yet.
+    pub is_retrying: bool,
+}
+
+/// For each pod: the state in which its log was read, when, and what it showed.
+pub type SignCache = parking_lot::Mutex<HashMap<String, (String, Instant, Signs)>>;
+
+impl Signs {
+    pub fn of(previous: &[String], present: &[String]) -> Self {
+        let member_in = |line: &String| {
+            let (_, rest) = line.split_once("\"local-member-id\":\"")?;
+            u64::from_str_radix(rest.split('"').next()?, 16).ok().filter(|id| *id != 0)
+        };
+        let fatal = |log| Exit::of(log).filter(|exit| exit.kind != ExitKind::Unclear);
+        let member = present.iter().rev().find_map(member_in);
+        let earlier = fatal(previous).filter(|_| member.is_none());
+        Self {
+            is_retrying: earlier.is_some(),
+            exit: fatal(present).or(earlier).or_else(|| Exit::of(present)),
+            member: member.or_else(|| previous.iter().rev().find_map(member_in)),
+        }
+    }
+}
+
+fn arguments(pod: &Pod, lines: usize) -> [String; 4] {
+    let container = pod.temporary().map_or_else(|| pod.container_name(), |(name, _)| name);
+    [
+        "logs".to_owned(),
+        pod.reference(),
+        format!("--container={container}"),
+        format!("--tail={lines}"),
+    ]
+}
+
+impl Kube {
+    async fn read_log(
+        &self,
+        pod: &Pod,
+        lines: usize,
+        flags: &[&str],
+    ) -> Result<Vec<String>, Error> {
+        let arguments = arguments(pod, lines);
+        let output =
+            self.kubectl.run(&[&arguments.each_ref().map(String::as_str), flags].concat()).await?;
+        Ok(String::from_utf8_lossy(&output).lines().map(Into::into).collect())
+    }
+
+    /// The logs of the previous and of the present run.
+    async fn runs(&self, pod: &Pod, lines: usize) -> Result<[Vec<String>; 2], Error> {
+        let present = self.read_log(pod, lines, &[]).await;
+        // For a container that waits, the kubelet gives the last run by itself, or one line if that is gone.
+        let has_last_run = pod.run().is_none() && present.as_ref().is_ok_and(|log| log.len() > 1);
+        if pod.is_ready() || pod.state().restarts == 0 || pod.has_hold() || has_last_run {
+            return Ok([Vec::new(), present?]);
+        }
+        match self.read_log(pod, lines, &["--previous"]).await {
+            Ok(previous) if present.as_ref() != Ok(&previous) => {
+                Ok([previous, present.unwrap_or_default()])
+            }
+            _ => Ok([Vec::new(), present?]),
+        }
+    }
+
+    async fn existing(&self, name: &str) -> Result<Pod, Error> {
+        self.pod(name)
+            .await?
+            .ok_or_else(|| Error::Refused(format!("the pod {name} does not exist")))
+    }
+
+    pub async fn log(&self, pod: &str, lines: usize) -> Result<Vec<String>, Error> {
+        Ok(self.runs(&self.existing(pod).await?, lines).await?.concat())
+    }
+
+    pub async fn follow_log(&self, pod: &str, lines: usize) -> Result<Child, Error> {
+        let pod = self.existing(pod).await?;
+        // A refusal is an error here, and not an empty log.
+        self.read_log(&pod, 0, &[]).await?;
+        let started =
+            self.kubectl.command(&[])?.args(arguments(&pod, lines)).arg("--follow").spawn();
+        started.map_err(|error| child::not_run("kubectl", &error))
+    }
+
+    /// A log that cannot be read shows nothing.
+    pub(super) async fn signs(&self, pod: &Pod) -> Signs {
+        let phase = pod.phase();
+        if !matches!(phase, PodPhase::Running | PodPhase::Crashing | PodPhase::Stopped) {
+            return Signs::default();
+        }
+        let state = format!("{} {} {:?}", pod.uid(), pod.container_status(), pod.temporary());
+        if let Some((known, at, signs)) = self.signs.lock().get(&pod.name)
+            && *known == state
+            && (pod.is_ready() || phase == PodPhase::Stopped || at.elapsed() < READ_AGAIN_AFTER)
+        {
+            return signs.clone();
+        }
+        let read = tokio::time::timeout(crate::SLOW_AFTER, self.runs(pod, LINES_FOR_SIGNS)).await;
+        let [previous, present] = read.ok().and_then(Result::ok).unwrap_or_default();
+        let signs = Signs::of(&previous, &present);
+        self.signs.lock().insert(pod.name.clone(), (state, Instant::now(), signs.clone()));
+        signs
+    }
+}

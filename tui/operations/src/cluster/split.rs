@@ -1,0 +1,78 @@
+//! Finds out whether the pods of one StatefulSet run two clusters. Pods that have lost their volumes bootstrap
+//! an empty one, become ready, and get the clients of the Service. Pure.
+//!
+//! Invariant: the result is the same whichever of the two a session has met first.
+
+use std::fmt;
+
+use client::FailureKind;
+use hosts::{Site, host_of};
+
+use super::{Cluster, EndpointState};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Split {
+    /// The members of the cluster that the settings of the pods bootstrap, if one of the two is that.
+    pub bootstrapped: Vec<String>,
+    pub others: Vec<String>,
+}
+
+impl fmt::Display for Split {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the pods run two clusters with different data, one of {} and one of {}",
+            self.bootstrapped.join(", "),
+            self.others.join(", ")
+        )
+    }
+}
+
+impl Cluster {
+    fn endpoints_of<'a>(&'a self, site: &'a Site) -> impl Iterator<Item = &'a EndpointState> {
+        let is_own =
+            |host: String| host.split('.').next() == site.pod.as_ref().map(|pod| pod.name.as_str());
+        let own_urls = site.launch.urls("advertise-client-urls");
+        let is_only_url = move |url: &String| own_urls == std::slice::from_ref(url);
+        self.endpoints.iter().filter(move |endpoint| {
+            host_of(&endpoint.url).is_some_and(is_own) || is_only_url(&endpoint.url)
+        })
+    }
+
+    pub fn split(&self) -> Option<Split> {
+        let bootstrap_id =
+            self.sites.iter().find_map(|site| site.pod.as_ref()?.bootstrap_ids)?.cluster;
+        // The steps of a recovery know both of its clusters.
+        let is_bootstrapped =
+            self.answers().next().filter(|_| !self.is_recovering())?.cluster_id == bootstrap_id;
+        let (mut own, mut foreign) = (Vec::new(), Vec::new());
+        for site in &self.sites {
+            let Some(pod) = site.pod.as_ref().filter(|pod| !pod.is_emptied) else { continue };
+            let is_other = |endpoint: &EndpointState| {
+                endpoint
+                    .failure
+                    .as_ref()
+                    .is_some_and(|failure| failure.kind == FailureKind::OtherCluster)
+            };
+            // A survivor that was restarted without a quorum responds to nobody, but its log has its id.
+            let has_later_id = is_bootstrapped
+                && site.is_listed
+                && pod.bootstrap_ids.is_some_and(|ids| ids.member == site.member.id)
+                && pod.logged_member.is_some_and(|id| id != site.member.id);
+            if self.endpoints_of(site).any(EndpointState::answers) {
+                own.push(site.name.clone());
+            } else if has_later_id
+                || site.process.is_some() && self.endpoints_of(site).any(is_other)
+            {
+                foreign.push(site.name.clone());
+            }
+        }
+        if own.is_empty() || foreign.is_empty() {
+            None
+        } else if is_bootstrapped {
+            Some(Split { bootstrapped: own, others: foreign })
+        } else {
+            Some(Split { bootstrapped: foreign, others: own })
+        }
+    }
+}

@@ -1,0 +1,337 @@
+//! The steps that plans have only for members in pods.
+//!
+//! Invariant: a pod that a plan has stopped is given back to its StatefulSet only in a cluster that has a
+//! quorum, so the chart's start script never meets one without.
+
+use hosts::{Hazard, PodPhase, PodState, PodTask, Task};
+use protocol::NodeAction;
+
+use super::on_host::{self, answered_since, has_ended};
+use super::recover::Shared;
+use super::rules::{Intent, PodChange};
+use super::step::{Check, Context, Event, Next, Situation, Step, StepId};
+use crate::cluster::quorum::{Consequence, Severity};
+use crate::maintenance::{Answer, Maintenance};
+use crate::time::Now;
+
+/// The first readiness probe of Bitnami's chart comes after a minute.
+pub const READY_WITHIN_MS: u64 = 5 * 60_000;
+/// A disruption budget follows the pods with a delay.
+const BUDGET_SETTLES_WITHIN_MS: u64 = 20_000;
+
+fn harmless(sentence: &str) -> Check {
+    Check::Ready(Consequence::new(Severity::Harmless, sentence))
+}
+
+fn harmless_in(recovery: Option<&Shared>, seen: &Situation<'_>, sentence: &str) -> Check {
+    match recovery {
+        Some(recovery) => recovery.check(seen, Severity::Harmless, sentence),
+        None => harmless(sentence),
+    }
+}
+
+pub fn pod<'a>(seen: &Situation<'a>, name: &str) -> Option<&'a PodState> {
+    seen.cluster.site(name)?.pod.as_ref()
+}
+
+/// What to do while the pod of a member that serves is not ready. A Service leads only to ready pods.
+pub fn await_ready(seen: &Situation<'_>, name: &str, since: Now) -> Option<Next> {
+    let pod = pod(seen, name)?;
+    let trouble = pod.trouble()?;
+    Some(if seen.now.since(since) < READY_WITHIN_MS {
+        Next::Wait("waiting for its pod to be ready".to_owned())
+    } else {
+        Next::Failed(format!(
+            "{name} serves, but its pod {trouble}: `kubectl describe pod {}` shows which probe fails",
+            pod.name
+        ))
+    })
+}
+
+/// What to do when a disruption budget has refused an eviction.
+pub fn over_budget(context: &Context<'_>, name: &str) -> Next {
+    let pods = context.seen.cluster.sites.iter().filter_map(|site| site.pod.as_ref());
+    let unready: Vec<&str> =
+        pods.filter(|pod| !pod.is_ready).map(|pod| pod.name.as_str()).collect();
+    let (patience, state) = match &unready[..] {
+        [] => (BUDGET_SETTLES_WITHIN_MS, "although all pods are ready".to_owned()),
+        names => {
+            (READY_WITHIN_MS / 2, format!("while these pods are not ready: {}", names.join(", ")))
+        }
+    };
+    let why = format!("the disruption budget does not allow the eviction of {name} {state}");
+    if context.running_ms < patience {
+        Next::Wait(why)
+    } else {
+        Next::Failed(format!("{why}; `restart {name}` deletes the pod regardless of the budget"))
+    }
+}
+
+/// Tries the permissions, and starts a utility pod for the volume of each of these members.
+#[derive(Debug)]
+pub struct StartUtilities {
+    pub names: Vec<String>,
+    /// The recovery that it is part of, which needs the data on the volumes.
+    pub recovery: Option<Shared>,
+}
+
+impl StartUtilities {
+    /// A recovery leaves out the others.
+    fn reachable(&self, seen: &Situation<'_>) -> Vec<String> {
+        let is_reachable = |name: &&String| {
+            seen.cluster.site(name).is_some_and(|site| site.rebuild_refusal().is_none())
+        };
+        self.names.iter().filter(is_reachable).cloned().collect()
+    }
+}
+
+impl Step for StartUtilities {
+    fn id(&self) -> StepId {
+        StepId::StartUtilities
+    }
+
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        match &self.names[..] {
+            [name] => format!("start a utility pod for the volume of {name}"),
+            _ => "start a utility pod for each volume".to_owned(),
+        }
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        let check = harmless_in(
+            self.recovery.as_ref(),
+            seen,
+            "tries each permission first; utility pods are removed when the plan ends",
+        );
+        for name in self.names.iter().filter(|_| matches!(check, Check::Ready(_))) {
+            if let Some(why) = seen.cluster.site(name).and_then(hosts::Site::rebuild_refusal)
+                && self.reachable(seen).is_empty()
+            {
+                return Check::Blocked(format!("{name}: {why}"));
+            }
+            if let Some(pod) = pod(seen, name).filter(|_| self.recovery.is_some())
+                && let Some(claim) = pod.deleted_claim()
+            {
+                return Check::Blocked(format!(
+                    "the claim {claim} is being deleted, so no utility pod can mount it, and its data goes with the pod: save that with `snapshot save` if {name} responds, run `kubectl delete pod {}`, and begin again",
+                    pod.name
+                ));
+            }
+        }
+        check
+    }
+
+    fn is_check(&self) -> bool {
+        true
+    }
+
+    fn is_repeated(&self) -> bool {
+        true
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let doing = "waiting for Kubernetes".to_owned();
+        match event {
+            Event::Started => {
+                let start = |name| Maintenance::Host(name, Task::Pod(PodTask::StartUtility));
+                Next::Ask(
+                    Maintenance::All(self.reachable(context.seen).into_iter().map(start).collect()),
+                    doing,
+                )
+            }
+            Event::Polled => Next::Wait(doing),
+            Event::Answered(Ok(Answer::All(answers))) => {
+                match answers.into_iter().find_map(Result::err) {
+                    Some(failure) => Next::Failed(failure.text),
+                    None => Next::Done("Kubernetes allows each request of this plan".to_owned()),
+                }
+            }
+            Event::Answered(Ok(_)) => Next::Failed("the response cannot be read".to_owned()),
+            Event::Answered(Err(failure)) => Next::Failed(failure.text),
+        }
+    }
+}
+
+/// Stops a pod before its member is removed. A chart's script would otherwise delete the data, and rejoin.
+#[derive(Debug)]
+pub struct Hold {
+    pub name: String,
+    pub id: u64,
+}
+
+impl Step for Hold {
+    fn id(&self) -> StepId {
+        StepId::HoldPod
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        matches!(self.check(seen), Check::Done(_))
+    }
+
+    /// A hook may remove the member already.
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::Pod(self.name.clone(), PodChange::Hold), Intent::Remove(self.id)]
+    }
+
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("stop the pod of {}", self.name)
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        let members = &seen.cluster.members;
+        if !members.is_empty() && members.iter().all(|member| member.id != self.id) {
+            return Check::Done("the old member has left already".to_owned());
+        }
+        harmless("the pod keeps its name and its volume, and the StatefulSet is not changed")
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        on_host::commands(seen, &self.name, &Task::Act(NodeAction::Stop))
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        match on_host::ask(context, event, &self.name, Task::Act(NodeAction::Stop), "stopping it") {
+            Ok(_) => Next::Done("it is stopped".to_owned()),
+            Err(next) => next,
+        }
+    }
+}
+
+/// Deletes a pod whose member runs in an ephemeral container, and waits for the new one.
+#[derive(Debug)]
+pub struct Release {
+    name: String,
+    /// Pods that are held are not ready, so only the last release of a plan needs to wait for that.
+    is_last: bool,
+    /// The recovery that it is part of, which may turn out not to be needed.
+    pub recovery: Option<Shared>,
+    is_asked: bool,
+    deleted: Option<Now>,
+}
+
+impl Release {
+    pub fn new(name: String, is_last: bool) -> Self {
+        Self { name, is_last, recovery: None, is_asked: false, deleted: None }
+    }
+
+    /// What must happen before the StatefulSet would bring the pod back, and find it ready.
+    fn precondition(&self, context: &Context<'_>, event: &Event) -> Option<Next> {
+        let cluster = context.seen.cluster;
+        let is_inherited =
+            |member: u64| member != 0 && cluster.members.iter().all(|own| own.id != member);
+        if let Some(alarm) = cluster.alarms.iter().find(|alarm| is_inherited(alarm.member))
+            && !cluster.members.is_empty()
+            && context.running_ms < BUDGET_SETTLES_WITHIN_MS
+        {
+            let doing = "clearing the alarm of a former member".to_owned();
+            let is_due = *event == Event::Polled && !context.awaiting;
+            return Some(if is_due {
+                Next::Ask(Maintenance::Disarm(alarm.clone()), doing)
+            } else {
+                Next::Wait(doing)
+            });
+        }
+        let hazards = &pod(context.seen, &self.name)?.hazards;
+        let why = hazards
+            .iter()
+            .find(|hazard| matches!(hazard, Hazard::WaitsFor(_)))?
+            .describe(&self.name);
+        Some(if context.running_ms < READY_WITHIN_MS {
+            Next::Wait(why)
+        } else {
+            Next::LeftOut(format!(
+                "{why}; it serves from its ephemeral container until you `restart` it"
+            ))
+        })
+    }
+
+    fn await_return(&self, seen: &Situation<'_>, since: Now) -> Next {
+        let id = seen.cluster.site(&self.name).map_or(0, |site| site.member.id);
+        if !answered_since(seen, id, since).is_some_and(|row| row.serves(true) && !row.leaderless())
+        {
+            if seen.now.since(since) > 2 * READY_WITHIN_MS {
+                return Next::Failed(format!(
+                    "{} does not serve from its new pod: see its log",
+                    self.name
+                ));
+            }
+            return has_ended(seen, &self.name, since)
+                .unwrap_or(Next::Wait("waiting for the new pod".to_owned()));
+        }
+        // An alarm fails the usual readiness probes.
+        if !self.is_last || !seen.cluster.alarms.is_empty() {
+            return Next::Done("it serves from a new pod".to_owned());
+        }
+        await_ready(seen, &self.name, since)
+            .unwrap_or(Next::Done("its new pod is ready".to_owned()))
+    }
+}
+
+impl Step for Release {
+    fn id(&self) -> StepId {
+        StepId::ReleasePod(self.name.clone())
+    }
+
+    fn still_holds(&self, seen: &Situation<'_>) -> bool {
+        pod(seen, &self.name).is_none_or(|pod| !pod.is_held())
+    }
+
+    fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
+        vec![Intent::Pod(self.name.clone(), PodChange::Release)]
+    }
+
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("give {} back to its StatefulSet", self.name)
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        harmless_in(self.recovery.as_ref(), seen, "its pod is created anew, with the new data")
+    }
+
+    fn etcdctl(&self, seen: &Situation<'_>) -> Vec<String> {
+        on_host::commands(seen, &self.name, &Task::Pod(PodTask::Release))
+    }
+
+    fn next(&mut self, context: &Context<'_>, mut event: Event) -> Next {
+        let seen = context.seen;
+        if event == Event::Started {
+            (self.is_asked, self.deleted) = (false, None);
+            match pod(seen, &self.name) {
+                _ if !seen.cluster.site(&self.name).is_some_and(|site| site.is_listed) => {
+                    return Next::LeftOut("it is not a member".to_owned());
+                }
+                // An earlier attempt has deleted it.
+                Some(pod) if !pod.is_held() && pod.phase != PodPhase::Stopping => {
+                    self.deleted = Some(seen.now)
+                }
+                _ => {}
+            }
+        }
+        if let Some(since) = self.deleted {
+            return self.await_return(seen, since);
+        }
+        if !self.is_asked {
+            if let Some(next) = self.precondition(context, &event) {
+                return next;
+            }
+            (self.is_asked, event) = (true, Event::Started);
+        }
+        match on_host::ask(
+            context,
+            event,
+            &self.name,
+            Task::Pod(PodTask::Release),
+            "deleting its pod",
+        ) {
+            Ok(_) => {
+                self.deleted = Some(seen.now);
+                self.await_return(seen, seen.now)
+            }
+            Err(next) => next,
+        }
+    }
+}
