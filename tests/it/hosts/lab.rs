@@ -47,10 +47,19 @@ impl Lab {
 
     /// `programs` is the directory with etcd.
     pub fn of(kind: &str, programs: &Path, flags: &[&str]) -> Self {
+        Self::of_script("lab", &[&[kind, programs.to_str().unwrap()], flags].concat())
+    }
+
+    /// A real Kubernetes in the place of the hosts.
+    pub fn kubernetes() -> Self {
+        Self::of_script("kubernetes/lab", &[])
+    }
+
+    fn of_script(name: &str, arguments: &[&str]) -> Self {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts/lab"));
-        script.arg(directory.path()).arg(kind).arg(programs);
-        let script = script.args(flags).stdin(Stdio::null()).spawn().unwrap();
+        let mut script = Command::new(format!("{}/tests/hosts/{name}", env!("CARGO_MANIFEST_DIR")));
+        let script =
+            script.arg(directory.path()).args(arguments).stdin(Stdio::null()).spawn().unwrap();
         let mut lab = Self { machine: Machine::new(), directory, script };
         within(BOOT, "the hosts", || {
             assert!(lab.script.try_wait().unwrap().is_none(), "the script has ended");

@@ -3,6 +3,7 @@
 mod here;
 mod kube;
 mod lab;
+mod pods;
 mod real;
 mod ssh;
 mod trial;

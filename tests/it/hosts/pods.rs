@@ -1,0 +1,299 @@
+//! The incidents of a StatefulSet on a real Kubernetes, under a writer: see `tests/hosts/kubernetes/lab`.
+//!
+//! etcd-tui has only the Roles of the manual. Results are read with kubectl and etcdctl.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::{Duration, Instant};
+
+use super::lab::{BOOT, Lab};
+use crate::support::tools::Ctl;
+use crate::support::within;
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const WRITES_EVERY: Duration = Duration::from_secs(2);
+
+/// kubectl and etcdctl in the lab.
+#[derive(Clone)]
+struct Tools {
+    lab: PathBuf,
+    has_tls: bool,
+}
+
+impl Tools {
+    fn run(&self, script: &str) -> Result<String, String> {
+        let output = Command::new(self.lab.join("laptop"))
+            .args(["sh", "-ec", script])
+            .current_dir(&self.lab)
+            .output()
+            .unwrap();
+        if output.status.success() {
+            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        } else {
+            Err(format!("{script}: {output:?}"))
+        }
+    }
+
+    fn kubectl(&self, words: &str) -> String {
+        self.run(&format!("kubectl {words}")).unwrap()
+    }
+
+    fn etcdctl(&self, address: &str, words: &str) -> Result<String, String> {
+        let tls =
+            "--cert tls/tls.crt --key tls/tls.key --insecure-skip-tls-verify --endpoints https://";
+        let (program, flags) =
+            (Ctl::V35.program().unwrap(), if self.has_tls { tls } else { "--endpoints " });
+        self.run(&format!(
+            "{} --dial-timeout 10s --command-timeout 10s {flags}{address}:2379 {words}",
+            program.display()
+        ))
+    }
+
+    /// The pods behind the Service, each with its address.
+    fn endpoints(&self) -> Result<Vec<(String, String)>, String> {
+        let each = "{range .items[*].endpoints[?(@.conditions.ready==true)]}{.targetRef.name}={.addresses[0]} {end}";
+        let ready = self.run(&format!(
+            "kubectl get endpointslices -l kubernetes.io/service-name=clients -o 'jsonpath={each}'"
+        ))?;
+        let mut ready: Vec<_> = ready
+            .split(' ')
+            .filter_map(|pair| pair.split_once('='))
+            .map(|(pod, ip)| (pod.to_owned(), ip.to_owned()))
+            .collect();
+        ready.sort();
+        Ok(ready)
+    }
+}
+
+/// What a client of the Service has seen.
+#[derive(Default)]
+struct Seen {
+    /// Each key with the pod that has acknowledged it.
+    acknowledged: Vec<(String, String)>,
+    ready_counts: Vec<usize>,
+}
+
+fn write(tools: &Tools, seen: &Weak<Mutex<Seen>>) {
+    for number in 0.. {
+        std::thread::sleep(WRITES_EVERY);
+        let Some(seen) = seen.upgrade() else { return };
+        let Ok(ready) = tools.endpoints() else { continue };
+        seen.lock().unwrap().ready_counts.push(ready.len());
+        if let Some((pod, address)) = ready.first()
+            && tools.etcdctl(address, &format!("put w{number} x")).is_ok()
+        {
+            seen.lock().unwrap().acknowledged.push((format!("w{number}"), pod.clone()));
+        }
+    }
+}
+
+struct StatefulSet {
+    lab: Lab,
+    tools: Tools,
+    seen: Arc<Mutex<Seen>>,
+    /// The data directory inside a volume.
+    data: &'static str,
+}
+
+impl StatefulSet {
+    fn start(name: &str, data: &'static str) -> Self {
+        let lab = Lab::kubernetes();
+        let tools = Tools { lab: lab.directory.path().to_owned(), has_tls: name == "plain" };
+        tools.kubectl("create secret generic tls --from-file=tls");
+        tools.kubectl(&format!("apply -f {ROOT}/tests/hosts/kubernetes/{name}.yaml -f {ROOT}/docs/how-to/kubernetes-roles.yaml"));
+        tools.kubectl("create rolebinding read --role=etcd-tui-read --user=reader --user=repairer");
+        tools.kubectl("create rolebinding repair --role=etcd-tui-repair --user=repairer");
+        let set = Self { lab, tools: tools.clone(), seen: Arc::default(), data };
+        let seen = Arc::downgrade(&set.seen);
+        std::thread::spawn(move || write(&tools, &seen));
+        set.assert_whole();
+        set.lab.says(0, "context add prod --kube repairer/default --read-key --utility-image localhost/busybox:1", "saved prod");
+        set
+    }
+
+    fn count(&self) -> usize {
+        self.seen.lock().unwrap().acknowledged.len()
+    }
+
+    /// Three ready voters with every acknowledged write, in an unchanged StatefulSet, and nothing of ours.
+    fn assert_whole(&self) -> Vec<(String, String)> {
+        let before = self.count();
+        let ready = within(BOOT, "three ready pods and a write", || {
+            std::thread::sleep(WRITES_EVERY);
+            let ready = self.tools.endpoints()?;
+            if ready.len() == 3 && self.count() > before {
+                Ok(ready)
+            } else {
+                Err(self.tools.kubectl("get pods"))
+            }
+        });
+        let acknowledged = self.seen.lock().unwrap().acknowledged.clone();
+        for (pod, address) in &ready {
+            let keys = within(BOOT, "the keys", || {
+                self.tools.etcdctl(address, "get --prefix w --keys-only")
+            });
+            assert_eq!(
+                acknowledged.iter().find(|(key, _)| !keys.lines().any(|found| found == key)),
+                None,
+                "{pod}"
+            );
+        }
+        let members =
+            within(BOOT, "the members", || self.tools.etcdctl(&ready[0].1, "member list"));
+        assert_eq!(
+            Vec::from_iter(members.lines().map(|member| member.ends_with("false"))),
+            [true; 3]
+        );
+        assert_eq!(
+            self.tools.kubectl("get statefulset etcd -o jsonpath={.metadata.generation}"),
+            "1"
+        );
+        self.tools.kubectl("wait --for=delete pods -l etcd-tui/utility-of --timeout=2m");
+        let left = self.tools.kubectl("get pods,configmaps,pvc -o yaml");
+        assert!(!left.to_lowercase().contains("etcd-tui"), "{left}");
+        ready
+    }
+
+    fn says(&self, status: i32, words: &str, text: &str) {
+        let began = Instant::now();
+        let said = self.lab.says(status, &format!("{words} --context prod --write"), text);
+        println!("$ {words}  # {} s\n{said}", began.elapsed().as_secs());
+    }
+
+    /// Waits until `check` names this cause, and returns the command that it advises.
+    fn advice(&self, cluster: &str, cause: &str) -> String {
+        within(BOOT, cause, || {
+            let output = self.lab.command(&format!("check {cluster}")).output().unwrap();
+            let said = String::from_utf8_lossy(&output.stdout).into_owned();
+            let first = said
+                .split("Cause: ")
+                .nth(1)
+                .filter(|first| first.contains(cause))
+                .ok_or(said.clone())?;
+            let (_, command) = first.split_once("  etcd-tui ").ok_or(said.clone())?;
+            Ok(command.split(" --").next().unwrap().to_owned())
+        })
+    }
+
+    fn on_volume(&self, pod: &str, script: &str) -> String {
+        let volume =
+            self.tools.kubectl(&format!("get pvc data-{pod} -o jsonpath={{.spec.volumeName}}"));
+        self.lab.output("laptop", &["ssh", "node", &format!("cd /volumes/{volume} && {script}")])
+    }
+
+    /// Ends etcd as a crash does, without the hook.
+    fn crash(&self, pod: &str, damage: &str) {
+        let find = format!(
+            "pid=$(grep -lzx HOSTNAME={pod} $(pgrep -x etcd | sed 's,.*,/proc/&/environ,') | cut -d/ -f3)"
+        );
+        self.on_volume(pod, &format!("{find} && kill -STOP $pid && {damage}; kill -KILL $pid"));
+    }
+
+    fn rolling_restart(&self, flags: &str) {
+        let uids = || self.tools.kubectl("get pods -o jsonpath={..metadata.uid}");
+        let before = uids();
+        self.seen.lock().unwrap().ready_counts.clear();
+        self.says(0, &format!("rolling-restart{flags}"), "writes work");
+        assert_eq!(self.seen.lock().unwrap().ready_counts.iter().min(), Some(&2));
+        assert!(uids().split(' ').all(|uid| !before.contains(uid)));
+        self.assert_whole();
+    }
+
+    fn damaged_volume(&self) {
+        self.crash("etcd-1", &format!("yes damaged | dd of={}/member/snap/db bs=4096 count=4 conv=notrunc iflag=fullblock", self.data));
+        let reader = "--kube reader/default --read-key";
+        let command = self.advice(reader, "the data of etcd-1 is damaged");
+        self.lab.says(0, &format!("logs etcd-1 {reader}"), "invalid database");
+        self.lab.says(1, &format!("{command} {reader} --write"), "etcd-tui-repair");
+        self.says(0, &command, "writes work");
+        self.assert_whole();
+        assert_eq!(self.on_volume("etcd-1", "head -n 1 etcd-tui-*/member/snap/db"), "damaged\n");
+    }
+
+    /// The plan is killed once.
+    fn deleted_claim(&self) {
+        self.tools.kubectl("delete pvc data-etcd-2 --wait=false");
+        self.says(1, "restart etcd-2", "is being deleted");
+        let command = self.advice("--context prod", "data-etcd-2 is being deleted");
+        self.lab.crash(&format!("{command} --context prod --write --force"), "as a learner");
+        assert_eq!(self.advice("--context prod", "has not finished"), command);
+        self.says(0, &command, "writes work");
+        self.assert_whole();
+    }
+
+    /// The plan is killed once.
+    fn backup(&self) {
+        let (file, saved) = (self.tools.lab.join("backup.db"), self.count());
+        self.lab.says(0, &format!("snapshot save {} --context prod", file.display()), "");
+        self.says(0, "put later x", "OK");
+        let command = format!("restore {} --force", file.display());
+        self.lab.crash(&format!("{command} --context prod --write"), "make a new cluster");
+        self.seen.lock().unwrap().acknowledged.truncate(saved);
+        self.says(0, &command, "writes work");
+        assert_eq!(self.tools.etcdctl(&self.assert_whole()[0].1, "get later").unwrap(), "");
+    }
+
+    /// After a restore, pods without data bootstrap a second cluster.
+    fn lost_quorum(&self) {
+        let before = self.count();
+        for pod in ["etcd-1", "etcd-2"] {
+            self.crash(pod, "rm -r ./*");
+        }
+        let command = self.advice("--context prod", "two clusters");
+        self.says(1, "restart etcd-0 --force", "two clusters");
+        self.says(0, &format!("{command} --force"), "etcd-2 is stopped");
+        let mut since = self.seen.lock().unwrap().acknowledged.split_off(before);
+        since.retain(|(_, pod)| pod == "etcd-0");
+        self.seen.lock().unwrap().acknowledged.extend(since);
+        let command = self.advice("--context prod", "there is no quorum");
+        self.says(0, &format!("{command} --force"), "etcd-0 has the newest data");
+        self.assert_whole();
+    }
+
+    /// The annotation of a stopped pod has a command that starts it.
+    fn stop_and_start(&self) {
+        self.says(0, "stop etcd-1", "etcd-1 is stopped");
+        let note = self
+            .tools
+            .kubectl("get pod etcd-1 -o jsonpath={.metadata.annotations.etcd-tui/stopped}");
+        assert!(note.starts_with("Stopped by root@"), "{note}");
+        self.tools.run(note.split_once("alone: ").unwrap().1.split(". ").next().unwrap()).unwrap();
+        self.tools.kubectl("wait pod/etcd-1 --for=condition=Ready --timeout=5m");
+        self.says(0, "stop etcd-1", "etcd-1 is stopped");
+        self.says(0, &self.advice("--context prod", "etcd-1 is stopped"), "etcd-1 is ready");
+        self.assert_whole();
+    }
+}
+
+#[test(Hosts)]
+fn plain_one_member() {
+    let set = StatefulSet::start("plain", ".");
+    set.stop_and_start();
+    set.rolling_restart("");
+    set.damaged_volume();
+    set.deleted_claim();
+}
+
+#[test(Hosts)]
+fn scripted_one_member() {
+    let set = StatefulSet::start("scripted", "data");
+    set.damaged_volume();
+    set.deleted_claim();
+    set.says(1, "rolling-restart", "preStop hook");
+    set.rolling_restart(" --force");
+}
+
+#[test(Hosts)]
+fn plain_whole_cluster() {
+    let set = StatefulSet::start("plain", ".");
+    set.backup();
+    set.lost_quorum();
+}
+
+#[test(Hosts)]
+fn scripted_whole_cluster() {
+    let set = StatefulSet::start("scripted", "data");
+    set.backup();
+    set.lost_quorum();
+}
