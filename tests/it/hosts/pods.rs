@@ -269,6 +269,9 @@ impl StatefulSet {
 #[test(Hosts)]
 fn plain_one_member() {
     let set = StatefulSet::start("plain", ".");
+    set.tools.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted");
+    set.says(1, "restart etcd-1", "would refuse its new pod");
+    set.tools.kubectl("label namespace default pod-security.kubernetes.io/enforce-");
     set.stop_and_start();
     set.rolling_restart("");
     set.damaged_volume();

@@ -78,7 +78,7 @@ fi
 data=/data; wal=/data/member/wal; work="$data"/etcd-tui-1
 data_directory "$data" 0
 work_in "$work"
-forget_preparations "$data" "$work"
+forget_preparations "${work%/*}" "$work"
 take_programs "$work" 'ln -s' /bin/etcd
 if [ ! -e "$work/restored" ]; then
   cat >"$work/snapshot.db"

@@ -60,7 +60,7 @@ fi
 data=/srv/etcd; wal=/srv/etcd/member/wal; work="$data"/etcd-tui-1
 data_directory "$data" 0
 work_in "$work"
-forget_preparations "$data" "$work"
+forget_preparations "${work%/*}" "$work"
 take_programs "$work" cp /proc/7/root/bin/etcd
 if [ ! -e "$work/restored" ]; then
   cat >"$work/snapshot.db"

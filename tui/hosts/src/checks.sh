@@ -129,15 +129,15 @@ can_add_drop_in() {
     [ -n "$(exec_start "$1")" ] || fail "systemctl cat $1 shows no ExecStart"
     last=$({ systemctl show "$1" -p DropInPaths | sed -n 's/^DropInPaths=//p' | tr ' ' '\n' | sed 's,.*/,,'
         echo zz-etcd-tui-join.conf; } | LC_ALL=C sort | tail -n 1)
-    [ "$last" = zz-etcd-tui-join.conf ] || fail "the drop-in $last of $1 would override the flags of joining: rename it"
+    [ "$last" = zz-etcd-tui-join.conf ] || fail "the drop-in $last of $1 would override the --initial-cluster flags: rename it"
 }
 
 # Checks that the file $1 can be changed for a start, and that the unit $2 does not write it anew.
 can_edit() {
-    { true >>"$1"; } 2>/dev/null || fail "$1 must get the flags of joining, and is read-only: make it writable"
+    { true >>"$1"; } 2>/dev/null || fail "$1 must get the --initial-cluster flags, and is read-only: make it writable"
     has_room "$(dirname "$1")" 1024
     if [ -n "$2" ] && systemctl show "$2" -p ExecStartPre | grep -qF "$1"; then
-        fail "$2 may write $1 at each start, so the flags of joining cannot be passed: replace the member by hand"
+        fail "$2 may write $1 at each start, so the --initial-cluster flags cannot be passed: replace the member by hand"
     fi
 }
 

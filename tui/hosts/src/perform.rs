@@ -120,23 +120,27 @@ pub fn is_done(site: &Site, task: &Task) -> bool {
     }
 }
 
+/// The refusal for a process or data that is not the member's own.
+fn foreign_data(site: &Site, is_own: &dyn Fn(Ids) -> bool) -> Option<String> {
+    let name = &site.name;
+    // All that is in the directory of a local node belongs to it.
+    let Ids { member, cluster, .. } =
+        ids_found(site).find(|ids| !is_own(*ids) && !site.is_local())?;
+    if site.pod.is_some() {
+        return Some(format!(
+            "the volume of {name} has the data of member {member:x} of cluster {cluster:x}: if that is of no use, `wipe {name}` moves it aside"
+        ));
+    }
+    let (host, directory) = (site.host(), site.launch.data_dir().unwrap_or_default());
+    Some(format!(
+        "{directory} on {host} belongs to member {member:x} of cluster {cluster:x}, not to {name}: nothing was touched"
+    ))
+}
+
 /// Why a task is not carried out. `listed` are the ids of the present members.
 pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
     let name = &site.name;
-    // All that is in the directory of a local node belongs to it.
-    let foreign = |is_own: &dyn Fn(Ids) -> bool| {
-        let Ids { member, cluster, .. } =
-            ids_found(site).find(|ids| !is_own(*ids) && !site.is_local())?;
-        if site.pod.is_some() {
-            return Some(format!(
-                "the volume of {name} has the data of member {member:x} of cluster {cluster:x}: if that is of no use, `wipe {name}` moves it aside"
-            ));
-        }
-        let (host, directory) = (site.host(), site.launch.data_dir().unwrap_or_default());
-        Some(format!(
-            "{directory} on {host} belongs to member {member:x} of cluster {cluster:x}, not to {name}: nothing was touched"
-        ))
-    };
+    let foreign = |is_own: &dyn Fn(Ids) -> bool| foreign_data(site, is_own);
     let not_its_own = || foreign(&|ids| ids.member == site.member.id);
     let runs = || site.process.as_ref().map(|_| format!("{name} still runs: stop it first"));
     // A pod that has lost its volume bootstraps again, with the ids of its first start.

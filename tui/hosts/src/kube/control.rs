@@ -158,7 +158,7 @@ impl Kube {
     /// Stops its member, and keeps the pod. Only the end of a pod stops an ephemeral container.
     pub(super) async fn hold(&self, mut pod: Pod, holder: &str) -> Result<Pod, Error> {
         match pod.phase() {
-            PodPhase::Stopped => return Ok(pod),
+            PodPhase::Stopped if pod.is_hold_noticed() != Some(false) => return Ok(pod),
             PodPhase::Temporary | PodPhase::Terminating => pod = self.recreate(&pod).await?,
             _ => {}
         }
@@ -167,7 +167,8 @@ impl Kube {
         }
         let began = Instant::now();
         // A container that has crashed may just be starting again.
-        let is_noticed = |held: &Pod| held.is_hold_noticed() || began.elapsed() > NOTICED_WITHIN;
+        let is_noticed =
+            |held: &Pod| held.is_hold_noticed().unwrap_or(began.elapsed() > NOTICED_WITHIN);
         let outcome = |found: Option<Pod>| match found.filter(Pod::has_hold) {
             Some(held) if held.phase() == PodPhase::Stopped && is_noticed(&held) => Some(Ok(held)),
             Some(_) => None,

@@ -21,6 +21,8 @@ pub enum Hazard {
         old: String,
         new: String,
     },
+    UnknownDataDirectory,
+    HostPath,
     MovingTag(String),
     /// The template has another value for this setting.
     NewSetting(String),
@@ -44,6 +46,12 @@ impl Hazard {
             ),
             Self::NewImage { old, new } => format!(
                 "the StatefulSet has changed: {pod} comes back with the image {new} instead of {old}, without the checks of `upgrade`"
+            ),
+            Self::UnknownDataDirectory => format!(
+                "the pod of {pod} does not show its data directory: if that is not on its volume, the data is lost"
+            ),
+            Self::HostPath => format!(
+                "the data of {pod} is on a hostPath volume, so it comes back empty if it is scheduled on another node"
             ),
             Self::MovingTag(image) => format!(
                 "the image {image} names no fixed version, so {pod} may come back with another one"
@@ -105,10 +113,61 @@ impl Surroundings<'_> {
         Pod::of(&json, &mut self.referents.clone())
     }
 
+    /// The pod that its StatefulSet would ask the API server for.
+    pub fn request_for_successor(&self, pod: &Pod) -> Option<Value> {
+        let set = self.stateful_set(pod)?;
+        let mut next = set["spec"]["template"].clone();
+        let metadata = next.get_mut("metadata")?;
+        (metadata["name"], metadata["generateName"]) =
+            (pod.name.clone().into(), pod.json["metadata"]["generateName"].clone());
+        let is_claimed = |volume: &&Value| {
+            list(&set["spec"]["volumeClaimTemplates"])
+                .iter()
+                .any(|claim| claim["metadata"]["name"] == volume["name"])
+        };
+        let others = list(&next["spec"]["volumes"]).iter().filter(|volume| !is_claimed(volume));
+        next["spec"]["volumes"] = list(&pod.json["spec"]["volumes"])
+            .iter()
+            .filter(is_claimed)
+            .chain(others)
+            .cloned()
+            .collect();
+        (next["apiVersion"], next["kind"]) = ("v1".into(), "Pod".into());
+        Some(next)
+    }
+
+    /// The pod that must be ready before the one with this name is created.
+    pub fn waits_for(&self, pod: &str) -> Option<Hazard> {
+        let (name, ordinal) = pod.rsplit_once('-')?;
+        let set = self
+            .object("StatefulSet", name)
+            .filter(|set| set["spec"]["podManagementPolicy"] != "Parallel")?;
+        let (first, ordinal) =
+            (set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0), ordinal.parse().ok()?);
+        if ordinal >= first + set["spec"]["replicas"].as_u64().unwrap_or(1) {
+            return None;
+        }
+        let is_ready =
+            |name: &String| self.pods.iter().any(|other| other.name == *name && other.is_ready());
+        (first..ordinal)
+            .map(|number| format!("{name}-{number}"))
+            .find(|name| !is_ready(name))
+            .map(Hazard::WaitsFor)
+    }
+
     pub fn hazards(&self, pod: &Pod) -> Vec<Hazard> {
         let mut hazards = Vec::from_iter(hook(pod).map(Hazard::Hook));
         if has_moving_tag(&pod.image()) {
             hazards.push(Hazard::MovingTag(pod.image()));
+        }
+        if pod.launch.get("data-dir").is_none_or(|path| is_unresolved(&path)) {
+            hazards.push(Hazard::UnknownDataDirectory);
+        }
+        let is_pinned = pod.json["spec"]["nodeSelector"].get("kubernetes.io/hostname").is_some();
+        if !is_pinned
+            && pod.data_mounts().iter().any(|(_, volume)| volume.get("hostPath").is_some())
+        {
+            hazards.push(Hazard::HostPath);
         }
         if let Err(why) = &self.objects {
             hazards.push(Hazard::Unknown(why.clone()));
@@ -130,14 +189,7 @@ impl Surroundings<'_> {
         if ordinal >= first + set["spec"]["replicas"].as_u64().unwrap_or(1) {
             hazards.push(Hazard::NotRecreated);
         }
-        if set["spec"]["podManagementPolicy"] != "Parallel" {
-            let mut earlier = (first..ordinal)
-                .map(|number| format!("{}-{number}", string(&set["metadata"]["name"])));
-            let is_ready = |name: &String| {
-                self.pods.iter().any(|other| other.name == *name && other.is_ready())
-            };
-            hazards.extend(earlier.find(|name| !is_ready(name)).map(Hazard::WaitsFor));
-        }
+        hazards.extend(self.waits_for(&pod.name));
         if let Some(next) = self.successor(pod) {
             hazards.extend(differences(pod, &next));
             if set["spec"]["updateStrategy"]["type"] != "OnDelete" {
@@ -233,7 +285,7 @@ impl Surroundings<'_> {
             super::first_start::obstacle(pod)?
         };
         Some(format!(
-            "{}. To replace it by hand: remove the member and add it again with etcdctl, set initial-cluster-state=existing in its chart, and delete its claim and its pod",
+            "{}. Only while the other members have a quorum and all data, you can replace it by hand: remove the member and add it again with etcdctl, set initial-cluster-state=existing in its chart, and delete its claim and its pod",
             text::printable(&why)
         ))
     }

@@ -74,7 +74,10 @@ impl Kube {
             node,
             obstacle: None,
         });
-        let pod = Some(PodState { name, ..PodState::default() });
+        let hazards = Vec::from_iter(
+            self.last_listing().and_then(|listing| listing.surroundings().waits_for(&name)),
+        );
+        let pod = Some(PodState { name, hazards, ..PodState::default() });
         Candidate {
             runs,
             launch: site.launch.clone(),

@@ -24,6 +24,7 @@ pub enum Reason {
     NotFound,
     AlreadyExists,
     Forbidden,
+    QuotaExceeded,
     /// For an eviction: a disruption budget does not allow it.
     TooManyRequests,
     /// The API server or an admission rule has refused it for another reason.
@@ -64,6 +65,7 @@ impl Failure {
         let reason = match name {
             "NotFound" => Reason::NotFound,
             "AlreadyExists" => Reason::AlreadyExists,
+            "Forbidden" if message.contains("exceeded quota") => Reason::QuotaExceeded,
             "Forbidden" => Reason::Forbidden,
             "TooManyRequests" => Reason::TooManyRequests,
             "Timeout" | "ServerTimeout" | "ServiceUnavailable" => Reason::NoAnswer,

@@ -102,6 +102,18 @@ impl Kube {
         started.map_err(|error| child::not_run("kubectl", &error))
     }
 
+    /// The data directory with which it has started, unless the beginning of its log is gone.
+    pub(super) async fn logged_data_dir(&self, pod: &Pod) -> Option<String> {
+        let beginning = self.read_log(pod, 0, &["--tail=-1", "--limit-bytes=32768"]).await.ok()?;
+        beginning.iter().find_map(|line| {
+            Some(
+                serde_json::from_str::<serde_json::Value>(line).ok()?["data-dir"]
+                    .as_str()?
+                    .to_owned(),
+            )
+        })
+    }
+
     /// A log that cannot be read shows nothing.
     pub(super) async fn signs(&self, pod: &Pod) -> Signs {
         let phase = pod.phase();

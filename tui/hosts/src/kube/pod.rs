@@ -50,7 +50,7 @@ impl Pod {
                 ));
             }
         }
-        let (_, container, mut launch, variables) =
+        let ((sign, _), container, mut launch, variables) =
             found.into_iter().rev().max_by_key(|(rank, ..)| *rank)?;
         launch.directory = string(&container["workingDir"]);
         let password_secret = list(&container["envFrom"])
@@ -77,6 +77,22 @@ impl Pod {
             Source::Secret { name, key } => referents.data("secret", name)?.get(key).cloned(),
             _ => None,
         });
+        // Without an entry point in between, a single member has etcd's defaults.
+        let is_readable =
+            pod.launch.config_file().is_none() && referents.read.values().all(Option::is_some);
+        if sign == settings::Sign::Command
+            && is_readable
+            && pod.launch.get("listen-peer-urls").is_none()
+            && pod.launch.get("listen-client-urls").is_some()
+        {
+            for (name, default) in
+                [("name", "default"), ("initial-advertise-peer-urls", "http://localhost:2380")]
+            {
+                if pod.launch.get(name).is_none() {
+                    pod.launch.arguments.push(format!("--{name}={default}"));
+                }
+            }
+        }
         Some(pod)
     }
 
@@ -126,7 +142,8 @@ impl Pod {
 
     pub fn is_place_of(&self, member: &Member) -> bool {
         let mut urls = member.peer_urls.iter().chain(&member.client_urls);
-        member.name == self.name || urls.any(|url| host_of(url).is_some_and(|host| self.has(&host)))
+        member.name == self.member().name
+            || urls.any(|url| host_of(url).is_some_and(|host| self.has(&host)))
     }
 
     /// Whether this can only be the name of a pod like this one.

@@ -9,8 +9,11 @@ use tokio::time::Instant;
 
 use super::control::Mode::DryRun;
 use super::kubectl::{Failure, Reason};
+use super::settings::is_unresolved;
 use super::{Kube, Pod, first_start, list, manifests, string};
 use crate::{Error, host_of};
+
+const DRY_CREATION: [&str; 3] = ["create", "--validate=false", "--dry-run=server"];
 
 fn not_allowed(what: &str, failure: Failure) -> Error {
     match failure.reason {
@@ -60,6 +63,19 @@ impl Kube {
                 Err(_) => notes.push(format!("a new pod needs {object}, which cannot be checked")),
             }
         }
+        if let Some(request) = around.request_for_successor(pod) {
+            notes.extend(self.check_admission(&request).await?);
+        }
+        // A changed ConfigMap does not show in the pod, whose settings are read as they are now.
+        if let Some((before, now)) = self.logged_data_dir(pod).await.zip(pod.launch.get("data-dir"))
+            && !is_unresolved(&now)
+            && pod.launch.absolute(&before) != pod.launch.absolute(&now)
+            && pod.is_ready()
+        {
+            return Err(Error::Refused(text::printable(&format!(
+                "it has started with the data directory {before}, and its settings now name {now}, so it would come back empty: correct them"
+            ))));
+        }
         // A Role cannot grant the right to read nodes and volumes, so this is checked only for some users.
         let node = pod.node();
         if !node.is_empty()
@@ -88,6 +104,22 @@ impl Kube {
         Ok(notes)
     }
 
+    /// A quota or a policy may be newer than the pod that runs.
+    async fn check_admission(&self, successor: &Value) -> Result<Option<String>, Error> {
+        let Err(failure) = self.kubectl.send(&DRY_CREATION, successor).await else {
+            return Ok(None);
+        };
+        match failure.reason {
+            // The name is checked last, and the present pod still counts against the quota.
+            Reason::AlreadyExists | Reason::QuotaExceeded => Ok(None),
+            Reason::NoAnswer => Err(failure.into()),
+            _ if self.kubectl.run(&["auth", "can-i", "create", "pods"]).await.is_err() => {
+                Ok(Some("whether Kubernetes admits its new pod is untested, because you may not create pods".to_owned()))
+            }
+            _ => Err(Error::Refused(format!("Kubernetes would refuse its new pod ({failure}): correct the chart or that rule first"))),
+        }
+    }
+
     pub(super) async fn check_restart(&self, pod: &Pod) -> Result<Vec<String>, Error> {
         let mut notes = self.check_return(pod).await?;
         match self.request_eviction(pod, DryRun).await {
@@ -110,7 +142,7 @@ impl Kube {
     pub(super) async fn check_rebuild(&self, pod: &Pod, utility: &Value) -> Result<(), Error> {
         let (hold, launch) = (manifests::hold(pod, "a dry run"), first_start::launch(pod, "", ""));
         let (creation, stop, start, deletion, name, comeback) = tokio::join!(
-            self.kubectl.send(&["create", "--validate=false", "--dry-run=server"], utility),
+            self.kubectl.send(&DRY_CREATION, utility),
             self.patch(pod, &hold, DryRun),
             self.add_container(pod, &launch, DryRun),
             self.request_deletion(pod, &[], DryRun),

@@ -1,6 +1,6 @@
 //! What Kubernetes reports about a member's pod. Pure.
 //!
-//! Invariant: a held pod is stopped whatever the reason for which its container waits. The kubelet alternates
+//! Invariant: a held pod is stopped once its container has ended or failed to start. The kubelet alternates
 //! between InvalidImageName and CrashLoopBackOff.
 
 use std::time::Duration;
@@ -195,13 +195,15 @@ impl Pod {
             && string(&self.container["image"]).contains(super::manifests::NO_IMAGE)
     }
 
-    /// Whether the status shows that the kubelet knows of the hold. Before Kubernetes 1.34 it may not show that.
-    pub fn is_hold_noticed(&self) -> bool {
-        let generations = self.json["status"]["observedGeneration"]
-            .as_u64()
-            .zip(self.json["metadata"]["generation"].as_u64());
-        generations.is_some_and(|(observed, present)| observed >= present)
-            || self.container_status()["state"]["waiting"]["reason"] == "InvalidImageName"
+    /// Whether the kubelet knows of the hold; `None` if the status does not show that, as before Kubernetes 1.34.
+    pub fn is_hold_noticed(&self) -> Option<bool> {
+        if self.container_status()["state"]["waiting"]["reason"] == "InvalidImageName" {
+            return Some(true);
+        }
+        Some(
+            self.json["status"]["observedGeneration"].as_u64()?
+                >= self.json["metadata"]["generation"].as_u64()?,
+        )
     }
 
     /// The image of its member, also while it is stopped.
@@ -254,6 +256,13 @@ impl Pod {
             return match self.temporary() {
                 Some((_, state)) if state.get("terminated").is_none() => PodPhase::Temporary,
                 _ if state.get("running").is_some() => PodPhase::Stopping,
+                // The kubelet may still be creating the container from the original image.
+                _ if state.get("terminated").is_none()
+                    && is_on_its_way(waiting)
+                    && failed_init.is_none() =>
+                {
+                    PodPhase::Stopping
+                }
                 _ => PodPhase::Stopped,
             };
         }

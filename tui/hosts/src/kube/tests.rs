@@ -98,6 +98,17 @@ fn a_start_script_is_followed_as_far_as_it_is_plain() {
     }
 }
 
+#[test]
+fn a_single_member_has_the_defaults_of_etcd() {
+    let command = json!(["etcd", "--data-dir=/etcd", "--listen-client-urls=http://0.0.0.0:2379"]);
+    let alone = pod(&[(COMMAND, command), ("/spec/containers/0/env", json!([]))]);
+    assert_eq!(
+        (first_start::obstacle(&alone), alone.bootstrap_ids().member),
+        (None, 0x8e9e_05c5_2164_694d)
+    );
+    assert!(alone.is_place_of(&crate::Member { name: "default".into(), ..Default::default() }));
+}
+
 fn first_container(pod: &Pod) -> Value {
     first_start::with_container(pod, &first_start::launch(pod, "a=b", "/etcd/config"))["spec"]["ephemeralContainers"][0].clone()
 }
@@ -164,6 +175,8 @@ fn each_way_in_which_a_pod_may_not_come_back_is_named() {
         ("/metadata/ownerReferences", json!([]), "no StatefulSet"),
         ("/spec/volumes/1", json!({"name": "data", "emptyDir": {}}), "no persistent volume"),
         ("/spec/containers/0/lifecycle", hook(&["sh", "-c", "sleep 5; leave"]), "preStop hook"),
+        ("/spec/volumes/1", json!({"name": "data", "hostPath": {}}), "another node"),
+        ("/spec/containers/0/env/2/name", json!("OTHER"), "does not show its data directory"),
         ("/spec/containers/0/image", json!("mirror:5000/etcd"), "no fixed version"),
     ] {
         assert!(said(&[(path, value)], &[]).contains(words), "{words}");
@@ -196,13 +209,17 @@ fn each_way_in_which_a_pod_may_not_come_back_is_named() {
 #[test]
 fn a_held_pod_is_stopped_also_while_the_kubelet_backs_off() {
     let hold = manifests::hold(&pod(&[]), "me");
-    for reason in ["InvalidImageName", "CrashLoopBackOff"] {
+    for (reason, phase) in [
+        ("InvalidImageName", PodPhase::Stopped),
+        ("CrashLoopBackOff", PodPhase::Stopped),
+        ("ContainerCreating", PodPhase::Stopping),
+    ] {
         let held = pod(&[
             ("/metadata/annotations", hold["metadata"]["annotations"].clone()),
             ("/spec/containers/0/image", hold["spec"]["containers"][0]["image"].clone()),
             ("/status/containerStatuses/0/state", json!({"waiting": {"reason": reason}})),
         ]);
-        assert_eq!((held.phase(), held.image()), (PodPhase::Stopped, "etcd:3.5.9".to_owned()));
+        assert_eq!((held.phase(), held.image()), (phase, "etcd:3.5.9".to_owned()));
     }
 }
 

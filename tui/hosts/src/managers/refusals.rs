@@ -102,7 +102,7 @@ impl Site {
         } else if self.launch.config_file().is_some() && self.launch.config.is_none() {
             "its configuration file cannot be read"
         } else if self.launch.owner.obstacle.is_none() && self.first_start("").is_none() {
-            "the flags for joining cannot be passed through its launcher"
+            "the --initial-cluster flags cannot be passed through its start script"
         } else {
             return self.refusal(Wipe).or(self.refusal(Start));
         };

@@ -4,7 +4,7 @@
 
 use std::slice::from_ref;
 
-use hosts::{ExitKind, PodPhase, PodState, Runs};
+use hosts::{ExitKind, Hazard, PodPhase, PodState, Runs};
 use protocol::NodeAction;
 
 use super::fault::Subject;
@@ -48,10 +48,7 @@ pub fn two_clusters(case: Case<'_>) -> Option<Fault> {
             .filter_map(|name| Some(case.evidence().named(name)?.status.as_ref()?.revision))
             .max()
     };
-    let Split { bootstrapped: mut wrong, others: mut right } = split.clone();
-    if revision(&wrong).zip(revision(&right)).is_some_and(|(wrong, right)| wrong > right) {
-        std::mem::swap(&mut wrong, &mut right);
-    }
+    let Split { bootstrapped: wrong, others: right } = split;
     let side = |names: &[String]| match revision(names) {
         Some(revision) => {
             format!("{} at revision {}", listed(names), text::number(revision.max(0) as u64))
@@ -63,6 +60,20 @@ pub fn two_clusters(case: Case<'_>) -> Option<Fault> {
         side(&right),
         side(&wrong)
     );
+    let has_other_id = |member: &Witness| {
+        member
+            .status
+            .as_ref()
+            .zip(member.pod().and_then(|pod| pod.bootstrap_ids))
+            .is_some_and(|(status, ids)| status.cluster_id != ids.cluster)
+    };
+    // Clients may have written more to the empty cluster than the other one ever had.
+    let is_ahead =
+        revision(&wrong).zip(revision(&right)).is_some_and(|(wrong, right)| wrong > right);
+    if is_ahead || wrong.iter().filter_map(|name| case.evidence().named(name)).any(has_other_id) {
+        let step = "their ids and revisions do not show which is wrong. Compare their keys with `etcdctl get --consistency=s` in one pod of each. Then `wipe` the members of the wrong one, whose data stays on their volumes";
+        return Some(Cause::SecondCluster.by_hand(&[right, wrong].concat(), why, step, None));
+    }
     let step = format!(
         "decide which is wrong: probably that of {}, since pods that lose their volumes bootstrap an empty cluster. What clients have written to it stays on its volumes",
         listed(&wrong)
@@ -112,6 +123,15 @@ pub fn silent_node(case: Case<'_>, member: &Witness, why: String) -> Option<Faul
     Some(Cause::HostDown.by_hand(from_ref(&member.name), why, &step, None))
 }
 
+/// The policy of a StatefulSet cannot be edited, but the StatefulSet can be made anew around its pods.
+fn parallel_start(member: &Witness, pod: &PodState, other: &str) -> String {
+    let (kubectl, set) = (kubectl(member), pod.name.rsplit_once('-').unwrap_or_default().0);
+    format!(
+        "the StatefulSet creates it only when {other} is ready, which may need a quorum. Set podManagementPolicy to Parallel in its chart. \
+         This does that at once, and keeps all pods and claims: `{kubectl} get statefulset {set} -o json | sed s/OrderedReady/Parallel/g | {kubectl} replace --force --cascade=orphan -f -`"
+    )
+}
+
 /// For [`State::PodFails`].
 pub fn failure(case: Case<'_>, member: &Witness, pod: &PodState, why: String) -> Fault {
     let (names, describe) =
@@ -123,6 +143,7 @@ pub fn failure(case: Case<'_>, member: &Witness, pod: &PodState, why: String) ->
             format!("give it a node that fits; {describe} shows more. If its volume is gone for good, {}", new_volume(case, member, pod, "")),
             None,
         ),
+        (PodPhase::Absent, _) if let [Hazard::WaitsFor(other)] = &pod.hazards[..] => (Cause::PodNotRunning, parallel_start(member, pod, other), None),
         (PodPhase::Absent, _) => (
             Cause::PodNotRunning,
             format!("check again in a moment. If it stays away, `{} describe statefulset` says why. If the StatefulSet was scaled down on purpose, remove the member with `shrink --remove {}`", kubectl(member), member.name),

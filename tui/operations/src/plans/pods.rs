@@ -3,7 +3,7 @@
 //! Invariant: a pod that a plan has stopped is given back to its StatefulSet only in a cluster that has a
 //! quorum, so the chart's start script never meets one without.
 
-use hosts::{Hazard, PodPhase, PodState, PodTask, Task};
+use hosts::{Hazard, Outcome, PodPhase, PodState, PodTask, Task};
 use protocol::NodeAction;
 
 use super::on_host::{self, answered_since, has_ended};
@@ -153,6 +153,62 @@ impl Step for StartUtilities {
             Event::Answered(Ok(_)) => Next::Failed("the response cannot be read".to_owned()),
             Event::Answered(Err(failure)) => Next::Failed(failure.text),
         }
+    }
+}
+
+/// Pods that bootstrap again while the one with the data is down get their old ids, and look like its cluster.
+#[derive(Debug)]
+pub struct CompareRevision(pub String);
+
+impl Step for CompareRevision {
+    fn id(&self) -> StepId {
+        StepId::Compare
+    }
+
+    fn title(&self, _seen: &Situation<'_>) -> String {
+        format!("compare the revision of {} with the cluster's", self.0)
+    }
+
+    fn check(&self, seen: &Situation<'_>) -> Check {
+        match seen.cluster.row(&self.0) {
+            Some(row) if row.serves(true) => Check::Done("it follows the leader".to_owned()),
+            _ => harmless("the plan stops here if its volume has newer data than the cluster"),
+        }
+    }
+
+    fn is_check(&self) -> bool {
+        true
+    }
+
+    fn etcdctl(&self, _seen: &Situation<'_>) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
+        let (name, cluster) = (&self.0, context.seen.cluster);
+        if cluster
+            .site(name)
+            .is_none_or(|site| site.data.is_none_or(|ids| ids.member != site.member.id))
+        {
+            return Next::Done("its data is gone".to_owned());
+        }
+        let leader = cluster.answers().find(|status| status.leader == status.member_id);
+        match (on_host::ask(context, event, name, Task::Examine, "reading its database"), leader) {
+            (Ok(Outcome::Sound { revision }), Some(leader)) if revision > leader.revision => {
+                Next::Failed(format!(
+                    "{name} has revision {revision}, and the cluster only {}, so the other pods have probably lost their data and bootstrapped again: to keep its data, `wipe` the others and run `recover`; to give it up, `wipe` it first",
+                    leader.revision
+                ))
+            }
+            (Ok(Outcome::Sound { .. }), Some(_)) => Next::Done("it has no newer data".to_owned()),
+            (Ok(Outcome::Damaged(_)), _) => Next::Done("its database is damaged".to_owned()),
+            (Ok(_) | Err(Next::Failed(_)), _) => Next::Done("they cannot be compared".to_owned()),
+            (Err(next), _) => next,
+        }
+    }
+
+    fn writes(&self) -> bool {
+        false
     }
 }
 

@@ -13,7 +13,7 @@ use crate::cluster::saved_plan::{Choices, Place, Replacement, SavedPlan, StepId}
 use crate::cluster::{as_listed, on_host};
 use crate::level::Level;
 use crate::plans::on_host::work_directory;
-use crate::plans::pods::{self, Hold, Release, StartUtilities};
+use crate::plans::pods::{self, CompareRevision, Hold, Release, StartUtilities};
 use crate::plans::step::{Plan, Situation, Step};
 use crate::plans::{Argument, PlanError};
 
@@ -100,7 +100,9 @@ fn in_pod(goal: &Replacement) -> Vec<Box<dyn Step>> {
     let mut steps: Vec<Box<dyn Step>> =
         vec![Box::new(StartUtilities { names: vec![name()], recovery: None })];
     for step in replace(goal) {
-        if step.id() == StepId::Remove {
+        if step.id() == StepId::HandOver {
+            steps.push(Box::new(CompareRevision(name())));
+        } else if step.id() == StepId::Remove {
             steps.push(Box::new(Hold { name: name(), id: goal.old.id }));
         }
         steps.push(step);

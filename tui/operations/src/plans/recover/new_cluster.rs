@@ -199,7 +199,11 @@ impl Step for OnSource {
             Some(name) if is_controlled(seen, &name) => {
                 on_host::commands(seen, &name, &self.task())
             }
-            Some(name) if self.phase == Phase::Start => by_hand(&self.shared.get(), &name),
+            Some(name)
+                if self.phase == Phase::Start && crate::plans::pods::pod(seen, &name).is_none() =>
+            {
+                by_hand(&self.shared.get(), &name)
+            }
             _ => Vec::new(),
         }
     }

@@ -106,7 +106,7 @@ impl Step for StartStopped {
         }
         if self.shared.get().members.is_empty() && !seen.cluster.has_quorum() {
             return Check::Blocked(
-                "no member responds, and no host is known: connect with --ssh".to_owned(),
+                "no member responds, and no host is known: connect with --ssh or --kube".to_owned(),
             );
         }
         if self.shared.get().is_undoing {

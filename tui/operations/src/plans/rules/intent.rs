@@ -352,18 +352,7 @@ impl Intent {
         if let Self::Add { peer_urls: urls, .. } = self
             && evidence.at(urls).is_none()
         {
-            let at = evidence.witnesses.iter().position(|witness| {
-                let configured = witness.host().map(|site| site.configured_member().peer_urls);
-                configured.as_ref().unwrap_or(&witness.member.peer_urls) == urls
-            });
-            let former = at.map(|at| evidence.witnesses.remove(at)).unwrap_or_default();
-            let member = Member { peer_urls: urls.clone(), learner: true, ..Member::default() };
-            evidence.witnesses.push(Witness {
-                member,
-                is_listed: true,
-                contact: Contact::Learner,
-                ..former
-            });
+            add_learner(evidence, urls);
         }
         for it in &mut evidence.witnesses {
             match self {
@@ -416,6 +405,21 @@ impl Intent {
             }
         }
     }
+}
+
+fn add_learner(evidence: &mut Evidence, urls: &[String]) {
+    let at = evidence.witnesses.iter().position(|witness| {
+        let configured = witness.host().map(|site| site.configured_member().peer_urls);
+        configured.as_ref().unwrap_or(&witness.member.peer_urls) == urls
+    });
+    let former = at.map(|at| evidence.witnesses.remove(at)).unwrap_or_default();
+    let member = Member { peer_urls: urls.to_vec(), learner: true, ..Member::default() };
+    evidence.witnesses.push(Witness {
+        member,
+        is_listed: true,
+        contact: Contact::Learner,
+        ..former
+    });
 }
 
 fn run(witness: &mut Witness) {
