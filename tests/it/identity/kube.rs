@@ -38,7 +38,8 @@ fn in_two_kubernetes() -> Twins {
 #[test]
 fn a_context_is_pinned_when_it_is_saved() {
     let mut twins = in_two_kubernetes();
-    twins.ok("context add shop --kube /shop");
+    let members = twins.says(0, "context add shop --kube /shop", "saved shop");
+    assert_eq!(members.matches("pod db-0").count(), 1, "{members}");
     twins.variables.push(("CURRENT", "prod".into()));
     twins.ok("put /new 1 --context shop --write");
     assert_eq!((get(&twins.staging, "/new"), get(&twins.prod, "/new")), (Some("1".into()), None));

@@ -130,7 +130,9 @@ impl Fleet {
     pub fn take_members(&self, members: Vec<Member>) {
         self.update(|sites| {
             // A learner that has not started finds its site only if that is there before.
-            if let Some(kube) = &self.reach.kube {
+            if let Some(kube) = &self.reach.kube
+                && members.iter().any(|member| member.name.is_empty())
+            {
                 kube.add_sites(sites);
             }
             assign_sites(sites, members);

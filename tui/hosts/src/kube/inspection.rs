@@ -41,6 +41,10 @@ impl Kube {
     pub fn add_sites(&self, sites: &mut Vec<Site>) {
         let Some(listing) = self.last_listing() else { return };
         for pod in &listing.pods {
+            // Its member may have another name than its settings have shown.
+            if sites.iter().any(|site| site.is_listed && pod.is_place_of(&site.member)) {
+                sites.retain(|site| site.is_listed || !pod.is_place_of(&site.member));
+            }
             let name = crate::assignment::site_name(&pod.member());
             match sites
                 .iter_mut()

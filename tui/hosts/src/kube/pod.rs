@@ -142,7 +142,8 @@ impl Pod {
 
     pub fn is_place_of(&self, member: &Member) -> bool {
         let mut urls = member.peer_urls.iter().chain(&member.client_urls);
-        member.name == self.member().name
+        member.name == self.name
+            || member.name == self.member().name
             || urls.any(|url| host_of(url).is_some_and(|host| self.has(&host)))
     }
 

@@ -1,6 +1,8 @@
 //! Tests of the order of repairs, and of what is not advised. `tests/incidents` follows them on real etcd.
 
-use ::hosts::{Condition, Disk, Exit, ExitKind, Ids, Launch, Process, Runs, Site};
+use ::hosts::{
+    Condition, Disk, Exit, ExitKind, Hazard, Ids, Launch, PodPhase, PodState, Process, Runs, Site,
+};
 use client::members::{Alarm, Member, MemberStatus};
 
 use super::*;
@@ -148,5 +150,76 @@ fn refused_tokens_get_a_restart_only_where_that_helps() {
         found.evidence.witnesses[2].status =
             Some(MemberStatus { member_id: 3, version: version.into(), ..MemberStatus::default() });
         assert_eq!(advice(&found, &[]), expected);
+    }
+}
+
+/// The same members in pods. Those that do not respond are as `change` leaves them.
+fn in_pods(states: &str, change: impl Fn(&mut PodState)) -> Examination {
+    let mut found = examination(states);
+    for member in &mut found.evidence.witnesses {
+        let (name, bootstrap_ids) =
+            (member.name.clone(), Some(Ids { member: 77, cluster: 9, is_ours: false }));
+        let mut pod = PodState::default();
+        (pod.name, pod.phase, pod.is_ready, pod.bootstrap_ids) =
+            (name, PodPhase::Running, member.responds(), bootstrap_ids);
+        if !member.responds() {
+            change(&mut pod);
+        }
+        member.site.as_mut().unwrap().pod = Some(pod);
+    }
+    found
+}
+
+#[test]
+fn the_advice_for_a_pod_follows_from_its_phase_and_its_log() {
+    let bootstrapped = |pod: &mut PodState| pod.logged_member = Some(77);
+    assert_eq!(advice(&in_pods("serves serves down", bootstrapped), &[]), "replace n3");
+    assert_eq!(advice(&in_pods("runs down down", bootstrapped), &[]), "wipe n2,n3");
+    for (is_emptied, expected) in [(false, "start n2,n3"), (true, "recover")] {
+        let found = in_pods("runs down down", |pod| {
+            (pod.phase, pod.is_emptied) = (PodPhase::Stopped, is_emptied)
+        });
+        assert_eq!(advice(&found, &[]), expected);
+    }
+    let waiting = in_pods("runs down down", |pod| {
+        (pod.phase, pod.hazards) = (PodPhase::Absent, vec![Hazard::WaitsFor("n1".into())])
+    });
+    let faults = diagnose(Case::new(&Cluster::default(), &waiting, 0));
+    assert!(
+        matches!(&faults[0].remedy, Remedy::Manual(step, None) if step.contains("Parallel")),
+        "{faults:?}"
+    );
+}
+
+#[test]
+fn of_two_clusters_one_is_wiped_only_if_ids_and_revisions_agree() {
+    for (revision, expected) in [(3, Some("wipe n2,n3")), (900, None)] {
+        let (mut found, mut cluster) = (in_pods("runs serves serves", |_| ()), Cluster::default());
+        for member in &mut found.evidence.witnesses {
+            let mut endpoint = crate::cluster::EndpointState {
+                url: format!("http://{}:2379", member.name),
+                ..Default::default()
+            };
+            let (cluster_id, revision) = if member.serves() { (9, revision) } else { (7, 500) };
+            member.status = Some(MemberStatus {
+                member_id: member.member.id,
+                cluster_id,
+                revision,
+                ..Default::default()
+            });
+            if member.serves() {
+                endpoint.status.clone_from(&member.status);
+            } else {
+                endpoint.failure =
+                    Some(client::Failure::new(client::FailureKind::OtherCluster, ""));
+            }
+            cluster.endpoints.push(endpoint);
+            cluster.sites.extend(member.site.clone());
+        }
+        let Remedy::Manual(_, then) = diagnose(Case::new(&cluster, &found, 0)).remove(0).remedy
+        else {
+            panic!()
+        };
+        assert_eq!(then.map(|repair| repair.arguments().join(" ")).as_deref(), expected);
     }
 }

@@ -109,6 +109,15 @@ impl Step for StartUtilities {
             {
                 return Check::Blocked(format!("{name}: {why}"));
             }
+            if let Some(PodState { phase: PodPhase::Absent, hazards, .. }) = pod(seen, name)
+                && let [waiting @ Hazard::WaitsFor(_)] = &hazards[..]
+                && !seen.cluster.is_recovering()
+            {
+                return Check::Blocked(format!(
+                    "{}, and would then start with its old data: set podManagementPolicy to Parallel first",
+                    waiting.describe(name)
+                ));
+            }
             if let Some(pod) = pod(seen, name).filter(|_| self.recovery.is_some())
                 && let Some(claim) = pod.deleted_claim()
             {

@@ -129,7 +129,9 @@ pub fn release(evidence: &Evidence, name: &str) -> Vec<Risk> {
     let Some(member) = evidence.named(name) else { return Vec::new() };
     let mut risks =
         hazards(member, |hazard| !matches!(hazard, Hazard::Hook(_) | Hazard::WaitsFor(_)));
-    if member.pod().is_some_and(PodState::is_held) && member.member.id != 0 {
+    // Until a pod is ready, the Service has no clients that could notice an outage.
+    let has_clients = evidence.listed().filter_map(Witness::pod).any(|pod| pod.is_ready);
+    if has_clients && member.pod().is_some_and(PodState::is_held) && member.member.id != 0 {
         risks.extend(outage_without(evidence, member.member.id));
     }
     risks
