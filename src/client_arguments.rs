@@ -32,7 +32,7 @@ pub fn is_typed(argument: &str) -> bool {
 }
 
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "Connection (as in etcdctl)")]
+#[command(next_help_heading = crate::help::CONNECTION_HEADING)]
 pub struct ClientArguments {
     /// Client URLs of the members: host:port, http://, https://, unix:// or unixs://
     #[arg(long, env = "ETCDCTL_ENDPOINTS", value_name = "URL,URL…", value_delimiter = ',')]

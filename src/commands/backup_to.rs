@@ -27,7 +27,7 @@ pub struct StoreFlags {
     /// Backup store to add a snapshot to; S3 uses the AWS_* variables, a profile or a role
     #[arg(long, value_name = "DIR|s3://BUCKET/PREFIX")]
     pub to: Option<PathBuf>,
-    /// Keep running and record every change, so that any second can be restored with --at
+    /// Keep running and record every change, so that --at can restore any second that was recorded
     #[arg(long, requires = "to")]
     follow: bool,
     /// Prune what is not needed to restore this period, e.g. 7d [default: keep all]

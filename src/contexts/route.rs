@@ -23,7 +23,7 @@ use crate::output;
 static ALLOWED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "Route and control")]
+#[command(next_help_heading = crate::help::ROUTE_HEADING)]
 pub struct RouteArguments {
     /// Reach the members through this host, with your ssh; it finds URLs and certificates there
     #[arg(long, value_name = "[USER@]HOST,…", value_delimiter = ',', conflicts_with = "kube")]

@@ -3,11 +3,14 @@
 //!
 //! Invariant: a command that does not take a way of naming a cluster says why.
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{ArgMatches, Command, Error};
+mod layout;
+#[cfg(test)]
+mod reference_tests;
 
-/// Sections that begin with `# COMMAND`, or several commands separated by commas.
-const DETAILS: &str = include_str!("details.txt");
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ArgMatches, Error};
+
+pub use layout::{CONNECTION_HEADING, ROUTE_HEADING, with_details};
 
 pub const NAMING_FLAGS: [&str; 5] = ["--cluster", "--context", "--endpoints", "--ssh", "--kube"];
 
@@ -58,26 +61,6 @@ const GUESSES: &[(&[&str], &[&str])] = &[
     (&["list"], &["ls", "get"]),
     (&["ui", "tui"], &["connect", "attach"]),
 ];
-
-/// Adds the sections of [`DETAILS`] to the `--help` of their commands.
-pub fn with_details(mut program: Command) -> Command {
-    let sections = DETAILS.trim_start_matches("# ").split("\n# ");
-    for (paths, text) in sections.filter_map(|it| it.split_once('\n')) {
-        for path in paths.split(", ") {
-            if let Some(command) =
-                path.split(' ').try_fold(&mut program, |it, name| it.find_subcommand_mut(name))
-            {
-                let about = format!(
-                    "{}\n\n{}",
-                    command.get_about().cloned().unwrap_or_default(),
-                    text.trim_end()
-                );
-                *command = std::mem::take(command).long_about(about);
-            }
-        }
-    }
-    program
-}
 
 /// The command of this process and its reason, if the table has it.
 fn reason(table: &[(&[&'static str], &'static str)]) -> Option<(&'static str, &'static str)> {
@@ -152,7 +135,7 @@ pub fn improved(mut error: Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::layout::DETAILS;
 
     #[test]
     fn every_section_reaches_its_commands_and_every_example_parses() {
