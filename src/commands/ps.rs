@@ -5,7 +5,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use operations::cluster::saved_plan::SavedPlan;
 use operations::diagnosis;
+use operations::edits::EditContext;
 use playground::{Client, Engine, Home, launch};
 use protocol::{ClusterView, LinkFault, LinkView, NodeState, NodeView, Role};
 use serde::Serialize;
@@ -41,6 +43,12 @@ struct PsDocument<'a> {
     /// Only while there are some.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     call_faults: Vec<String>,
+    /// What it does or waits for; only while it is on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    autopilot: Option<&'a str>,
+    /// The titles of the plans that this machine has begun and not finished; only while there are some.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unfinished_plans: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -93,6 +101,8 @@ impl<'a> PsDocument<'a> {
             nodes: view.nodes.iter().map(node).collect(),
             links: &view.links,
             call_faults: Vec::new(),
+            unfinished_plans: Vec::new(),
+            autopilot: view.autopilot.as_deref(),
         }
     }
 }
@@ -100,22 +110,25 @@ impl<'a> PsDocument<'a> {
 pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
     let target = arguments.target.with_cluster(arguments.name.as_deref())?;
     let mut call_faults = Vec::new();
-    let (view, remote_steps) = match target.local_name(None)? {
+    let (view, plans, remote_steps) = match target.local_name(None)? {
         Some(name) => {
             let view = launch::view(home, name).await?;
             if view.clients.is_some() {
                 let rules = Client::connect(home, name).await?.clients().await?.faults;
                 call_faults.extend(rules.iter().map(ToString::to_string));
             }
-            (view, None)
+            (view, EditContext::plans_of_local(home.cluster(name).path(), name), None)
         }
         None => {
-            let (view, steps) = remote_view(&target.find(None).await?, !arguments.json).await?;
-            (view, Some(steps))
+            let (view, plans, steps) =
+                remote_view(&target.find(None).await?, !arguments.json).await?;
+            (view, plans, Some(steps))
         }
     };
+    let unfinished_plans: Vec<String> =
+        plans.iter().map(|plan| text::printable(&plan.title)).collect();
     if arguments.json {
-        output::print_json(&PsDocument { call_faults, ..PsDocument::of(&view) })?;
+        output::print_json(&PsDocument { call_faults, unfinished_plans, ..PsDocument::of(&view) })?;
     } else {
         let operation = view.operation.as_ref().map(|text| format!("in progress: {text}\n"));
         output::print(&format!(
@@ -129,8 +142,12 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
         for rule in call_faults {
             output::print(&format!("fault of calls: {rule}\n"))?;
         }
+        for title in &unfinished_plans {
+            output::print(&format!("unfinished plan: {title}\n"))?;
+        }
         output::print_lines(&match remote_steps {
             Some(steps) => next_step::lines(&steps),
+            None if view.health == health::State::Healthy && plans.is_empty() => Vec::new(),
             None => local_advice(home, &view).await,
         })?;
         if let Some(advice) = view.login_advice() {
@@ -140,9 +157,9 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The diagnosis of a local cluster that is impaired, and that no operation is changing.
+/// The diagnosis of a local cluster that no operation is changing.
 async fn local_advice(home: &Home, view: &ClusterView) -> Vec<String> {
-    if view.health == health::State::Healthy || view.operation.is_some() {
+    if view.operation.is_some() {
         return Vec::new();
     }
     let found = Found::as_owner(home, view.clone());
@@ -160,8 +177,11 @@ async fn local_advice(home: &Home, view: &ClusterView) -> Vec<String> {
     }
 }
 
-/// The view, and with `advises` the next steps. Without a route, nothing is known about processes.
-async fn remote_view(found: &Found, advises: bool) -> anyhow::Result<(ClusterView, Vec<NextStep>)> {
+/// The view, the unfinished plans, and with `advises` the next steps. Without a route, nothing is known about processes.
+async fn remote_view(
+    found: &Found,
+    advises: bool,
+) -> anyhow::Result<(ClusterView, Vec<SavedPlan>, Vec<NextStep>)> {
     let (view, cluster, context);
     if found.connection.as_ref().is_some_and(|it| it.fleet.is_some()) {
         let remote = found.controlled(POLL_EVERY).await?;
@@ -177,11 +197,13 @@ async fn remote_view(found: &Found, advises: bool) -> anyhow::Result<(ClusterVie
             (observer.cluster, contexts::edit_context(found.known_as(), observer.pool));
         view = cluster.view_of_members(&found.title);
     }
-    if !advises || !diagnosis::is_suspect(&cluster) && context.saved_plans().is_empty() {
-        return Ok((view, Vec::new()));
+    let plans = context.saved_plans();
+    if !advises || !diagnosis::is_suspect(&cluster) && plans.is_empty() {
+        return Ok((view, plans, Vec::new()));
     }
     Ok((
         view,
+        plans,
         next_step::all(&diagnosis::examine_and_diagnose(&context, cluster).await, &found.naming),
     ))
 }

@@ -106,3 +106,20 @@ fn a_plan_that_cannot_be_saved_needs_consent_and_then_goes_on() {
         "! the progress of the plan cannot be saved",
     );
 }
+
+#[test]
+fn ps_shows_the_autopilot_and_a_plan_that_was_interrupted() {
+    use std::io::BufRead as _;
+    let machine = Machine::new();
+    machine.ok(&["up", "--detach", "--autopilot"]);
+    let mut plan =
+        machine.command(&["rolling-restart"]).stdout(std::process::Stdio::piped()).spawn().unwrap();
+    let mut lines = std::io::BufReader::new(plan.stdout.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().starts_with("✓ restart")));
+    plan.kill().unwrap();
+    plan.wait().unwrap();
+    let title = "Restart the members of default in turn";
+    assert!(machine.ok(&["ps"]).contains(&format!("unfinished plan: {title}")));
+    let ps: serde_json::Value = serde_json::from_str(&machine.ok(&["ps", "--json"])).unwrap();
+    assert!(ps["autopilot"].is_string() && ps["unfinished_plans"][0] == title, "{ps}");
+}

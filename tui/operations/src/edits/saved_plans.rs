@@ -25,15 +25,25 @@ pub enum PlanStoreError {
     Unwritable(#[from] std::io::Error),
 }
 
+fn recent_plans(file: &Memory) -> Result<Vec<SavedPlan>, PlanStoreError> {
+    let mut plans: Vec<SavedPlan> = file.read()?;
+    plans.retain(|plan| unix_ms().saturating_sub(plan.unix_ms) < KEPT_FOR_MS);
+    Ok(plans)
+}
+
 impl EditContext {
     fn plan_file(&self) -> Result<Memory, PlanStoreError> {
         Ok(self.memory("plans").ok_or(PlanStoreError::NoDirectory)?.with_format(FORMAT))
     }
 
     fn read_plans(&self) -> Result<Vec<SavedPlan>, PlanStoreError> {
-        let mut plans: Vec<SavedPlan> = self.plan_file()?.read()?;
-        plans.retain(|plan| unix_ms().saturating_sub(plan.unix_ms) < KEPT_FOR_MS);
-        Ok(plans)
+        recent_plans(&self.plan_file()?)
+    }
+
+    /// [`Self::saved_plans`] for the local cluster in this directory, without a connection to it.
+    pub fn plans_of_local(directory: &std::path::Path, cluster: &str) -> Vec<SavedPlan> {
+        recent_plans(&Memory::new(directory, "plans", cluster).with_format(FORMAT))
+            .unwrap_or_default()
     }
 
     /// The plans of this cluster that have begun lately, and not ended. If their file cannot be read, the
