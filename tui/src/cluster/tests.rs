@@ -210,6 +210,18 @@ fn the_write_rate_is_revisions_per_second_or_a_gap() {
 }
 
 #[test]
+fn neither_a_catch_up_nor_a_late_round_is_a_burst_of_writes() {
+    let mut scene = Scene::remote(1, true);
+    let at = |revision| Ok(client::members::MemberStatus { revision, ..status(1, 1, 3) });
+    for revision in [50_000, 49_000, 50_200] {
+        scene.report(1, at(revision)).round();
+    }
+    assert_eq!(cluster(&scene).writes.last(), Some(Sample::Value(100.0)));
+    scene.report(1, at(50_300)).send(Msg::Poll(PollResult::RoundEnded));
+    assert_eq!(cluster(&scene).writes.last(), Some(Sample::Value(100.0)));
+}
+
+#[test]
 fn the_member_list_of_a_follower_does_not_replace_the_leaders() {
     let mut scene = Scene::remote(3, true);
     scene.send(Msg::Poll(PollResult::Members { from: id(2), members: Vec::new() }));

@@ -30,7 +30,7 @@ pub struct Announced {
 pub struct PendingSamples {
     linearizable_read: Option<Result<u64, Failure>>,
     serializable_read: Option<Result<u64, Failure>>,
-    /// Revision and time of the last round.
+    /// The highest revision of the last rounds, and when it was received.
     revision: Option<(i64, Now)>,
 }
 
@@ -280,18 +280,37 @@ impl Cluster {
         }
     }
 
+    /// The revisions per second since the last round. A round may end long after its responses, so their
+    /// times count.
+    fn write_rate(&mut self) -> Sample {
+        /// A plan asks for rounds at once, and a few writes in a few milliseconds are no rate.
+        const INTERVAL_MIN_MS: u64 = 300;
+        /// For so long, a lower revision is that of a member which catches up, and not that of a restore.
+        const CATCH_UP_MS: u64 = 30_000;
+        let answers = self.endpoints.iter().filter(|endpoint| endpoint.answers());
+        let readings = answers
+            .filter_map(|endpoint| Some((endpoint.status.as_ref()?.revision, endpoint.answered?)));
+        let newest = readings.max_by_key(|(revision, at)| (*revision, at.mono_ms));
+        let rate = match self.pending.revision.zip(newest) {
+            Some(((old, then), (new, now))) if new < old && now.since(then) < CATCH_UP_MS => {
+                return Sample::Gap;
+            }
+            Some(((old, _), (new, _))) if new == old => Sample::Value(0.0),
+            Some(((old, then), (new, now))) if new > old => Sample::Value(
+                (new - old) as f64 * 1_000.0 / now.since(then).max(INTERVAL_MIN_MS) as f64,
+            ),
+            _ => Sample::Gap,
+        };
+        self.pending.revision = newest;
+        rate
+    }
+
     /// Adds one sample to every chart.
     fn on_round_ended(&mut self) {
         let now = self.now;
         self.rounds += 1;
         let revision = self.revision();
-        let writes = match (self.pending.revision, revision) {
-            (Some((old, at)), Some(new)) if new >= old && now.since(at) > 0 => {
-                Sample::Value((new - old) as f64 * 1_000.0 / now.since(at) as f64)
-            }
-            _ => Sample::Gap,
-        };
-        self.pending.revision = revision.map(|revision| (revision, now));
+        let writes = self.write_rate();
         if let Some(revision) = revision {
             self.revision_times.observe(revision, now.unix_ms);
         }
