@@ -55,6 +55,7 @@ async fn visit(place: &Place, notice: Option<String>) -> anyhow::Result<UiExit> 
         }
         Place::Local(name) => up::visit(&state_dir::open()?, name, None).await,
         Place::New { name, nodes } => up::visit(&state_dir::open()?, name, Some(*nodes)).await,
+        Place::WithProxies => up::visit_with_proxies(&state_dir::open()?).await,
         Place::Learn => learn::visit(&state_dir::open()?, learn::CLUSTER).await,
     }
 }

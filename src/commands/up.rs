@@ -72,7 +72,17 @@ pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
 
 /// Opens the terminal UI on a cluster, which is created or started if necessary.
 pub async fn visit(home: &Home, name: &str, nodes: Option<usize>) -> anyhow::Result<UiExit> {
-    let request = UpRequest { name: name.to_owned(), nodes, ..UpRequest::default() };
+    visit_as(home, UpRequest { name: name.to_owned(), nodes, ..UpRequest::default() }).await
+}
+
+/// The same for the cluster that the Clients screen offers.
+pub async fn visit_with_proxies(home: &Home) -> anyhow::Result<UiExit> {
+    let mut request = UpRequest { name: "with-proxies".to_owned(), ..UpRequest::default() };
+    request.access.proxy = true;
+    visit_as(home, request).await
+}
+
+async fn visit_as(home: &Home, request: UpRequest) -> anyhow::Result<UiExit> {
     let mut up = bring_up(home, &request.into()).await?;
     start_if_all_are_down(&mut up).await?;
     wait_for_screen(&up).await?;

@@ -2,6 +2,8 @@
 
 use super::model::Model;
 use crate::commands::ClusterCommand;
+use crate::commands::visit::ask_to_visit;
+use crate::messages::clusters::Place;
 use crate::messages::effect::Outcome;
 use crate::widgets::theme::Tone;
 
@@ -23,6 +25,13 @@ impl Model {
             }
             ClusterCommand::Remove(name) => screens.home.remove(out, name),
         }
+    }
+
+    /// A tab key alone must not take the user to another cluster.
+    pub(super) fn offer_course(&mut self) {
+        let purpose =
+            format!("The course starts a cluster of its own, called {}.", crate::course::CLUSTER);
+        self.out.run(ask_to_visit(&self.shared, Place::Learn, "Open the course", purpose));
     }
 
     /// Leaves this session for another cluster or a file.

@@ -9,12 +9,11 @@ use super::model::{Model, Overlay, Toast};
 use super::palette::Palette;
 use crate::cluster::shared::Shared;
 use crate::commands::dialog::{Confirm, Purpose, Question, Subject};
-use crate::commands::{ClusterCommand, Command, Outbox};
+use crate::commands::{Command, Outbox};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::Key;
 use crate::messages::access::Identity;
-use crate::messages::clusters::Place;
 use crate::messages::effect::{Effect, Outcome};
 use crate::messages::msg::Msg;
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
@@ -345,7 +344,7 @@ impl Model {
         let Some(index) = self.index_of(title) else { return };
         let screen = self.screens.all()[index];
         if self.leads_to_course(screen) {
-            return self.out.run(Command::Clusters(ClusterCommand::Visit(Place::Learn)));
+            return self.offer_course();
         }
         if let Some(reason) = self.absence(screen) {
             return self.out.notify(Tone::Warn, reason);

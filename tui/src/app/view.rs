@@ -63,6 +63,7 @@ pub fn draw_opening(place: &Place, theme: &Theme, frame: &mut Frame<'_>) {
         Place::Home => "Opening the list of clusters …".to_owned(),
         Place::Local(name) | Place::Context(name) => format!("Opening {name} …"),
         Place::New { name, .. } => format!("Creating the cluster {name} …"),
+        Place::WithProxies => "Opening a cluster with proxies …".to_owned(),
         Place::Learn => "Opening the course …".to_owned(),
     };
     let lines = [(Tone::Title, text.as_str()), (Tone::Dim, "Keys that you press now are for it.")];

@@ -13,6 +13,7 @@ pub mod operation;
 pub mod plans;
 pub mod selector;
 pub mod typed;
+pub mod visit;
 
 use crate::keymap::action::Action;
 use crate::messages::access::AccessRequest;

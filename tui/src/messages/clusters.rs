@@ -14,6 +14,8 @@ pub enum Place {
     Context(String),
     /// A cluster that is created on this machine.
     New { name: String, nodes: usize },
+    /// A cluster of this machine with proxies for clients. It is created if there is none.
+    WithProxies,
     /// The course, on a cluster of its own.
     Learn,
 }

@@ -14,8 +14,10 @@ use super::Screen;
 use crate::cluster::shared::Shared;
 use crate::commands::links::LinkChange;
 use crate::commands::operation::Operation;
+use crate::commands::visit::ask_to_visit;
 use crate::commands::{Command, Entry, Outbox, call_faults};
 use crate::keymap::action::Action;
+use crate::messages::clusters::Place;
 use crate::messages::effect::Effect;
 use crate::messages::supervisor::SupervisorCommand;
 use crate::widgets::canvas::Canvas;
@@ -214,6 +216,16 @@ impl Screen for ClientsScreen {
         match action {
             Action::NextPane => self.move_focus(1),
             Action::PreviousPane => self.move_focus(Pane::ALL.len() - 1),
+            Action::Open if shared.cluster.view.clients.is_none() => {
+                let purpose =
+                    "Proxies cannot be added to a cluster, so this starts a second one.".to_owned();
+                out.run(ask_to_visit(
+                    shared,
+                    Place::WithProxies,
+                    "Start a cluster with proxies",
+                    purpose,
+                ));
+            }
             Action::Open if self.focus == Pane::Clients => self.move_focus(1),
             Action::Back if self.focus == Pane::Calls && !self.calls.is_at_top() => {
                 self.calls.act(Action::First, Rect::default(), shared.now);

@@ -229,7 +229,7 @@ fn draw_without_clients(screen: &ClientsScreen, shared: &Shared, canvas: &mut Ca
             (Tone::Title, "This cluster has no proxies for clients.".to_owned()),
             words("With them, this screen shows the calls, watches and leases of your applications, names their known mistakes, and injects faults into their calls."),
             words(""),
-            words("Create a cluster that has them:"),
+            words("Press enter to start a second cluster that has them, or create your own:"),
 command("etcd-tui up NAME --proxy".to_owned()),
         ],
         (Some(_), None) => vec![(Tone::Dim, "reading …".to_owned())],

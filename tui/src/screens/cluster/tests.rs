@@ -226,9 +226,15 @@ fn the_footer_fits_the_selected_member() {
 }
 
 #[test]
-fn the_tab_learn_opens_the_course() {
-    let mut scene = Scene::local(3);
-    scene.model.shared.session.knows_clusters = true;
-    let visit = Effect::Quit(crate::Outcome::Visit(crate::Place::Learn));
-    assert!(scene.press(&["0"]).effects.contains(&visit));
+fn a_tab_asks_before_it_leads_to_another_cluster() {
+    for (keys, place) in
+        [(&["0"][..], crate::Place::Learn), (&["#", "enter"], crate::Place::WithProxies)]
+    {
+        let mut scene = Scene::local(3);
+        scene.model.shared.session.knows_clusters = true;
+        let visit = Effect::Quit(crate::Outcome::Visit(place));
+        assert!(!scene.press(keys).effects.contains(&visit));
+        assert!(scene.text().contains("press ~ and choose default"), "{}", scene.text());
+        assert!(scene.round().press(&["y"]).effects.contains(&visit));
+    }
 }

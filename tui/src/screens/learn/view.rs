@@ -85,6 +85,9 @@ fn page(learn: &LearnScreen, shared: &Shared, canvas: &mut Canvas<'_>, area: Rec
         (Tone::Title, current.title.clone()),
         (Tone::Dim, format!("  page {} of {}", learn.page + 1, learn.pages.len())),
     ];
+    if shared.session.knows_clusters {
+        title.push((Tone::Dim, "  ~ your clusters".to_owned()));
+    }
     let height = layout::inner_rows(area);
     let (first, most) = window(&lines, focus, height);
     let first = learn.scroll.map_or(first, |scroll| scroll.min(most));
