@@ -1,5 +1,5 @@
 //! Checks of the documentation: links lead to files and headings that exist, every page is linked
-//! from the README, and the commands in examples are valid.
+//! from an index, and the commands in examples are valid.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::advice_tests::parse;
 
 /// Maximum length of the README.
-const README_LINES_MAX: usize = 150;
+const README_LINES_MAX: usize = 100;
 /// Pages about one task each.
 const HOW_TO: &str = "docs/how-to";
 
@@ -100,12 +100,14 @@ fn links_lead_to_files_and_headings() {
 }
 
 #[test]
-fn the_readme_is_short_and_links_every_page() {
+fn the_readme_is_short_and_the_index_links_every_page() {
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     assert!(readme.lines().count() <= README_LINES_MAX);
-    let links = links(&readme);
+    assert!(links(&readme).contains(&"docs/README.md".to_owned()));
+    let links = links(&fs::read_to_string(root().join("docs/README.md")).unwrap());
     for page in pages("docs") {
-        assert!(links.contains(&page.display().to_string()), "{} is not linked", page.display());
+        let name = page.file_name().unwrap().to_str().unwrap();
+        assert!(name == "README.md" || links.iter().any(|link| link == name), "{name}");
     }
 }
 

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable, Iterator
 
 from lab import ROOT, Lab, RecordingError
+from rescue import rescue
 from shop import Shop
 from svg import moving, still
 from terminal import Camera, Terminal, opened
@@ -194,5 +195,6 @@ SCENES: list[tuple[Callable[[Lab], Pictures], list[str]]] = [
     (clients, ["clients"]),
     (learn, ["learn"]),
     (remote, ["home", "unreachable", "access", "replace"]),
+    (rescue, ["rescue"]),
     (failover, ["cluster", "failover"]),
 ]

@@ -7,7 +7,7 @@ import re
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 
 import cells
 from cells import Screen, Style
@@ -123,15 +123,20 @@ class Camera(Terminal):
 
 
 @contextmanager
-def opened(lab: Lab, arguments: str, columns: int = 90, rows: int = 24) -> Iterator[Terminal]:
-    """Runs the program with these arguments, and waits for its first frame."""
+def running(lab: Lab, command: list[str], ready: str, columns: int, rows: int) -> Iterator[Terminal]:
+    """Runs a command, and waits until the screen matches `ready`."""
     terminal = Terminal(lab, f"{tempfile.mkdtemp(dir=lab.home)}/tmux")
     terminal.tmux(
         "set", "-g", "remain-on-exit", "on", ";", "set", "-g", "status", "off", ";",
-        "new-session", "-d", "-x", str(columns), "-y", str(rows), "env", lab.program, *arguments.split(),
+        "new-session", "-d", "-x", str(columns), "-y", str(rows), "env", *command,
     )
     try:
-        terminal.until(r"\? help")
+        terminal.until(ready)
         yield terminal
     finally:
         terminal.tmux("kill-server")
+
+
+def opened(lab: Lab, arguments: str, columns: int = 90, rows: int = 24) -> AbstractContextManager[Terminal]:
+    """Runs the program with these arguments, and waits for its first frame."""
+    return running(lab, [lab.program, *arguments.split()], r"\? help", columns, rows)

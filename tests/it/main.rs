@@ -34,6 +34,7 @@ mod space;
 mod support;
 mod terminal;
 mod tls;
+mod tutorial;
 mod upgrades;
 
 use support::harness::main;
