@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::control::Mode::DryRun;
 use super::kubectl::{Failure, Reason};
-use super::settings::is_unresolved;
+use super::settings::{Referents, is_unresolved};
 use super::{Kube, Pod, first_start, list, manifests, string};
 use crate::{Error, host_of};
 
@@ -67,7 +67,11 @@ impl Kube {
             notes.extend(self.check_admission(&request).await?);
         }
         // A changed ConfigMap does not show in the pod, whose settings are read as they are now.
-        if let Some((before, now)) = self.logged_data_dir(pod).await.zip(pod.launch.get("data-dir"))
+        let in_pod_itself = Pod::of(&pod.json, &mut Referents::default())
+            .and_then(|bare| bare.launch.get("data-dir"));
+        if in_pod_itself != pod.launch.get("data-dir")
+            && let Some((before, now)) =
+                self.logged_data_dir(pod).await.zip(pod.launch.get("data-dir"))
             && !is_unresolved(&now)
             && pod.launch.absolute(&before) != pod.launch.absolute(&now)
             && pod.is_ready()
