@@ -210,10 +210,16 @@ impl Reach {
             let pods = &kube.listing().await?.pods;
             let pod = pods.iter().find(|pod| pod.run().is_some()).or(pods.first());
             let pod = pod.ok_or_else(|| Error::Refused("its pods are gone".to_owned()))?;
+            // A StatefulSet that creates its pods in order may not have come to the others yet.
+            let mut members = initial_members(&pod.launch);
+            members.retain(|member| {
+                pod.is_sibling(&member.name) && !pods.iter().any(|pod| pod.is_place_of(member))
+            });
+            members.extend(pods.iter().map(|pod| pod.member()));
             let endpoints = pods.iter().map(|pod| pod.client_url()).collect();
             let access = Access {
                 endpoints,
-                members: pods.iter().map(|pod| pod.member()).collect(),
+                members,
                 runs: true,
                 root_password: pod.root_password(),
                 ..Access::default()
