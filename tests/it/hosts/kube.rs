@@ -176,6 +176,9 @@ fn the_last_pod_with_data_is_protected_from_empty_ones() {
     other.nodes[0]
         .flags
         .extend(["--advertise-client-urls=http://db-1.db.shop.svc:2379".to_owned()]);
+    other.nodes[0].name = "n2".into();
+    let alone = format!("--initial-cluster=n2={}", other.nodes[0].peer_url());
+    other.nodes[0].flags.push(alone);
     other.spawn(0);
     other.nodes[0].wait_healthy();
     shop.edit(|objects| {
