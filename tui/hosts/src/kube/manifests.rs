@@ -21,7 +21,7 @@ pub const TEMPORARY_PREFIX: &str = "etcd-tui-";
 /// The member's etcd in the utility pod: see `utility.sh`.
 pub const UTILITY_ETCD: &str = "/tmp/bin/etcd";
 
-/// It ends the pod when nobody has used it for ten minutes, so that a forgotten one keeps no volume.
+/// The utility pod's main script. It exits after 10 to 20 idle minutes, so a forgotten pod frees the volume.
 const UNTIL_UNUSED: &str = "trap exit TERM
 while sleep 600 & wait $!; rm /tmp/used || grep -qs 'etcd-tui-[l]ock' /proc/[0-9]*/cmdline; do :; done
 kill -KILL $(grep -ls ^etcd /proc/[0-9]*/comm | cut -d/ -f3)";

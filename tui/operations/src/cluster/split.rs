@@ -54,7 +54,7 @@ impl Cluster {
                     .as_ref()
                     .is_some_and(|failure| failure.kind == FailureKind::OtherCluster)
             };
-            // A survivor that was restarted without a quorum responds to nobody, but its log has its id.
+            // etcd answers no request if it starts without a quorum, so the member id is taken from the log.
             let has_later_id = is_bootstrapped
                 && site.is_listed
                 && pod.bootstrap_ids.is_some_and(|ids| ids.member == site.member.id)

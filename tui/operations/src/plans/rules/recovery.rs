@@ -103,7 +103,7 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
             )));
         }
         return Err(Rule::Evidence.refuses(format!(
-            "{name} has the data of another cluster, perhaps of an earlier recovery: to keep that one, stop the other members and `replace` them; otherwise stop {name} and move its data away with `wipe`"
+            "{name} has the data of another cluster, perhaps of an earlier recovery: to keep that one, stop the other members and `replace` them; otherwise stop {name} and move its data away"
         )));
     }
     if recovery.expects_writes() {
