@@ -9,7 +9,7 @@ use super::{
     arguments::{ClusterName, Frame, KeysUser},
     connect, home, open, supervisor,
 };
-use crate::tui_bridge;
+use crate::tui_bridge::{self, FirstScreen};
 
 #[derive(Debug, Args)]
 pub struct Attach {
@@ -27,6 +27,8 @@ pub async fn run(home: &Home, arguments: Attach) -> anyhow::Result<ExitCode> {
     let client = supervisor(home, arguments.cluster.name()).await?;
     match frame {
         Some(frame) => tui_bridge::print_frame(home, client, frame, None, user).await,
-        None => home::follow(open::local_cluster(home, client, None, user).await?).await,
+        None => {
+            home::follow(open::local_cluster(home, client, FirstScreen::Cluster, user).await?).await
+        }
     }
 }

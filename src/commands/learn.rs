@@ -10,7 +10,7 @@ use playground::{
 
 use super::{arguments::Frame, home, open, up};
 use crate::state_dir::CourseProgress;
-use crate::tui_bridge::{self, UiExit};
+use crate::tui_bridge::{self, FirstScreen, UiExit};
 
 pub use tui::course::CLUSTER;
 
@@ -46,7 +46,8 @@ pub async fn run(home: &Home, arguments: Learn) -> anyhow::Result<ExitCode> {
 /// Opens the course.
 pub async fn visit(home: &Home, cluster: &str) -> anyhow::Result<UiExit> {
     let up = start(home, cluster).await?;
-    open::local_cluster(home, up.client, Some(CourseProgress::load(home)), None).await
+    open::local_cluster(home, up.client, FirstScreen::Course(CourseProgress::load(home)), None)
+        .await
 }
 
 /// Starts the cluster for the course.

@@ -18,7 +18,7 @@ use super::{
     new_cluster::{NewCluster, Order},
     open, ps,
 };
-use crate::tui_bridge::{self, UiExit};
+use crate::tui_bridge::{self, FirstScreen, UiExit};
 use crate::{output, state_dir};
 
 #[derive(Debug, Args)]
@@ -67,26 +67,27 @@ pub async fn run(home: &Home, arguments: Up) -> anyhow::Result<ExitCode> {
         return report(home, &up, arguments.json).await;
     }
     wait_for_screen(&up).await?;
-    home::follow(open::local_cluster(home, up.client, None, user).await?).await
+    home::follow(open::local_cluster(home, up.client, FirstScreen::Cluster, user).await?).await
 }
 
 /// Opens the terminal UI on a cluster, which is created or started if necessary.
 pub async fn visit(home: &Home, name: &str, nodes: Option<usize>) -> anyhow::Result<UiExit> {
-    visit_as(home, UpRequest { name: name.to_owned(), nodes, ..UpRequest::default() }).await
+    let request = UpRequest { name: name.to_owned(), nodes, ..UpRequest::default() };
+    visit_as(home, request, FirstScreen::Cluster).await
 }
 
 /// The same for the cluster that the Clients screen offers.
 pub async fn visit_with_proxies(home: &Home) -> anyhow::Result<UiExit> {
     let mut request = UpRequest { name: "with-proxies".to_owned(), ..UpRequest::default() };
     request.access.proxy = true;
-    visit_as(home, request).await
+    visit_as(home, request, FirstScreen::Clients).await
 }
 
-async fn visit_as(home: &Home, request: UpRequest) -> anyhow::Result<UiExit> {
+async fn visit_as(home: &Home, request: UpRequest, screen: FirstScreen) -> anyhow::Result<UiExit> {
     let mut up = bring_up(home, &request.into()).await?;
     start_if_all_are_down(&mut up).await?;
     wait_for_screen(&up).await?;
-    open::local_cluster(home, up.client, None, None).await
+    open::local_cluster(home, up.client, screen, None).await
 }
 
 /// Creates or starts a cluster, and prints where it differs from the request.

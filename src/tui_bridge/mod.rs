@@ -85,11 +85,19 @@ pub fn has_terminal() -> bool {
     std::io::stdin().is_terminal() && std::io::stdout().is_terminal()
 }
 
+/// What the terminal UI shows first of a local cluster.
+#[derive(Clone)]
+pub enum FirstScreen {
+    Cluster,
+    Clients,
+    Course(CourseProgress),
+}
+
 /// Opens the terminal UI on a local cluster, and stops the cluster if the user chose that.
 pub async fn open_local(
     home: &Home,
     client: Client,
-    course: Option<CourseProgress>,
+    first: FirstScreen,
     user: Option<User>,
     open_snapshot: OpenSnapshot,
 ) -> anyhow::Result<UiExit> {
@@ -98,10 +106,15 @@ pub async fn open_local(
         bail!("the terminal UI needs a terminal; {ps} and --frame 120x36 cluster work without one");
     }
     let cluster = client.cluster.clone();
+    let (first_screen, course) = match first {
+        FirstScreen::Cluster => (None, None),
+        FirstScreen::Clients => (Some("Clients"), None),
+        FirstScreen::Course(progress) => (None, Some(progress)),
+    };
     // Only `learn` opens the course again.
     let again = if course.is_some() { advice::learn } else { advice::attach };
     let (session, bridge) = local_session(home, client, course, user).await?;
-    let session = tui::Session { open_snapshot: Some(open_snapshot), ..session };
+    let session = tui::Session { open_snapshot: Some(open_snapshot), first_screen, ..session };
     let outcome = tui::run(session).await;
     // Waits for the rollback of a drill. Fails only after a panic, which has been reported.
     let _ = bridge.await;

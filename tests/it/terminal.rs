@@ -353,3 +353,17 @@ fn the_first_demonstration_shows_fault_tolerance() {
         }
     });
 }
+
+#[test]
+fn the_clients_screen_leads_to_a_cluster_with_proxies() {
+    let machine = crate::support::machine::Machine::new();
+    machine.ok(&["up", "c", "-d", "--nodes", "1"]);
+    let home = machine.home.path().to_str().unwrap();
+    let variables = ["ETCD_TUI_HOME", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME"].map(|it| (it, home));
+    let mut terminal = Terminal::run(40, 140, &variables, &["attach", "c"]);
+    terminal.shows("healthy");
+    terminal.press("#\r");
+    terminal.shows("To come back, press ~ and choose c.");
+    terminal.press_until("y", "with-proxies");
+    terminal.shows("No client");
+}

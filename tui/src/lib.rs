@@ -108,6 +108,8 @@ pub struct Session {
     pub control: Option<Arc<dyn operations::Control>>,
     /// Opens the course: the ids of the pages that were completed before.
     pub course: Option<Vec<String>>,
+    /// The title of the screen to begin with, instead of the usual one.
+    pub first_screen: Option<&'static str>,
     /// Refuses every write, until the user allows them.
     pub read_only: bool,
     /// Allows them only after the name of the cluster was typed.
@@ -206,8 +208,8 @@ impl Session {
             model.screens.learn = LearnScreen::new(course::builtin(), done);
             model.current = model.index_of("Learn").unwrap_or(model.current);
         }
-        if is_home {
-            model.current = model.index_of("Home").unwrap_or(model.current);
+        if let Some(title) = if is_home { Some("Home") } else { self.first_screen } {
+            model.current = model.index_of(title).unwrap_or(model.current);
         }
         if let Some(notice) = self.notice {
             model.notify(Tone::Bad, notice);

@@ -30,8 +30,7 @@ use super::interrupt::{Interrupted, stop_signal};
 use super::supervisor;
 use crate::output::{self, Meter};
 use crate::snapshot_file::Source;
-use crate::state_dir::CourseProgress;
-use crate::tui_bridge::{self, UiExit};
+use crate::tui_bridge::{self, FirstScreen, UiExit};
 pub use directory::{Directory, delete_abandoned, delete_copies};
 pub use flags::{Moment, Reading};
 use viewer::Viewer;
@@ -244,7 +243,7 @@ pub async fn with_files(
 pub async fn local_cluster(
     home: &Home,
     client: Client,
-    course: Option<CourseProgress>,
+    screen: FirstScreen,
     user: Option<User>,
 ) -> anyhow::Result<UiExit> {
     let cluster = client.cluster.clone();
@@ -258,7 +257,7 @@ pub async fn local_cluster(
             Some(client) => client,
             None => supervisor(home, &cluster).await?,
         };
-        tui_bridge::open_local(home, client, course.clone(), user.clone(), open_snapshot).await
+        tui_bridge::open_local(home, client, screen.clone(), user.clone(), open_snapshot).await
     })
     .await
 }

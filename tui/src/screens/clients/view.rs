@@ -230,7 +230,7 @@ fn draw_without_clients(screen: &ClientsScreen, shared: &Shared, canvas: &mut Ca
             words("With them, this screen shows the calls, watches and leases of your applications, names their known mistakes, and injects faults into their calls."),
             words(""),
             words("Press enter to start a second cluster that has them, or create your own:"),
-command("etcd-tui up NAME --proxy".to_owned()),
+            command("etcd-tui up NAME --proxy".to_owned()),
         ],
         (Some(_), None) => vec![(Tone::Dim, "reading …".to_owned())],
         (Some(_), Some(Err(_))) => Vec::new(),
