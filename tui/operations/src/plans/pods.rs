@@ -38,6 +38,11 @@ pub fn pod<'a>(seen: &Situation<'a>, name: &str) -> Option<&'a PodState> {
 pub fn await_ready(seen: &Situation<'_>, name: &str, since: Now) -> Option<Next> {
     let pod = pod(seen, name)?;
     let trouble = pod.trouble()?;
+    // An alarm fails a probe of `/health` on all pods. A pod that is ready shows that the probe is another.
+    let mut pods = seen.cluster.sites.iter().filter_map(|site| site.pod.as_ref());
+    if !seen.cluster.alarms.is_empty() && !pods.any(|pod| pod.is_ready) {
+        return None;
+    }
     Some(if seen.now.since(since) < READY_WITHIN_MS {
         Next::Wait("waiting for its pod to be ready".to_owned())
     } else {
@@ -397,6 +402,41 @@ impl Step for Release {
                 self.await_return(seen, seen.now)
             }
             Err(next) => next,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use client::members::Alarm;
+
+    use super::*;
+    use crate::cluster::Cluster;
+
+    #[test]
+    fn readiness_is_awaited_unless_an_alarm_fails_the_probes_of_all_pods() {
+        for (has_alarm, is_other_ready, waits) in
+            [(false, false, true), (true, true, true), (true, false, false)]
+        {
+            let mut cluster = Cluster::default();
+            for (name, is_ready) in [("a", false), ("b", is_other_ready)] {
+                let mut pod = PodState::default();
+                (pod.phase, pod.is_ready) = (PodPhase::Running, is_ready);
+                let mut site = hosts::Site::default();
+                (site.name, site.pod) = (name.into(), Some(pod));
+                cluster.sites.push(site);
+            }
+            if has_alarm {
+                cluster.alarms.push(Alarm { member: 1, kind: "NOSPACE".into() });
+            }
+            let seen = Situation {
+                cluster: &cluster,
+                now: Now::default(),
+                title: "",
+                write_refusal: None,
+                with_certificate: false,
+            };
+            assert_eq!(await_ready(&seen, "a", seen.now).is_some(), waits);
         }
     }
 }

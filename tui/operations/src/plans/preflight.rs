@@ -98,7 +98,7 @@ impl Preflight {
         for (index, intent) in intents.iter().enumerate() {
             let needs =
                 intent.need(evidence, index < next).into_iter().chain(intent.trials(evidence));
-            for (name, need) in needs {
+            for (name, need) in needs.chain(intent.pod_checks(evidence)) {
                 if !self.checked.contains(&(name.clone(), discriminant(&need))) {
                     self.due.push(Test::Host(name, need));
                 }
@@ -271,7 +271,7 @@ fn proof(need: &Need) -> &'static str {
         Need::Start => "has the programs and the files for a start",
         Need::Defragment { .. } => "has free space for a copy of its database",
         Need::Rebuild { .. } => "has the tools and the free space for new data",
-        Need::Upgrade { .. } => "can take the new version",
+        Need::Upgrade { .. } => "can run the new version",
         Need::NewCluster { .. } => "has the tools and the free space for a new cluster",
         Need::TrialStart(_) => "has passed a trial start",
         Need::PeerConnections { .. } => "can open new connections with its peers",

@@ -10,6 +10,7 @@ use super::{Shared, has_new_data};
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::{Maintenance, Witness};
 use crate::plans::on_host;
+use crate::plans::pods::READY_WITHIN_MS;
 use crate::plans::rules::Intent;
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 
@@ -23,6 +24,7 @@ pub struct StartStopped {
     notes: Vec<String>,
     /// When the last start has ended, on the clock of the step.
     since_ms: u64,
+    pod_awaited_until_ms: u64,
 }
 
 /// What brings a member back that has its data.
@@ -50,7 +52,7 @@ fn revival(site: &Site) -> Option<(String, NodeAction)> {
 
 impl StartStopped {
     pub fn new(shared: Shared) -> Self {
-        Self { shared, tried: Vec::new(), notes: Vec::new(), since_ms: 0 }
+        Self { shared, tried: Vec::new(), notes: Vec::new(), since_ms: 0, pod_awaited_until_ms: 0 }
     }
 
     fn revivals(&self, seen: &Situation<'_>) -> Vec<(String, NodeAction)> {
@@ -138,7 +140,7 @@ impl Step for StartStopped {
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         let seen = context.seen;
         match event {
-            Event::Started => (self.tried, self.notes, self.since_ms) = (Vec::new(), Vec::new(), 0),
+            Event::Started => *self = Self::new(self.shared.clone()),
             // Whether it can start is still unknown.
             Event::Answered(Err(failure)) if failure.kind.is_temporary() => {
                 return Next::Failed(failure.text);
@@ -168,27 +170,62 @@ impl Step for StartStopped {
             return Next::Done("the old cluster stays stopped".to_owned());
         }
         let is_by_hand = seen.cluster.sites.is_empty();
-        let mut limit = ELECTED_WITHIN_MS[usize::from(self.notes.is_empty() && !is_by_hand)];
-        // A new pod may have to wait for its image and its volume.
-        if seen.cluster.sites.iter().any(|site| {
+        // A new pod may have to wait for its image and its volume. The election can only follow.
+        let is_pod_starting = |site: &Site| {
             site.pod.is_some() && site.process.is_none() && site.launch.owner.is_starting
-        }) {
-            limit = crate::plans::pods::READY_WITHIN_MS;
+        };
+        if seen.cluster.sites.iter().any(is_pod_starting)
+            && context.running_ms - self.since_ms < READY_WITHIN_MS
+        {
+            self.pod_awaited_until_ms = context.running_ms + ELECTED_WITHIN_MS[0];
         }
+        let limit = ELECTED_WITHIN_MS[usize::from(self.notes.is_empty() && !is_by_hand)];
+        let deadline_ms = self.pod_awaited_until_ms.max(self.since_ms + limit);
         let said =
             |result: &str| Next::Done([&self.notes[..], &[result.to_owned()]].concat().join("; "));
         match seen.cluster.has_quorum() {
             true => said("the quorum is back"),
-            false if context.running_ms - self.since_ms < limit => {
+            false if context.running_ms < deadline_ms => {
                 Next::Wait("waiting for a quorum".to_owned())
             }
             false if seen.cluster.witnesses().listed().any(Witness::has_unseen_data) => {
                 said("a member whose data directory is not known is not started")
             }
             false if self.notes.is_empty() && !is_by_hand => {
-                said("no member with its data is stopped")
+                said("no stopped member has usable data")
             }
             false => said("there is still no quorum"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::Cluster;
+
+    #[test]
+    fn a_pod_that_is_slow_to_start_gets_time_for_an_election() {
+        let (mut step, mut cluster) =
+            (StartStopped::new(Shared(Default::default())), Cluster::default());
+        cluster.sites.push(Site::default());
+        cluster.sites[0].pod = Some(Default::default());
+        for (running_ms, is_starting, waits) in [
+            (60_000, true, true),
+            (80_000, false, true),
+            (90_000, false, false),
+            (READY_WITHIN_MS, true, false),
+        ] {
+            cluster.sites[0].launch.owner.is_starting = is_starting;
+            let seen = &Situation {
+                cluster: &cluster,
+                now: Default::default(),
+                title: "",
+                write_refusal: None,
+                with_certificate: false,
+            };
+            let next = step.next(&Context { seen, running_ms, awaiting: false }, Event::Polled);
+            assert_eq!(matches!(next, Next::Wait(_)), waits, "{running_ms}: {next:?}");
         }
     }
 }

@@ -131,7 +131,7 @@ impl Step for Turn {
         let rolling = self.subject.shared.lock().clone();
         let Some(row) = self.subject.row(seen) else {
             if seen.cluster.members.is_empty() {
-                return Check::Blocked("no member lists the members".to_owned());
+                return Check::Blocked("no member has returned the member list".to_owned());
             }
             return Check::Done("it is no longer a member".to_owned());
         };
@@ -238,6 +238,13 @@ impl Step for Restart {
         match self.subject.task(seen) {
             Ok(task) => on_host::commands(seen, name, &task),
             Err(_) if pods::pod(seen, name).is_some() => {
+                if let Some(why) =
+                    seen.cluster.site(name).and_then(|site| site.refusal(NodeAction::Restart))
+                {
+                    return vec![format!(
+                        "# Upgrade {name} yourself, and do not simply delete its pod: {why}"
+                    )];
+                }
                 let advice = format!(
                     "# In the chart, set updateStrategy to OnDelete and the image to etcd {}. Then:",
                     program.unwrap_or_default()
@@ -317,7 +324,7 @@ impl Step for CatchUp {
         };
         match (self.subject.is_upgraded(&row), row.endpoint.clone()) {
             (Some(false), _) => Next::Failed(format!(
-                "{name} still runs {version}: something else decides its binary"
+                "{name} still runs {version}: its service manager starts another binary, so check its settings"
             )),
             _ if has_read && row.serves(true) => {
                 let is_new = self.subject.present_id(seen) != self.subject.id;

@@ -284,6 +284,20 @@ impl Intent {
         needs.into_iter().map(|need| (member.name.clone(), need)).collect()
     }
 
+    /// The checks of the pods that an action other than a restart deletes.
+    pub fn pod_checks(&self, evidence: &Evidence) -> Vec<(String, Need)> {
+        let Self::Act(names, action @ (NodeAction::Kill | NodeAction::Start)) = self else {
+            return Vec::new();
+        };
+        // The start of a utility pod has made the same checks.
+        let is_due = |member: &&Witness| {
+            super::pods::deletes(member, *action)
+                && member.pod().is_some_and(|pod| !pod.has_utility)
+        };
+        let members = names.iter().filter_map(|name| evidence.named(name));
+        members.filter(is_due).map(|member| (member.name.clone(), Need::Start)).collect()
+    }
+
     /// The member whose host is to be checked, and for what. `is_next` if no other step comes before.
     pub fn need(&self, evidence: &Evidence, is_next: bool) -> Option<(String, Need)> {
         let (witness, need) = match self {

@@ -83,9 +83,10 @@ pub fn judge(intent: &Intent, evidence: &Evidence) -> Judgement {
         {
             Ok(Vec::new())
         }
-        Intent::RestartByHand(id) | Intent::Relocate(id, _) => {
-            Ok(processes::outage_without(evidence, *id))
+        Intent::RestartByHand(id) => {
+            Ok([processes::outage_without(evidence, *id), pods::upgrade(evidence, *id)].concat())
         }
+        Intent::Relocate(id, _) => Ok(processes::outage_without(evidence, *id)),
         // The only member of a cluster cannot be defragmented in any other way.
         Intent::Defragment(_) if evidence.voters().count() == 1 => Ok(Vec::new()),
         Intent::Defragment(id) => Ok(processes::outage_without(evidence, *id)),

@@ -39,25 +39,31 @@ pub fn hooks(evidence: &Evidence) -> Vec<Risk> {
         .collect()
 }
 
+/// Whether this action deletes the member's pod.
+pub fn deletes(member: &Witness, action: NodeAction) -> bool {
+    member.pod().is_some_and(|pod| match action {
+        NodeAction::Kill | NodeAction::Restart => true,
+        NodeAction::Start => !pod.is_held() && !member.runs(),
+        NodeAction::Stop | NodeAction::Wipe => pod.phase == PodPhase::Temporary,
+        NodeAction::Pause | NodeAction::Resume => false,
+    })
+}
+
 pub fn act(evidence: &Evidence, targets: &[String], action: NodeAction) -> Vec<Risk> {
     let mut risks = Vec::new();
     for member in targets.iter().filter_map(|name| evidence.named(name)) {
-        let Some(pod) = member.pod() else { continue };
-        let deletes = match action {
-            NodeAction::Kill | NodeAction::Restart => true,
-            NodeAction::Start => !pod.is_held() && !member.runs(),
-            NodeAction::Stop | NodeAction::Wipe => pod.phase == PodPhase::Temporary,
-            NodeAction::Pause | NodeAction::Resume => false,
-        };
+        if member.pod().is_none() {
+            continue;
+        }
         risks.extend(hazards(member, |hazard| match hazard {
             Hazard::Hook(_) => runs_hook(member) && action != NodeAction::Start,
             // A rolling update that is stuck goes on only when the broken pod is deleted.
             Hazard::Rollout => member.serves() && action != NodeAction::Start,
-            _ => deletes,
+            _ => deletes(member, action),
         }));
         if action == NodeAction::Wipe && member.responds() {
             let text = format!(
-                "{} runs: it is stopped, and cannot start again until it is replaced",
+                "{} is running: this stops it, and it cannot start again until it is replaced",
                 member.name
             );
             risks.push(Risk { kind: RiskKind::WipesRunning(member.name.clone()), text });
@@ -111,6 +117,20 @@ fn last_ready(evidence: &Evidence, targets: &[String]) -> Option<Risk> {
         ready.join(" and ")
     );
     Some(Risk { kind: RiskKind::LastReady(ready), text })
+}
+
+/// The plan tells the user to change the image and to delete the pod. It has said that the start is untested.
+pub fn upgrade(evidence: &Evidence, id: u64) -> Vec<Risk> {
+    let is_deleted = |member: &&Witness| {
+        member.host().is_some_and(|site| site.refusal(NodeAction::Restart).is_none())
+    };
+    let Some(member) = evidence.member(id).filter(is_deleted) else { return Vec::new() };
+    hazards(member, |hazard| {
+        !matches!(
+            hazard,
+            Hazard::NewImage { .. } | Hazard::MovingTag(_) | Hazard::Rollout | Hazard::Unknown(_)
+        )
+    })
 }
 
 /// Its member is removed next, so a hook does no harm.
