@@ -17,6 +17,8 @@ struct Shop {
     machine: Machine,
     cluster: Cluster,
     list: PathBuf,
+    /// Without a utility pod, the operator lock of this machine goes by this name, so each test has its own.
+    context: String,
     variables: Vec<(&'static str, String)>,
 }
 
@@ -54,13 +56,15 @@ impl Shop {
             env!("CARGO_MANIFEST_DIR"),
             std::env::var("PATH").unwrap()
         );
+        let context = format!("test{}", cluster.nodes[0].client_port());
         let variables = vec![
+            ("CONTEXT", context.clone()),
             ("PATH", path),
             ("PODS", list.display().to_string()),
             ("ETCD_TUI_HOME", home.clone()),
             ("XDG_CONFIG_HOME", home),
         ];
-        Self { machine, cluster, list, variables }
+        Self { machine, cluster, list, context, variables }
     }
 
     fn objects(&self) -> Vec<Value> {
@@ -75,13 +79,25 @@ impl Shop {
         std::fs::rename(new, &self.list).unwrap();
     }
 
+    fn crash(&mut self, index: usize) {
+        self.cluster.nodes[index].kill();
+        self.edit(|objects| {
+            objects[index]["status"] = json!({"containerStatuses": [{"name": "etcd", "restartCount": 4,
+                "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": {"reason": "Error", "exitCode": 1}}}]})
+        });
+    }
+
     fn uids(&self) -> Vec<Value> {
         self.objects()[..3].iter().map(|pod| pod["metadata"]["uid"].clone()).collect()
     }
 
+    fn route(&self) -> String {
+        format!("--kube={}/shop", self.context)
+    }
+
     fn command(&self, words: &str) -> Command {
-        let mut command =
-            self.machine.command(&Vec::from_iter(words.split(' ').chain(["--kube=test/shop"])));
+        let mut command = self.machine.command(&Vec::from_iter(words.split(' ')));
+        command.arg(self.route());
         command.envs(self.variables.clone()).stdin(Stdio::null());
         command
     }
@@ -96,7 +112,7 @@ impl Shop {
     fn ui(&self) -> Terminal {
         let variables =
             Vec::from_iter(self.variables.iter().map(|(name, value)| (*name, value.as_str())));
-        Terminal::run(36, 140, &variables, &["connect", "--kube=test/shop"])
+        Terminal::run(36, 140, &variables, &["connect", &self.route()])
     }
 }
 
@@ -111,7 +127,10 @@ fn pods_are_reached_by_their_own_names_and_a_route_that_is_down_is_no_loss() {
     let slow = shop.command("ps --json").env("LOGIN_SECONDS", "5").output().unwrap();
     assert!(String::from_utf8_lossy(&slow.stdout).contains("\"leader\""), "{slow:?}");
     assert_eq!(shop.says("logs n2", ""), "the log of db-1\n");
-    shop.says("restart n2 --dry-run", "kubectl --context=test --namespace=shop delete pod/db-1");
+    shop.says(
+        "restart n2 --dry-run",
+        &format!("kubectl --context={} --namespace=shop delete pod/db-1", shop.context),
+    );
 
     let (hang, away) = (shop.list.with_extension("json.hang"), shop.list.with_extension("away"));
     std::fs::write(&hang, "").unwrap();
@@ -143,7 +162,9 @@ fn a_pod_that_may_not_come_back_is_deleted_only_with_consent() {
     shop.edit(|objects| {
         objects[4]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z")
     });
-    for words in ["kill n2 --write", "rolling-restart --write", "check"] {
+    for words in
+        ["kill n2 --write", "rolling-restart --write", "upgrade --to 3.7.9 --dry-run", "check"]
+    {
         shop.says(words, "the claim data-db-1 is being deleted");
     }
     assert_eq!(shop.uids(), ["first"; 3]);
@@ -156,17 +177,27 @@ fn a_pod_that_may_not_come_back_is_deleted_only_with_consent() {
 }
 
 #[test]
+fn no_action_deletes_a_pod_whose_secret_is_gone() {
+    let mut shop = Shop::start();
+    shop.edit(|objects| {
+        let volume = json!({"name": "tls", "secret": {"secretName": "tls"}});
+        objects[1]["spec"]["volumes"].as_array_mut().unwrap().push(volume);
+    });
+    for words in ["restart n2", "kill n2", "kill n1,n2"] {
+        shop.says(&format!("{words} --write --force"), "secret/tls is gone");
+    }
+    shop.crash(1);
+    shop.says("start n2 --write", "secret/tls is gone");
+    assert_eq!(shop.uids(), ["first"; 3]);
+}
+
+#[test]
 fn the_last_pod_with_data_is_protected_from_empty_ones() {
     let mut shop = Shop::start();
     let (running, mut other) =
         (shop.objects()[0]["status"].clone(), Cluster::prepare(Engine::Ours, 1, &[]));
-    for index in 1..3 {
-        shop.cluster.nodes[index].kill();
-        shop.edit(|objects| {
-            objects[index]["status"] = json!({"containerStatuses": [{"name": "etcd", "restartCount": 4,
-                "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": {"reason": "Error", "exitCode": 1}}}]})
-        });
-    }
+    shop.crash(1);
+    shop.crash(2);
     shop.says(
         "ps",
         "n2: its pod is in CrashLoopBackOff after 4 restarts (last exit: Error, code 1)",
@@ -187,4 +218,21 @@ fn the_last_pod_with_data_is_protected_from_empty_ones() {
     shop.says("ps", "split (the pods run two clusters");
     shop.ui().shows("✗ two clusters");
     assert_eq!(shop.uids(), ["first"; 3]);
+}
+
+#[test]
+fn a_pod_that_is_ahead_of_its_leader_shows_a_second_cluster_with_the_same_ids() {
+    let mut shop = Shop::start();
+    let id = column(&shop.says("ps --json", "n1"), "member_id").remove(0);
+    shop.says("put key value --write", "OK");
+    shop.crash(0);
+    for (revision, health) in [(2, ": at-risk"), (500, ": split")] {
+        let line = json!({"current-rev": revision, "local-member-id": id});
+        shop.edit(|objects| objects[0]["log"] = json!(line.to_string()));
+        eventually(health, || match shop.says("ps", "") {
+            said if said.contains(health) => Ok(()),
+            said => Err(said),
+        });
+    }
+    shop.says("check", "one of n1 at revision 500");
 }

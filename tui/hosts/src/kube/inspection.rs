@@ -140,6 +140,7 @@ impl Kube {
             _ => exit.kind != crate::ExitKind::Unclear,
         });
         (state.logged_member, state.has_utility) = (signs.member, data.is_some());
+        state.start_revision = signs.start_revision;
         let mut launch = launch_in_utility(pod);
         launch.owner.is_starting = matches!(state.phase, PodPhase::Creating | PodPhase::Temporary);
         Ok(Candidate {

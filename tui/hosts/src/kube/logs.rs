@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use serde_json::Value;
 use tokio::process::Child;
 use tokio::time::Instant;
 
@@ -20,6 +21,8 @@ pub struct Signs {
     pub exit: Option<Exit>,
     /// The id under which etcd has last run.
     pub member: Option<u64>,
+    /// The revision of its database when etcd last started.
+    pub start_revision: Option<i64>,
     /// Whether that exit was one of the previous run, and the present one has not come further yet.
     pub is_retrying: bool,
 }
@@ -38,10 +41,21 @@ impl Signs {
         let earlier = fatal(previous).filter(|_| member.is_none());
         Self {
             is_retrying: earlier.is_some(),
+            start_revision: start_revision(present).or_else(|| start_revision(previous)),
             exit: fatal(present).or(earlier).or_else(|| Exit::of(present)),
             member: member.or_else(|| previous.iter().rev().find_map(member_in)),
         }
     }
+}
+
+/// The first value of a field in a log of JSON lines.
+fn first_value(log: &[String], field: &str) -> Option<Value> {
+    let mut lines = log.iter().filter(|line| line.contains(field));
+    lines.find_map(|line| serde_json::from_str::<Value>(line).ok()?.get(field).cloned())
+}
+
+fn start_revision(log: &[String]) -> Option<i64> {
+    first_value(log, "current-rev")?.as_i64()
 }
 
 fn arguments(pod: &Pod, lines: usize) -> [String; 4] {
@@ -102,16 +116,13 @@ impl Kube {
         started.map_err(|error| child::not_run("kubectl", &error))
     }
 
+    async fn beginning(&self, pod: &Pod) -> Vec<String> {
+        self.read_log(pod, 0, &["--tail=-1", "--limit-bytes=32768"]).await.unwrap_or_default()
+    }
+
     /// The data directory with which it has started, unless the beginning of its log is gone.
     pub(super) async fn logged_data_dir(&self, pod: &Pod) -> Option<String> {
-        let beginning = self.read_log(pod, 0, &["--tail=-1", "--limit-bytes=32768"]).await.ok()?;
-        beginning.iter().find_map(|line| {
-            Some(
-                serde_json::from_str::<serde_json::Value>(line).ok()?["data-dir"]
-                    .as_str()?
-                    .to_owned(),
-            )
-        })
+        first_value(&self.beginning(pod).await, "data-dir")?.as_str().map(str::to_owned)
     }
 
     /// A log that cannot be read shows nothing.
@@ -129,7 +140,13 @@ impl Kube {
         }
         let read = tokio::time::timeout(crate::SLOW_AFTER, self.runs(pod, LINES_FOR_SIGNS)).await;
         let [previous, present] = read.ok().and_then(Result::ok).unwrap_or_default();
-        let signs = Signs::of(&previous, &present);
+        let mut signs = Signs::of(&previous, &present);
+        if present.len() >= LINES_FOR_SIGNS
+            && let Ok(beginning) =
+                tokio::time::timeout(crate::SLOW_AFTER, self.beginning(pod)).await
+        {
+            signs.start_revision = start_revision(&beginning).or(signs.start_revision);
+        }
         self.signs.lock().insert(pod.name.clone(), (state, Instant::now(), signs.clone()));
         signs
     }

@@ -40,9 +40,10 @@ pub struct PodState {
     pub restarts: u32,
     /// The reason and the exit code of its container's last end.
     pub last_end: Option<(String, i64)>,
-    /// From its log: why it has exited, and as which member it has last run.
+    /// From its log: why it has exited, and as which member and at which revision it has last started.
     pub exit: Option<Exit>,
     pub logged_member: Option<u64>,
+    pub start_revision: Option<i64>,
     /// Whether etcd-tui has moved its data aside.
     pub is_emptied: bool,
     pub hazards: Vec<Hazard>,

@@ -39,13 +39,32 @@ impl Cluster {
         })
     }
 
+    /// Whether a member has started with a revision that its leader has not reached even now. If a cluster was
+    /// never restored, the empty one gets the same ids, and only this tells them apart.
+    fn is_ahead_of_leader(&self, site: &Site) -> bool {
+        let leader = self
+            .answers()
+            .filter(|status| status.leader == status.member_id)
+            .max_by_key(|status| status.term);
+        let pod = site.pod.as_ref().filter(|pod| pod.logged_member == Some(site.member.id));
+        let (Some(leader), Some(start)) = (leader, pod.and_then(|pod| pod.start_revision)) else {
+            return false;
+        };
+        // Such a response is from before its start, and the leader's may be as old.
+        let is_stale =
+            self.answers().any(|own| own.member_id == site.member.id && own.revision < start);
+        // A leader may be slow to apply its log, in which each entry adds at most one revision.
+        let unapplied = leader.commit_index.saturating_sub(leader.applied_index.unwrap_or(0));
+        start > leader.revision.saturating_add_unsigned(unapplied) && !is_stale
+    }
+
     pub fn split(&self) -> Option<Split> {
         let bootstrap_id =
             self.sites.iter().find_map(|site| site.pod.as_ref()?.bootstrap_ids)?.cluster;
         // The steps of a recovery know both of its clusters.
         let is_bootstrapped =
             self.answers().next().filter(|_| !self.is_recovering())?.cluster_id == bootstrap_id;
-        let (mut own, mut foreign) = (Vec::new(), Vec::new());
+        let (mut own, mut foreign, mut has_newer_data) = (Vec::new(), Vec::new(), false);
         for site in &self.sites {
             let Some(pod) = site.pod.as_ref().filter(|pod| !pod.is_emptied) else { continue };
             let is_other = |endpoint: &EndpointState| {
@@ -59,7 +78,10 @@ impl Cluster {
                 && site.is_listed
                 && pod.bootstrap_ids.is_some_and(|ids| ids.member == site.member.id)
                 && pod.logged_member.is_some_and(|id| id != site.member.id);
-            if self.endpoints_of(site).any(EndpointState::answers) {
+            if self.is_ahead_of_leader(site) {
+                has_newer_data = true;
+                foreign.push(site.name.clone());
+            } else if self.endpoints_of(site).any(EndpointState::answers) {
                 own.push(site.name.clone());
             } else if has_later_id
                 || site.process.is_some() && self.endpoints_of(site).any(is_other)
@@ -69,7 +91,7 @@ impl Cluster {
         }
         if own.is_empty() || foreign.is_empty() {
             None
-        } else if is_bootstrapped {
+        } else if is_bootstrapped || has_newer_data {
             Some(Split { bootstrapped: own, others: foreign })
         } else {
             Some(Split { bootstrapped: foreign, others: own })

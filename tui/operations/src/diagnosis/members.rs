@@ -219,7 +219,8 @@ pub fn to_change(case: Case<'_>) -> Vec<Fault> {
     faults.extend(open);
     for member in diverged {
         let why = format!("the data of {} differs from that of the other members", member.name);
-        faults.push(replacement(case, member, Cause::DataDiffers, why));
+        let doubt = pods::outvoted(case, member, &why);
+        faults.push(doubt.unwrap_or_else(|| replacement(case, member, Cause::DataDiffers, why)));
     }
     faults
 }

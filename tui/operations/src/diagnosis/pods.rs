@@ -45,7 +45,11 @@ pub fn two_clusters(case: Case<'_>) -> Option<Fault> {
     let revision = |names: &[String]| {
         names
             .iter()
-            .filter_map(|name| Some(case.evidence().named(name)?.status.as_ref()?.revision))
+            .filter_map(|name| case.evidence().named(name))
+            .filter_map(|member| match &member.status {
+                Some(status) => Some(status.revision),
+                None => member.pod()?.start_revision,
+            })
             .max()
     };
     let Split { bootstrapped: wrong, others: right } = split;
@@ -84,6 +88,25 @@ pub fn two_clusters(case: Case<'_>) -> Option<Fault> {
         &step,
         Some(Repair::Act(NodeAction::Wipe, wrong.clone())),
     ))
+}
+
+/// Once an empty cluster with the same ids has outgrown the log of the pod with the data, that pod follows it.
+/// Its hash is then in the minority, although it alone has the old keys.
+pub fn outvoted(case: Case<'_>, member: &Witness, why: &str) -> Option<Fault> {
+    let start = |member: &Witness| member.pod()?.start_revision;
+    let others = || case.evidence().voters().filter(|other| other.name != member.name);
+    if start(member)? <= 1 || !others().all(|other| start(other) == Some(1)) {
+        return None;
+    }
+    let (name, others) = (&member.name, Vec::from_iter(others().map(|other| other.name.clone())));
+    let why = format!(
+        "{why}, but those have started with empty volumes, so {name} may have the only copy of older keys"
+    );
+    let step = format!(
+        "compare their keys with `etcdctl get --consistency=s` in each pod. To keep the data of {name}, run `wipe {}` and `recover`. To keep that of the others, run `replace {name}`",
+        others.join(",")
+    );
+    Some(Cause::DataDiffers.by_hand(from_ref(name), why, &step, None))
 }
 
 /// Without a quorum, the pods that have bootstrapped again are stopped before anything else.

@@ -11,7 +11,7 @@ use crate::maintenance::{Contact, Witness};
 pub fn second_cluster(case: Case<'_>) -> Option<Fault> {
     let rivals = &case.found.rivals;
     if rivals.is_empty() {
-        let step = "look at its keys. If it is the right cluster, `context add` accepts it. If a member has started empty after losing its data, stop it and move its data directory away, as `wipe` does. If all data is lost, `restore` a backup";
+        let step = "look at its keys. If it is the right cluster, `context add` accepts it. If a member has started empty after losing its data, stop it and move its data directory away (for a pod, with `wipe`). If all data is lost, `restore` a backup";
         let names: Vec<String> =
             case.evidence().listed().map(|member| member.name.clone()).collect();
         let why = format!("this is not the cluster that was here before: {}", case.doubt?);

@@ -223,3 +223,18 @@ fn of_two_clusters_one_is_wiped_only_if_ids_and_revisions_agree() {
         assert_eq!(then.map(|repair| repair.arguments().join(" ")).as_deref(), expected);
     }
 }
+
+#[test]
+fn pods_that_have_started_empty_do_not_outvote_the_one_with_the_data() {
+    let hashes = [("n1", 9), ("n2", 1), ("n3", 1)]
+        .map(|(name, hash)| MemberHash { name: name.into(), hash: Ok((hash, 0)) });
+    for (starts, expected) in
+        [([500, 1, 1], "DataDiffers"), ([500, 400, 1], "replace n1"), ([1, 1, 1], "replace n1")]
+    {
+        let mut found = in_pods("serves serves serves", |_| ());
+        for (member, start) in found.evidence.witnesses.iter_mut().zip(starts) {
+            member.site.as_mut().unwrap().pod.as_mut().unwrap().start_revision = Some(start);
+        }
+        assert_eq!(advice(&found, &hashes), expected);
+    }
+}
