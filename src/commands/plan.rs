@@ -106,7 +106,10 @@ impl Operator for Terminal<'_> {
         self.said.extend(facts);
         if self.flags.force {
             for risk in risks {
-                output::print_error(&format!("! --force accepts: {}", risk.text));
+                if !self.said.contains(&risk.text) {
+                    output::print_error(&format!("! --force accepts: {}", risk.text));
+                    self.said.push(risk.text.clone());
+                }
             }
         }
     }

@@ -76,7 +76,7 @@ fn an_abandoned_recovery_does_not_drop_the_writes_after_it() {
     eventually("a write", || Ok(staging.cluster.client(0).put("newer", "1")?));
     staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
 
-    staging.says(1, "recover --write --force", "it is given up");
+    staging.says(1, "recover --write --force", "this plan is given up");
     staging.says(0, "recover --write", "the quorum is back");
     assert_eq!(staging.cluster.client(0).get("newer", false), Ok(Some("1".into())));
 }

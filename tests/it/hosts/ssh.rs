@@ -28,7 +28,7 @@ fn units_behind_a_bastion_are_seen_killed_and_replaced() {
     lab.etcdctl(1, "put key value");
     lab.on(3, "rm -r /var/lib/lab/member; kill -KILL $(cat /var/tmp/unit/pid)");
     lab.crash("replace cp3 --context prod --write", "remove cp3: removed");
-    lab.says(0, "replace cp3 --context prod --write", "read through cp3: it serves this session");
+    lab.says(0, "replace cp3 --context prod --write", "read through cp3: it serves reads");
     assert_eq!(
         (lab.column("name"), lab.column("state")),
         (MEMBERS.map(Into::into).into(), vec!["running".to_owned(); 3])
@@ -73,11 +73,8 @@ fn a_kubeadm_cluster_gets_every_write_of_its_survivor_back() {
 
     lab.says(1, "recover prod --write", &format!("cp{survivor} has the newest data"));
     lab.crash("recover prod --write --force", "copy the data");
-    let said = lab.says(
-        3,
-        "recover prod --write",
-        &format!("add cp{other} to it: it serves this session"),
-    );
+    let said =
+        lab.says(3, "recover prod --write", &format!("add cp{other} to it: it serves reads"));
     assert!(said.contains("– add cp1 to it"), "{said}");
     let read: serde_json::Value =
         serde_json::from_str(&lab.etcdctl(other, "get last -w json")).unwrap();

@@ -172,7 +172,7 @@ fn a_damaged_database_is_not_the_source_of_a_recovery() {
     }
     let report: Value =
         serde_json::from_str(&staging.says(0, "recover --dry-run --json", "")).unwrap();
-    assert!(report["checks"].to_string().contains("a new cluster of n3"), "{report}");
+    assert!(report["checks"].to_string().contains("a new cluster that starts on n3"), "{report}");
     staging.says(1, "recover --dry-run --from n1", "its database is damaged");
 }
 
@@ -211,7 +211,7 @@ fn what_etcd_3_4_cannot_keep_or_do_is_said_first() {
     staging.says(
         0,
         "recover --dry-run",
-        "any keys of the v2 API are lost; these tools cannot raise the revision",
+        "any keys of the v2 API are lost; this version of etcd's tools cannot raise the revision",
     );
 }
 

@@ -170,11 +170,11 @@ fn lose_again(voters: Voters, action: MemberAction) -> Consequence {
     match (action, voters.has_quorum()) {
         (MemberAction::Node(NodeAction::Wipe), true) => Consequence::new(
             Severity::Harmless,
-            "its data is deleted; the other voters have a copy",
+            "its data is moved aside; the other voters have a copy",
         ),
         (MemberAction::Node(NodeAction::Wipe), false) => Consequence::new(
             Severity::Outage,
-            "its data is deleted, and without a quorum the others cannot restore it",
+            "its data is moved aside, and without a quorum the others cannot restore it",
         ),
         (_, true) => {
             Consequence::new(Severity::Harmless, format!("{change}: nothing changes for writes"))

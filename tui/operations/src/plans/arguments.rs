@@ -34,7 +34,7 @@ pub enum PlanError {
     #[error("{0} has this name or URL already: choose another")]
     Taken(String),
     #[error(
-        "a recovery with other data has begun: finish it with a plain `recover`, or begin again with --anew"
+        "a recovery from another source has already begun: finish it with `recover` alone, or start over with --anew"
     )]
     Begun,
     /// A value that cannot be used, with what to write.

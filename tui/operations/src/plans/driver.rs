@@ -227,8 +227,10 @@ impl Driver {
             if runner.is_at_gate() {
                 runner.halt(State::Waiting);
             } else if was_stopping {
-                runner
-                    .halt(State::Failed("not waited for: it may still be carried out".to_owned()));
+                runner.halt(State::Failed(
+                    "the plan did not wait for the result, so this step may still complete"
+                        .to_owned(),
+                ));
             }
         })
     }

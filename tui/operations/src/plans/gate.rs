@@ -215,7 +215,7 @@ impl Gate {
                 self.findings.report(
                     Rule::Consent,
                     Status::Warning,
-                    format!("needs consent: {}", it.text),
+                    format!("needs your confirmation: {}", it.text),
                 )
             });
             return Ok(Decision::Open);

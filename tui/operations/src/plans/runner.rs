@@ -54,9 +54,9 @@ pub enum WayOn {
 impl std::fmt::Display for WayOn {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Unchanged => "no member was stopped or changed; the same command checks again",
-            Self::Finishes => "the same command finishes the work once the cause is fixed",
-            Self::Undoes => "the same command undoes the work: it starts the stopped members, and compares them again",
+            Self::Unchanged => "no member was stopped or changed; run the same command to check again",
+            Self::Finishes => "fix the cause, and run the same command to finish the plan",
+            Self::Undoes => "run the same command to undo the work: it starts the stopped members, and compares them again",
             Self::BeginsAnew => "this plan is closed; the same command begins a new one",
         })
     }

@@ -197,7 +197,7 @@ impl Verification {
         }
         let unseen: Vec<&Witness> = evidence.voters().filter(|it| endpoint(it).is_none()).collect();
         let subject = unseen.iter().find(|it| self.goal.subjects.contains(&it.name));
-        self.gap = subject.map(|it| format!("{} is not reached from here", it.name));
+        self.gap = subject.map(|it| format!("{} cannot be reached from here", it.name));
         if let Some(why) = self.gap.clone()
             && let wait @ Next::Wait(_) = self.retry(context, why, false)
         {

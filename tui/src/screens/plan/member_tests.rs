@@ -108,7 +108,7 @@ fn a_dead_member_is_replaced_as_the_procedure_says() {
         _ => None,
     };
     scene.answer(reads, Err(server_error("etcdserver: user name is empty")));
-    assert!(scene.text().contains("it refuses this session"), "{}", scene.text());
+    assert!(scene.text().contains("it refuses your credentials"), "{}", scene.text());
 }
 
 #[test]

@@ -195,7 +195,7 @@ fn esc_ends_after_the_step_and_asked_again_does_not_wait_for_it() {
     scene.press(&["enter"]);
     let sent = asked(&scene);
     scene.press(&["esc", "esc"]);
-    assert!(scene.text().contains("it may still be carried out"));
+    assert!(scene.text().contains("did not wait for the result"));
     scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
     assert_eq!(requests(&scene), [], "the late answer is for nobody");
 }

@@ -40,11 +40,11 @@ impl Step for Retire {
             return Check::Done("its host is not known; if etcd runs there, disable it".to_owned());
         };
         if site.member.id != self.member {
-            return Check::Done("another member has its host".to_owned());
+            return Check::Done("another member now runs on its host".to_owned());
         }
         match hosts::refusal(site, &self.task(), &[]) {
             Some(_) if site.is_unreachable => Check::Done(
-                "its host does not respond; if that returns, disable etcd there".to_owned(),
+                "its host does not respond; if the host comes back, disable etcd there".to_owned(),
             ),
             Some(why) => Check::Done(format!("disable etcd on its host yourself ({why})")),
             None => Check::Ready(Consequence::new(Severity::Harmless, "its data is moved aside")),
@@ -95,7 +95,7 @@ impl Step for UpdateContext {
     fn check(&self, _seen: &Situation<'_>) -> Check {
         Check::Ready(Consequence::new(
             Severity::Harmless,
-            "a saved context follows the members; clients must be told",
+            "a saved context is updated; you must update your clients yourself",
         ))
     }
 

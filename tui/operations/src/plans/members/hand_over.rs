@@ -69,7 +69,7 @@ impl Step for HandOver {
                 Next::Failed(failure.text)
             }
             _ if context.running_ms > MOVED_WITHIN_MS => {
-                Next::Failed(format!("{} does not hand over", self.name))
+                Next::Failed(format!("{} has not handed over leadership", self.name))
             }
             (_, event) => match self.request(seen) {
                 Some(request)

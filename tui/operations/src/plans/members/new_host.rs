@@ -226,11 +226,9 @@ impl Step for ClearHost {
         match on_host::ask(context, event, &self.new.site, self.task(), "stopping its etcd") {
             Err(next) => next,
             Ok(_) if self.new.occupant.is_none() => Next::Done("it has no data".to_owned()),
-            Ok(_) => Next::Done(format!(
-                "what its data directory had is in {}/{}",
-                data.unwrap_or_default(),
-                self.work
-            )),
+            Ok(_) => {
+                Next::Done(format!("its old data is in {}/{}", data.unwrap_or_default(), self.work))
+            }
         }
     }
 }

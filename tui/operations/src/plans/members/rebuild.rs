@@ -33,7 +33,7 @@ impl Step for Verify {
     }
 
     fn check(&self, _seen: &Situation<'_>) -> Check {
-        harmless("checks that the process and the directory on its host are its own")
+        harmless("checks that the process and the data directory on its host belong to this member")
     }
 
     fn is_check(&self) -> bool {
@@ -105,7 +105,7 @@ impl Step for MoveAside {
     fn check(&self, seen: &Situation<'_>) -> Check {
         match self.new.find(seen) {
             Some(new) if !has_other_data(new, seen.cluster.site(&self.replacement.name)) => {
-                Check::Done("the new member has its place".to_owned())
+                Check::Done("the new member already runs there".to_owned())
             }
             None if seen.cluster.members.iter().any(|it| it.id == self.replacement.old.id) => {
                 Check::Blocked("it must be removed first".to_owned())
@@ -125,7 +125,7 @@ impl Step for MoveAside {
             .site(&self.replacement.name)
             .is_some_and(|site| site.data.is_some());
         let done = Next::Done(match self.had_data {
-            true => format!("what it had is in {}", self.place(context.seen)),
+            true => format!("its old data is in {}", self.place(context.seen)),
             false => "no data was left to move".to_owned(),
         });
         on_host::ask(context, event, &self.replacement.name, self.task(), "stopping it")

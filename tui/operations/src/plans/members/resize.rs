@@ -227,7 +227,7 @@ impl Step for Part {
     fn check(&self, seen: &Situation<'_>) -> Check {
         match &self.change {
             _ if seen.cluster.members.is_empty() => {
-                Check::Blocked("no member lists the members".to_owned())
+                Check::Blocked("no member has returned the member list".to_owned())
             }
             Change::Add(_, new) if new.find(seen).is_some_and(|member| serves(seen, member.id)) => {
                 Check::Done("it votes".to_owned())

@@ -19,7 +19,7 @@ const SETTLES_WITHIN_MS: u64 = 30_000;
 const RETRY_MS: u64 = 1_000;
 const SHOWS_WITHIN_MS: u64 = 120_000;
 const CATCHES_UP_WITHIN_MS: u64 = 30 * 60_000;
-const TOO_EARLY: &str = "etcd wants all voters to be connected for 5 s";
+const TOO_EARLY: &str = "etcd requires all voters to have been connected for 5 s";
 
 /// An error of etcd, with what to do about it.
 fn advise(failure: &Failure) -> String {
@@ -135,7 +135,7 @@ impl Step for Remove {
     fn check(&self, seen: &Situation<'_>) -> Check {
         match listed(seen, self.0.id) {
             None if seen.cluster.members.is_empty() => {
-                Check::Blocked("no member lists the members".to_owned())
+                Check::Blocked("no member has returned the member list".to_owned())
             }
             None => Check::Done(format!("{} is no longer a member", name(&self.0))),
             Some(_) => {
@@ -425,7 +425,7 @@ impl Step for UpdatePeerUrls {
             return Check::Blocked("these are its URLs now: e changes them".to_owned());
         }
         if self.is_done(seen) {
-            return Check::Done("the others know them".to_owned());
+            return Check::Done("the other members know the new URLs".to_owned());
         }
         let effect = quorum::relocation(seen.cluster.voters(), seen.cluster.target(self.member.id));
         Check::Ready(effect)
@@ -437,8 +437,9 @@ impl Step for UpdatePeerUrls {
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         let (request, is_done) = (self.request(), self.is_done(context.seen));
-        self.asked
-            .next(context, event, request, |_| is_done.then(|| "the others know them".to_owned()))
+        self.asked.next(context, event, request, |_| {
+            is_done.then(|| "the other members know the new URLs".to_owned())
+        })
     }
 }
 

@@ -37,7 +37,7 @@ impl Step for TestRead {
         match self.0.find(seen) {
             Some(member) if !member.learner => Check::Ready(Consequence::new(
                 Severity::Harmless,
-                "shows that it accepts this session's certificate and user",
+                "checks that it accepts your certificate and user",
             )),
             _ => Check::Blocked("it does not vote yet".to_owned()),
         }
@@ -50,7 +50,7 @@ impl Step for TestRead {
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         let is_late = context.running_ms > ANSWER_WITHIN_MS;
         match event {
-            Event::Answered(Ok(_)) => Next::Done("it serves this session".to_owned()),
+            Event::Answered(Ok(_)) => Next::Done("it serves reads".to_owned()),
             Event::Answered(Err(failure)) if failure.kind == FailureKind::TokenRefused && context.seen.cluster.answers().all(MemberStatus::needs_restart_for_tokens) => {
                 Next::LeftOut("it votes, but this version of etcd accepts logins only after a `restart` of it".to_owned())
             }
@@ -64,12 +64,12 @@ impl Step for TestRead {
                 ) =>
             {
                 Next::Failed(format!(
-                    "it refuses this session: start it with the TLS and authentication flags of the others, such as --client-cert-auth ({failure})"
+                    "it refuses your credentials: start it with the TLS and authentication flags of the others, such as --client-cert-auth ({failure})"
                 ))
             }
             // The verification clears the alarm of a member that was removed.
             Event::Answered(Err(failure)) if failure.kind == FailureKind::Corrupt => {
-                Next::Done("it accepts this session".to_owned())
+                Next::Done("it accepts your credentials".to_owned())
             }
             Event::Answered(Err(failure)) if is_late => {
                 Next::LeftOut(format!("not checked: it cannot be reached from here ({failure})"))

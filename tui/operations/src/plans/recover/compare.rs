@@ -57,7 +57,7 @@ fn discarded(backup: i64, present: i64) -> String {
         String::new()
     };
     format!(
-        "the backup ends at revision {}{now}: all writes that the backup lacks are discarded",
+        "the backup ends at revision {}{now}: all writes that are not in the backup are discarded",
         number(backup)
     )
 }
@@ -204,12 +204,15 @@ impl Found {
             match &it.log {
                 Err(why) => format!("{name}: {why}"),
                 Ok(log) if lacks > 0 => format!(
-                    "{name}: its log ends at {}, and lacks {} of the newest{flaw}",
+                    "{name}: its log ends at index {}, which is {} behind the newest log{flaw}",
                     log.tip.index,
                     entries(lacks)
                 ),
                 Ok(log) => {
-                    format!("{name}: its log ends at {}, and is the newest{flaw}", log.tip.index)
+                    format!(
+                        "{name}: its log ends at index {}, and is the newest{flaw}",
+                        log.tip.index
+                    )
                 }
             }
         };
@@ -276,14 +279,17 @@ impl Found {
                 discarded(restoration.revision, self.revision)
             }
             (Some(file), ..) => {
-                format!("{source} gets {}: every write after that snapshot is lost", file.display())
+                format!(
+                    "{source} is restored from {}: every write after that snapshot is lost",
+                    file.display()
+                )
             }
             (None, 1.., _) => format!(
-                "{source} is used: {} that another survivor has, at least, will be lost",
+                "the data of {source} is used: at least {} that another survivor has will be lost",
                 entries(*lacks)
             ),
             (None, 0, _) if !is_confirmed => format!(
-                "{source} has the newest data of {}: a member that was not read may have newer",
+                "{source} has the newest data of {}: a member that could not be read may have newer writes",
                 those(true).join(", ")
             ),
             (None, 0, []) => format!("{source} has the newest data: no acknowledged write is lost"),
@@ -334,7 +340,7 @@ impl Found {
         }
         let raises = !self.cannot_raise.contains(&source);
         losses.extend((!raises).then(|| {
-            "these tools cannot raise the revision, so restart all clients afterwards".to_owned()
+            "this version of etcd's tools cannot raise the revision, so restart all clients afterwards".to_owned()
         }));
         recovery.left_out =
             self.unfit.iter().filter(|(name, _)| *name != source).cloned().collect();
@@ -498,11 +504,13 @@ mod tests {
             "b has the newest data: only writes that reached c alone are lost"
         );
         assert!(said(tips, Some("a"), "", true).unwrap().contains("will be lost"));
-        assert!(said(tips, None, "b", true).unwrap().starts_with("a is used"));
+        assert!(said(tips, None, "b", true).unwrap().starts_with("the data of a is used"));
         assert!(["b", "c", "d"].iter().all(|name| said(tips, Some(name), "b", true).is_err()));
         let ahead = [Some((3, 80)), None, None, Some((3, 83))];
         assert!(
-            said(ahead, None, "", true).unwrap().starts_with("a is used: 3 log entries"),
+            said(ahead, None, "", true)
+                .unwrap()
+                .starts_with("the data of a is used: at least 3 log entries"),
             "a learner is not chosen"
         );
         assert!(said([None; 4], None, "", true).unwrap_err().contains("snapshot"));
@@ -530,7 +538,7 @@ mod tests {
         assert!(
             said(tips, None, "", false)
                 .unwrap()
-                .contains("of a, b, c, d: a member that was not read may")
+                .contains("of a, b, c, d: a member that could not be read may")
         );
     }
 }

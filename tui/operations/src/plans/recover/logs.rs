@@ -210,7 +210,7 @@ impl Logs {
             return Err(Next::Failed(format!("{news}, and the new cluster may exist: {why}")));
         }
         let is_undoing = !is_founded(seen, recovery);
-        let mut why = format!("{news}, so it is given up");
+        let mut why = format!("{news}, so this plan is given up");
         if !is_undoing {
             why += &format!(
                 ": save what the new cluster lacks, stop them, then add each with {}",
@@ -241,6 +241,6 @@ pub fn confirm_own_cluster(seen: &Situation<'_>, recovery: &mut Recovery) -> Res
     }
     give_up(recovery, false);
     Err(Next::Failed(format!(
-        "a restore or another recovery has made a new cluster of {source}, so this one is given up: finish that one, or `replace` the members that it lacks"
+        "a restore or another recovery has already created a new cluster from {source}, so this plan is given up: finish the other plan, or `replace` the members that the new cluster lacks"
     )))
 }

@@ -169,11 +169,13 @@ impl Step for OnSource {
         let is_by_hand = source.is_some_and(|source| !is_controlled(seen, &source));
         let effect = match self.phase {
             Phase::Prepare | Phase::Copy if is_by_hand => {
-                return Check::Done("a part of the commands below".to_owned());
+                return Check::Done("this is part of the commands below".to_owned());
             }
             Phase::Copy if snapshot.is_some() => {
                 return match self.shared.check(seen, Severity::Harmless, "") {
-                    Check::Ready(_) => Check::Done("the snapshot takes its place".to_owned()),
+                    Check::Ready(_) => {
+                        Check::Done("not needed, because the snapshot is used".to_owned())
+                    }
                     not_needed => not_needed,
                 };
             }
@@ -253,13 +255,13 @@ impl Step for OnSource {
                     && !is_founded(seen, &self.shared.get()) =>
             {
                 Next::Failed(format!(
-                    "{why}; --anew starts the old members again, and allows other data"
+                    "{why}; --anew starts the old members again, and lets you choose another source"
                 ))
             }
             (Err(next), _) => next,
 
             (Ok(_), Phase::Prepare) => {
-                Next::Done("they are there, with enough free space".to_owned())
+                Next::Done("the tools are installed, and there is enough free space".to_owned())
             }
             (Ok(_), Phase::Copy) => Next::Done(format!("the original will be kept in {kept_in}")),
             (Ok(_), Phase::Start) => self.await_cluster(seen, &source),

@@ -95,7 +95,7 @@ impl Step for Rejoin {
         match obstacle {
             _ if !self.shared.is_needed(seen) => self.shared.check(seen, Severity::Harmless, ""),
             _ if source.as_ref() == Some(&self.name) => {
-                Check::Done("it is the first member".to_owned())
+                Check::Done("the new cluster was created on it".to_owned())
             }
             // Without a route, every host seems to be gone.
             Some(why) if has_begun && has_hosts && !seen.cluster.has_quorum() => {
@@ -112,7 +112,7 @@ impl Step for Rejoin {
             _ => {
                 let effect = match has_hosts {
                     _ if source.is_none() => {
-                        "unless it is the first member, it gets all data again"
+                        "it gets all data again, unless the new cluster is created on it"
                     }
                     true => "its old data is moved aside; it gets all data again",
                     false => "the plan adds it; you start it with these flags and without data",

@@ -71,7 +71,7 @@ impl Plan for Restore {
                     && !seen.cluster.sites.iter().any(|site| site.has_shell() || site.pod.is_some()) =>
             {
                 Some(
-                    "no member's host is reached: connect with --ssh or --kube, or name new hosts with --on"
+                    "none of the members' hosts can be reached: connect with --ssh or --kube, or name new hosts with --on"
                         .to_owned(),
                 )
             }
@@ -148,11 +148,14 @@ impl Step for SavePresent {
             return Check::Done("the old cluster has been stopped".to_owned());
         }
         if !seen.cluster.has_quorum() {
-            return Check::Done("no cluster serves; any data stays on its host".to_owned());
+            return Check::Done(
+                "no cluster is running, so no snapshot is saved; any old data stays on the hosts"
+                    .to_owned(),
+            );
         }
         Check::Ready(Consequence::new(
             Severity::Harmless,
-            "a restore of that snapshot undoes this one",
+            "you can undo this restore by restoring that snapshot",
         ))
     }
 

@@ -14,7 +14,7 @@ use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 
 /// Members connect to each other again within seconds, and only then serve their client ports.
 const PRESENTED_WITHIN_MS: u64 = 10_000;
-const NOT_SIGNED: &str = "they must be signed first";
+const NOT_SIGNED: &str = "the certificates must be signed first";
 
 #[derive(Debug)]
 pub struct Install {
@@ -58,9 +58,11 @@ impl Step for Install {
                 Check::LeftOut(format!("{why}; run this again when its host responds"))
             }
             Some(Ok(_)) if self.files().is_empty() => {
-                Check::LeftOut("none was found on its host".to_owned())
+                Check::LeftOut("no certificate was found on its host".to_owned())
             }
-            None if self.files().is_empty() => Check::Done("there is none to renew".to_owned()),
+            None if self.files().is_empty() => {
+                Check::Done("there is no certificate to renew".to_owned())
+            }
             _ => Check::Ready(Consequence::new(
                 Severity::Harmless,
                 format!("{}; nothing is restarted", self.paths()),
@@ -139,9 +141,10 @@ impl Prove {
         }
         match (&old[..], &silent[..]) {
             _ if self.ports.is_empty() => Next::LeftOut("not verified: no member runs".to_owned()),
-            ([], []) => {
-                Next::Done(format!("the new ones are on {}", text::count(self.ports.len(), "port")))
-            }
+            ([], []) => Next::Done(format!(
+                "the new certificates are in use on {}",
+                text::count(self.ports.len(), "port")
+            )),
             _ if context.running_ms < PRESENTED_WITHIN_MS => Next::Wait("connecting".to_owned()),
             ([], _) => Next::LeftOut(format!(
                 "not verified at {}, where no handshake succeeds",

@@ -167,7 +167,9 @@ impl Step for Sign {
             return Check::Blocked(format!("{name}: {why}"));
         }
         if !sites(seen).any(hosts::Site::has_shell) {
-            return Check::Blocked("no member's host is reached: connect with --ssh".to_owned());
+            return Check::Blocked(
+                "none of the members' hosts can be reached: connect with --ssh".to_owned(),
+            );
         }
         if self.options.key_files.is_empty() {
             return Check::Blocked(
@@ -183,7 +185,7 @@ impl Step for Sign {
         }
         Check::Ready(Consequence::new(
             Severity::Harmless,
-            "each keeps its key, its names and its usages",
+            "each certificate keeps its key, its names and its usages",
         ))
     }
 

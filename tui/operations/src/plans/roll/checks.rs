@@ -85,7 +85,11 @@ impl CheckProgram {
             let (version, removed) =
                 match on_host::ask(context, event, name, task, &format!("on the host of {name}")) {
                     Ok(Outcome::Program { version, removed }) => (version, removed),
-                    Ok(_) => return Next::Failed(format!("{name} gives no version")),
+                    Ok(_) => {
+                        return Next::Failed(format!(
+                            "the new program on {name} does not report its version"
+                        ));
+                    }
                     Err(Next::Failed(why)) => return Next::Failed(format!("{name}: {why}")),
                     Err(next) => return next,
                 };

@@ -68,7 +68,7 @@ pub fn remove(evidence: &Evidence, id: u64) -> Judgement {
         let other = &corrupt.name;
         return Err(Rule::Preflight.refuses(format!("{other} has the alarm CORRUPT, and {name} has an intact copy of the data: replace {other} first")));
     }
-    let text = format!("{name} is healthy, and cannot come back with its data");
+    let text = format!("{name} is healthy, and once it is removed it cannot rejoin with its data");
     Ok(Vec::from_iter(
         (target.contact >= Contact::Learner)
             .then_some(Risk { kind: RiskKind::RemovesServing(id), text }),

@@ -126,7 +126,7 @@ pub fn misfit(new: Host<'_>, peer: Host<'_>) -> Option<String> {
     for flag in ["peer-cert-file", "cert-file", "trusted-ca-file"] {
         if theirs.get(flag).is_some() && own.get(flag).is_none() {
             return Some(format!(
-                "{name} has the setting {flag}, and it has not: give it the TLS settings of the others"
+                "it lacks the setting {flag}, which {name} has: give it the TLS settings of the others"
             ));
         }
     }

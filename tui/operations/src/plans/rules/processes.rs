@@ -38,7 +38,7 @@ pub fn act(evidence: &Evidence, targets: &[String], action: NodeAction) -> Judge
         Wipe if evidence.voters().any(is_target) => {
             let absent = names(evidence.voters().filter(|it| !is_target(it) && !it.responds()));
             let text =
-                "no quorum is proven, so the others cannot restore the data that is moved aside"
+                "the cluster may have no quorum, and then the other members cannot restore the data that is moved aside"
                     .to_owned();
             risks.push(Risk { kind: RiskKind::Outage { targets: targets.to_vec(), absent }, text });
         }

@@ -99,7 +99,7 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
     if let Some(Witness { name, .. }) = foreign.filter(|_| !recovery.is_founded(evidence)) {
         if let Some(source) = recovery.source.as_ref().filter(|_| recovery.has_begun) {
             return Err(Rule::Evidence.refuses(format!(
-                "{name} has the data of a newer cluster, and {source} is not seen with it: bring {source} back, or recover that cluster with --anew"
+                "{name} has the data of a newer cluster, which was not found on {source}: bring {source} back, or recover that cluster with --anew"
             )));
         }
         return Err(Rule::Evidence.refuses(format!(
@@ -178,10 +178,10 @@ fn assumptions(evidence: &Evidence, recovery: &Recovery) -> Vec<Risk> {
         let text = match it.host() {
             _ if Rule::Evidence.is_sabotaged() || recovery.is_idle_place(name) => return None,
             None if may_serve => format!(
-                "the state of {name} is unknown, and it may be serving with other such members: this assumes that it is off and stays off"
+                "the state of {name} is unknown, and it may be serving together with other unreachable members: this assumes that it is off and stays off"
             ),
             None => format!(
-                "the host of {name} is not reached: this assumes that {name} is off and stays off"
+                "the host of {name} cannot be reached: this assumes that {name} is off and stays off"
             ),
             Some(_) if it.has_unseen_data() => {
                 format!(
@@ -209,8 +209,10 @@ pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
     if !recovery.has_begun || recovery.expects_writes() {
         let (source, losses) =
             (recovery.source.clone().unwrap_or_default(), recovery.losses.clone());
-        let text =
-            format!("a new cluster of {source} takes the place of this one; {}", losses.join("; "));
+        let text = format!(
+            "this stops all members, and replaces them with a new cluster that starts on {source}; {}",
+            losses.join("; ")
+        );
         risks.push(Risk { kind: RiskKind::NewCluster { source, losses }, text });
         risks.extend(super::pods::hooks(evidence));
         // The supervisor of a local cluster knows all of its nodes.
@@ -259,7 +261,7 @@ fn unconfirmed_members(recovery: &Recovery) -> Option<Risk> {
         Some(true) => "only a minority has confirmed the member list",
     };
     let text = format!(
-        "{doubt}: this assumes that the cluster has no members besides {}, because others could go on serving beside the new cluster",
+        "{doubt}: this assumes that the cluster has no members besides {}, because any other member could keep serving beside the new cluster",
         members.join(", ")
     );
     Some(Risk { kind: RiskKind::UnconfirmedMembers(members), text })

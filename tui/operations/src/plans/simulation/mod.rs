@@ -490,7 +490,7 @@ fn a_recovery_is_given_up_after_another_operator_has_made_the_new_cluster() {
         let mut run = Run::new(seed);
         run.play();
         assert_eq!(run.world.violation, None);
-        run.world.trace.iter().any(|line| line.contains("another recovery has made"))
+        run.world.trace.iter().any(|line| line.contains("another recovery has already created"))
     };
     assert!((2_159..5_000).any(is_given_up));
 }

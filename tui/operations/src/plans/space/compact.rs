@@ -50,8 +50,7 @@ impl Keep {
         match self {
             Self::LastMs(ms) => {
                 let then = seen.now.unix_ms.saturating_sub(ms);
-                let unseen =
-                    "the revisions of that time were not seen from here: give their number";
+                let unseen = "this machine does not know the revision at that time: give a number of revisions instead";
                 seen.cluster.revision_times.at(then).ok_or_else(|| unseen.to_owned())
             }
             Self::Last(revisions) => Ok((current - revisions).max(0)),
@@ -222,7 +221,7 @@ impl Step for Compact {
                 Phase::Removing if context.awaiting => Next::Wait("removes old revisions".into()),
                 Phase::Removing => self.removing(context),
                 Phase::Lost if context.running_ms > ANSWER_WITHIN_MS => Next::Failed(
-                    "the cluster does not respond: this may have been done or not".into(),
+                    "the cluster does not respond: it is unknown whether the compaction has happened".into(),
                 ),
                 Phase::Lost if seen.cluster.leader().is_some() => {
                     self.phase = Phase::Asking;
