@@ -88,6 +88,10 @@ enum NoSource {
     Unfit { name: String, findings: Vec<String> },
     #[error("no voter has intact data: choose a snapshot with --snapshot ({})", findings.join("; "))]
     NoData { findings: Vec<String> },
+    #[error(
+        "the logs of {longer} and {shorter} have different histories, probably because {shorter} has lost its data and bootstrapped again: to keep the longer history, add --from {longer}"
+    )]
+    Fork { shorter: String, longer: String },
 }
 
 impl Found {
@@ -203,6 +207,9 @@ impl Found {
             };
             match &it.log {
                 Err(why) => format!("{name}: {why}"),
+                Ok(log) if self.logs.fork().is_some() => {
+                    format!("{name}: its log ends at index {}{flaw}", log.tip.index)
+                }
                 Ok(log) if lacks > 0 => format!(
                     "{name}: its log ends at index {}, which is {} behind the newest log{flaw}",
                     log.tip.index,
@@ -226,6 +233,11 @@ impl Found {
 
     /// The source, and the entries that it lacks. Among equals, a running member is proven to start.
     fn choose(&self, recovery: &Recovery) -> Result<(String, u64), NoSource> {
+        if let (Some((shorter, longer)), None, None) =
+            (self.logs.fork(), &recovery.wanted, &recovery.snapshot)
+        {
+            return Err(NoSource::Fork { shorter: shorter.to_owned(), longer: longer.to_owned() });
+        }
         let witness = |name: &str| self.evidence.as_ref().and_then(|all| all.named(name));
         let drawbacks = |name: &str| {
             let is_unreached = witness(name)
@@ -284,6 +296,9 @@ impl Found {
                     file.display()
                 )
             }
+            (None, ..) if self.logs.fork().is_some() => format!(
+                "the survivors have different histories: all writes that {source} does not have will be lost"
+            ),
             (None, 1.., _) => format!(
                 "the data of {source} is used: at least {} that another survivor has will be lost",
                 entries(*lacks)
@@ -529,6 +544,31 @@ mod tests {
             Found { logs: Logs(["a", "b"].map(reading).into()), unexamined, ..Found::default() };
         assert_eq!(found.choose(&recovery).unwrap().0, "b");
         assert!(found.findings()[0].ends_with("could not be examined"));
+    }
+
+    #[test]
+    fn a_higher_term_does_not_win_against_committed_entries() {
+        let member =
+            |name: &str| (name.to_owned(), Member { name: name.into(), ..Member::default() });
+        let reading = |name: &str, term, index, commit| {
+            let log =
+                hosts::LogEnd { tip: etcd_log::Tip::new(term, index), commit, checksum: Some(1) };
+            Reading { name: name.into(), log: Ok(log), is_present: true }
+        };
+        for (commit, wanted, chosen) in
+            [(20, None, Some("b")), (900, None, None), (900, Some("a"), Some("a"))]
+        {
+            let recovery = Recovery {
+                members: ["a", "b"].map(member).into(),
+                wanted: wanted.map(Into::into),
+                ..Recovery::default()
+            };
+            let found = Found {
+                logs: Logs(vec![reading("a", 2, 900, commit), reading("b", 5, 30, 30)]),
+                ..Found::default()
+            };
+            assert_eq!(found.choose(&recovery).ok().map(|(name, _)| name).as_deref(), chosen);
+        }
     }
 
     #[test]
