@@ -16,6 +16,7 @@ use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 use crate::time::Now;
 
 const SERVES_WITHIN_MS: u64 = 180_000;
+const REVISION_RAISED_BY: i64 = 1_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
@@ -64,6 +65,10 @@ impl OnSource {
         let new =
             seen.cluster.answers().find(|status| status.cluster_id != old && status.leader != 0);
         match new.filter(|_| !seen.cluster.members.is_empty() && seen.cluster.has_quorum()) {
+            Some(status) if status.revision < REVISION_RAISED_BY => Next::Done(format!(
+                "{source} serves, at revision {}, which was not raised: restart all clients",
+                text::number(status.revision.max(0) as u64)
+            )),
             Some(status) => Next::Done(format!(
                 "{source} serves, at revision {}",
                 text::number(status.revision.max(0) as u64)
@@ -115,9 +120,13 @@ fn by_hand(recovery: &Recovery, source: &str) -> Vec<String> {
         ));
         r#""$DATA.copy/member/snap/db" --skip-hash-check"#.to_owned()
     });
+    // etcd 3.4 has no etcdutl, and older tools cannot raise the revision.
+    let bump = REVISION_RAISED_BY + recovery.snapshot.as_ref().map_or(0, |_| recovery.revision);
+    lines.push(r#"restore() { ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore "$@"; }"#.to_owned());
     lines.push(format!(
-        "etcdutl snapshot restore {file} --data-dir \"$DATA.new\" {alone} --initial-cluster-token {} \
-         --bump-revision {} --mark-compacted", recovery.work, 1_000_000_000 + recovery.snapshot.as_ref().map_or(0, |_| recovery.revision)
+        "restore {file} --data-dir \"$DATA.new\" {alone} --initial-cluster-token {} \
+         $(restore --help 2>&1 | grep -q bump-revision && echo --bump-revision {bump} --mark-compacted)",
+        recovery.work
     ));
     lines.push(r#"chown -R --reference "$DATA" "$DATA.new""#.to_owned());
     lines.push(
@@ -169,7 +178,7 @@ impl Step for OnSource {
         let is_by_hand = source.is_some_and(|source| !is_controlled(seen, &source));
         let effect = match self.phase {
             Phase::Prepare | Phase::Copy if is_by_hand => {
-                return Check::Done("this is part of the commands below".to_owned());
+                return Check::Done("you will do this when you create the new cluster".to_owned());
             }
             Phase::Copy if snapshot.is_some() => {
                 return match self.shared.check(seen, Severity::Harmless, "") {
@@ -191,7 +200,9 @@ impl Step for OnSource {
             }
             Phase::Prepare => "its host needs etcdutl, and free space",
             Phase::Copy => "all work is done on the copy; the original is kept",
-            Phase::Start => "the revision is raised and marked compacted, so that watchers relist",
+            Phase::Start => {
+                "if etcd's tools can, they raise the revision, so that watchers list their keys again"
+            }
         };
         self.shared.check(seen, Severity::Harmless, effect)
     }
@@ -265,6 +276,27 @@ impl Step for OnSource {
             }
             (Ok(_), Phase::Copy) => Next::Done(format!("the original will be kept in {kept_in}")),
             (Ok(_), Phase::Start) => self.await_cluster(seen, &source),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_commands_for_the_user_have_only_flags_that_the_tool_has() {
+        let mut lines = by_hand(&Recovery::default(), "a");
+        lines.retain(|line| line.starts_with("restore"));
+        for (help, raises) in [("--data-dir", false), ("--bump-revision", true)] {
+            let tool = format!(
+                r#"etcdutl() {{ if [ "$3" = --help ]; then echo {help}; else echo "$@"; fi; }}"#
+            );
+            let script = format!("{tool}\n{}", lines.join("\n"));
+            let output = std::process::Command::new("sh").args(["-ec", &script]).output().unwrap();
+            let call = String::from_utf8_lossy(&output.stdout);
+            assert!(call.starts_with("snapshot restore "), "{output:?}");
+            assert_eq!(call.contains("--bump-revision 1000000000 --mark-compacted"), raises);
         }
     }
 }
