@@ -54,6 +54,8 @@ pub struct CertificateFile {
     /// Empty if the file is missing or cannot be read.
     pub certificates: Vec<Certificate>,
     pub has_other_key: bool,
+    /// Whether it was read, and has no whole certificate, as after a failed renewal.
+    pub has_no_certificate: bool,
 }
 
 impl FileRole {
@@ -110,7 +112,13 @@ pub fn files(site: &Site) -> Vec<(CertificateFile, String)> {
     }
     let on_host = |(role, path, key): (FileRole, String, Option<String>)| {
         let path = launch.on_host(&path)?;
-        let file = CertificateFile { role, path, certificates: Vec::new(), has_other_key: false };
+        let file = CertificateFile {
+            role,
+            path,
+            certificates: Vec::new(),
+            has_other_key: false,
+            has_no_certificate: false,
+        };
         Some((file, key.and_then(|key| launch.on_host(&key)).unwrap_or_default()))
     };
     named.into_iter().filter_map(on_host).collect()
@@ -164,6 +172,7 @@ fn take_line(condition: &mut Condition, directories: &[String], line: &str) -> O
             condition.files.get_mut(index(at)?)?.certificates =
                 Certificate::all_in(&STANDARD.decode(pem).ok()?);
         }
+        ["no-certificate", at] => condition.files.get_mut(index(at)?)?.has_no_certificate = true,
         ["other-key", at] => condition.files.get_mut(index(at)?)?.has_other_key = true,
         _ => {}
     }

@@ -21,6 +21,8 @@ disk() {
 # Prints the certificates in the file $2, and whether the key $3 is proven not to belong to them.
 certificates() {
     [ -f "$2" ] || return 0
+    grep -q -- '-----END CERTIFICATE-----' "$2"
+    [ $? != 1 ] || echo "no-certificate $1"
     printf 'certificates %s ' "$1"
     head -c 1048576 "$2" | sed -n '/-----BEGIN CERTIFICATE-----/,/-----END CERTIFICATE-----/p' | base64 -w0
     echo

@@ -59,6 +59,8 @@ const DAMAGE: [&str; 22] = [
     "data inconsistency",
     "unexpected eof",
 ];
+/// The second is the panic of a leader whose follower has committed more than the leader's whole log.
+const LOSS: [&str; 2] = ["has already been bootstrapped", "need non-empty snapshot"];
 
 impl Exit {
     /// Service managers and stack traces follow the line that matters.
@@ -90,7 +92,7 @@ fn kind_of(line: &str) -> ExitKind {
     let has_any = |signs: &[&str]| signs.iter().any(|sign| line.contains(sign));
     if has_any(&["no space left", "disk quota exceeded"]) {
         ExitKind::NoSpace
-    } else if has_any(&["has already been bootstrapped"]) {
+    } else if has_any(&LOSS) {
         ExitKind::LostData
     } else if has_any(&DAMAGE)
         && !has_any(&["permission denied", "read-only file", "already locked"])
@@ -124,6 +126,7 @@ mod tests {
             Some(ExitKind::Fatal)
         );
         assert_eq!(kind(&["1 C | wal: no space left on device"]), Some(ExitKind::NoSpace));
+        assert_eq!(kind(&["panic: need non-empty snapshot"]), Some(ExitKind::LostData));
         assert_eq!(kind(&[repeated, "ready to serve client requests"]), None);
     }
 }

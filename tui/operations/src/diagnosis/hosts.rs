@@ -82,6 +82,12 @@ fn renewal(
 
 /// Why no renewal helps a file, and what does.
 fn flaw(file: &CertificateFile, now: i64) -> Option<(String, &'static str)> {
+    if file.has_no_certificate {
+        return Some((
+            "contains no certificate".to_owned(),
+            "restore that file from a backup, or issue the certificate again. Do not restart the member before that",
+        ));
+    }
     let first = &file.certificates.first()?.validity;
     if file.role.is_authority() {
         let until = file
@@ -183,7 +189,7 @@ pub fn certificates(case: Case<'_>) -> Vec<Fault> {
     }
     if !expired.is_empty() {
         let why = format!(
-            "the certificates of {} have expired; open connections still work, so restart no member",
+            "the certificates of {} have expired; open connections still work, so do not restart any member",
             listed(&expired)
         );
         faults.push(renewal(case, Cause::CertificateExpired, &expired, why, names));

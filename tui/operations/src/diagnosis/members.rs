@@ -13,7 +13,7 @@ use super::state::{self, State};
 use super::{Case, Cause, Fault, Repair, data, listed, pods, unfinished};
 use crate::maintenance::Witness;
 
-pub const NEEDS_HOSTS: &str = "the cause is unknown without the members' hosts: run `check` with --ssh HOST or --kube CONTEXT";
+pub const NEEDS_HOSTS: &str = "to see why, run `check` with --ssh HOST or --kube CONTEXT";
 const PREPARE_HOST: &str = "install and configure etcd on a new host, with its certificates";
 
 /// The members that only need a start.

@@ -165,6 +165,10 @@ fn without_hosts(case: Case<'_>, mut why: String) -> Fault {
         Some(obstacle) => {
             format!("the cause is unknown, because the hosts cannot be examined ({obstacle})")
         }
+        None if case.evidence().listed().any(Witness::responds) => format!(
+            "{}. Without such access, start the other members yourself. If they are gone for good, `recover` prints the commands for a new cluster",
+            members::NEEDS_HOSTS
+        ),
         None => members::NEEDS_HOSTS.to_owned(),
     };
     Cause::Unknown.by_hand(&[], why, &step, None)

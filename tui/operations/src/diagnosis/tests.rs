@@ -238,3 +238,18 @@ fn pods_that_have_started_empty_do_not_outvote_the_one_with_the_data() {
         assert_eq!(advice(&found, &hashes), expected);
     }
 }
+
+#[test]
+fn a_certificate_file_that_is_empty_is_a_fault_and_one_that_was_not_read_is_not() {
+    for (has_no_certificate, expected) in [(true, "CertificateUnusable"), (false, "")] {
+        let mut found = examination("serves serves serves");
+        found.conditions[0].1.files.push(::hosts::CertificateFile {
+            role: ::hosts::FileRole::Server,
+            path: "/server.crt".into(),
+            certificates: Vec::new(),
+            has_other_key: false,
+            has_no_certificate,
+        });
+        assert_eq!(advice(&found, &[]), expected);
+    }
+}

@@ -35,11 +35,9 @@ fn revival(site: &Site) -> Option<(String, NodeAction)> {
             // The kubelet may be waiting minutes for its next attempt.
             Some(Runs::StaticPod { .. }) => NodeAction::Restart,
             // A new pod would fail like the last one.
-            _ if site
-                .pod
-                .as_ref()
-                .and_then(|pod| pod.exit.as_ref())
-                .is_some_and(|exit| exit.kind == ExitKind::DamagedData) =>
+            _ if site.pod.as_ref().and_then(|pod| pod.exit.as_ref()).is_some_and(|exit| {
+                matches!(exit.kind, ExitKind::DamagedData | ExitKind::LostData)
+            }) =>
             {
                 return None;
             }
