@@ -9,6 +9,8 @@ use crate::origin;
 
 /// How much longer than usual the data from before a loss is kept.
 pub const GRACE_MS: u64 = 7 * 24 * 3_600_000;
+/// A restore raises the revision by about twice as much, and a start without data does not.
+const RAISED_BY_RESTORE: i64 = 500_000_000;
 
 impl Catalog {
     /// The last revision of a timeline.
@@ -47,13 +49,39 @@ impl Catalog {
 
     pub fn emptied_warning(&self) -> Option<String> {
         let [before, after] = self.snapshots[self.before_loss()?..].first_chunk()?;
+        let what = if after.revision - self.end_of(before.timeline) > RAISED_BY_RESTORE {
+            "was restored, and lacks keys or values that it had; it"
+        } else {
+            "seems to have lost its data, because it"
+        };
         Some(format!(
-            "the cluster seems to have lost its data, because it started again with {} at revision {} before {}: --at {}@{} has the earlier data",
+            "the cluster {what} started again with {} at revision {} before {}: --at {}@{} has the earlier data",
             text::keys(after.keys),
             after.revision,
             time_text(after.unix_ms),
             self.end_of(before.timeline),
             before.timeline
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::Snapshot;
+
+    #[test]
+    fn a_restore_is_not_called_a_loss_of_the_data() {
+        for (revision, cause) in [(1, "lost its data"), (1_000_000_050, "was restored")] {
+            let before = Snapshot { timeline: 1, revision: 50, keys: 40, ..Snapshot::default() };
+            let after = Snapshot {
+                timeline: 2,
+                revision,
+                cluster_id: "2".parse().unwrap(),
+                ..Snapshot::default()
+            };
+            let catalog = Catalog { snapshots: vec![before, after], ..Catalog::default() };
+            assert!(catalog.emptied_warning().unwrap().contains(cause));
+        }
     }
 }
