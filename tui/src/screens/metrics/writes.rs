@@ -96,8 +96,12 @@ fn longest_wait(voters: &[Voter], took: Option<f64>, network: Option<f64>) -> Op
     let of = |voter: &Voter, metric, seconds: Option<f64>| {
         seconds.map(|seconds| Wait { metric, seconds, member: Some(voter.name.clone()) })
     };
+    // A member responds to its own clients only when its own disk has the write.
+    let slowest = voters.iter().find(|voter| voter.write.is_some() && voter.write == took);
+    let own_disk = slowest.and_then(|voter| of(voter, Metric::DiskSync, voter.disk_sync));
     let disks = of(leader, Metric::DiskSync, leader.disk_sync)
         .into_iter()
+        .chain(own_disk)
         .chain(follower.and_then(|voter| of(voter, Metric::DiskSync, voter.disk_sync)));
     let disk = disks.max_by(|a, b| a.seconds.total_cmp(&b.seconds));
     // Only some writes meet a commit, so it can take longer than they do.
@@ -166,6 +170,13 @@ mod tests {
             both_followers.contains("disk of n3: syncing its log takes 58 ms"),
             "{both_followers}"
         );
+    }
+
+    #[test]
+    fn the_clients_of_a_follower_wait_for_its_disk() {
+        let slow = Voter { write: Some(1.0), ..voter("n2", 900.0) };
+        let text = verdict(&[leader(2.0, 6.0), slow, voter("n3", 3.0)], Some(0.09)).text;
+        assert!(text.contains("disk of n2"), "{text}");
     }
 
     #[test]
