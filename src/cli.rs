@@ -87,7 +87,7 @@ pub enum Command {
     Backup(Box<Backup>),
     /// Roll a cluster back to a backup, or rebuild it on new hosts
     Restore(restore::Restore),
-    /// Give the supervisor a user, for an etcd with authentication on
+    /// Let etcd-tui log in to a local etcd that has authentication on
     Login(Login),
     #[command(flatten)]
     NodeAction(NodeAction),

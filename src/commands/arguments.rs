@@ -9,7 +9,7 @@ pub struct ClusterName {
     /// Local cluster; $ETCD_TUI_CLUSTER changes the default
     #[arg(default_value = default_name())]
     name: String,
-    /// The same as a flag
+    /// The same as the argument NAME
     #[arg(long = "cluster", value_name = "NAME", conflicts_with = "name")]
     by_option: Option<String>,
 }

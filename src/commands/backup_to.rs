@@ -36,7 +36,7 @@ pub struct StoreFlags {
     /// Time between snapshots
     #[arg(long, value_name = "DURATION", requires = "follow", default_value = "6h", value_parser = period)]
     snapshot_every: Duration,
-    /// Serve Prometheus metrics at /metrics; a port alone is one of 127.0.0.1
+    /// Serve Prometheus metrics at /metrics; without an IP, listen on 127.0.0.1
     #[arg(long, value_name = "[IP:]PORT", requires = "follow", value_parser = address)]
     listen_metrics: Option<SocketAddr>,
     /// Encrypt to this public age key; may be repeated

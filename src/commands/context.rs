@@ -180,7 +180,7 @@ pub async fn save(
     contexts.save(name, &context)?;
     if context.read_key && !route.read_key {
         messages.push(
-            "it reads the key without a prompt from now on: `read-key` in its file".to_owned(),
+            "etcd-tui now reads this key without asking; to change that, remove `read-key` from the context's file".to_owned(),
         );
     }
     Ok((context, messages))

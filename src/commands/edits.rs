@@ -24,8 +24,8 @@ use super::open;
 use super::target::{Found, Permission, Prefix, Target};
 use crate::output::{self, Meter};
 
-pub const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 done without some keys, which \
-    others have written or deleted again, or this user may not read; 130 interrupted.";
+pub const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 some keys were skipped because \
+    they changed meanwhile or you may not read them, 130 interrupted.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -72,10 +72,10 @@ pub struct Import {
 /// The flags of the edits that write old versions again.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct Restoring {
-    /// Keep keys whose lease has expired for ever [default: they get a new lease, and expire again]
+    /// Restore a key without a lease if its own has expired [default: it gets a new lease]
     #[arg(long)]
     pub permanent: bool,
-    /// Write objects that Kubernetes may delete again, and take the backup of another cluster without a prompt
+    /// Also write objects that Kubernetes may delete again
     #[arg(long)]
     pub force: bool,
 }
@@ -416,7 +416,7 @@ pub fn lines(preview: &EditPreview, outcome: Option<&EditOutcome>) -> Vec<String
         );
     }
     if preview.found_none {
-        lines.push("there were no such keys: check the prefix".to_owned());
+        lines.push("there were no such keys at that time: check the prefix, or choose a time before the deletion (--at for a backup store, --revision otherwise)".to_owned());
     }
     lines.extend(preview.excerpt.then(|| EditPreview::EXCERPT.to_owned()));
     lines.extend(preview.caveats());

@@ -22,7 +22,7 @@ pub struct Learn {
     /// Name of the cluster to practise on; it is created if it does not exist
     #[arg(default_value = CLUSTER)]
     pub name: String,
-    /// The same as a flag
+    /// The same as the argument NAME
     #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub cluster: Option<String>,
     #[command(flatten)]

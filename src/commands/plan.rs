@@ -24,8 +24,7 @@ const LOCAL_POLL_EVERY: std::time::Duration = std::time::Duration::from_millis(2
 
 #[derive(Clone, Copy, Debug, Args)]
 pub struct PlanFlags {
-    /// Accept outages and stated assumptions without a prompt, but skip no check; `free-space` also
-    /// leaves out unreachable members
+    /// Accept outages and losses without a prompt; all checks still run
     #[arg(long)]
     pub force: bool,
     /// Print JSON
@@ -115,7 +114,8 @@ impl Operator for Terminal<'_> {
     }
 
     fn confirms(&mut self, risks: &[Risk]) -> BoxFuture<'_, bool> {
-        let (risk, name) = (risk::describe(risks), tui::typed_name(self.title));
+        let sentences: Vec<String> = risks.chunks(1).map(risk::describe).collect();
+        let (risk, name) = (sentences.join(".\n"), tui::typed_name(self.title));
         Box::pin(async move {
             self.is_prompting = true;
             let is_confirmed = output::confirms(&risk, &name).await;

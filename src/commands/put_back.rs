@@ -20,20 +20,21 @@ use crate::snapshot_file::Source;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
+#[command(mut_arg("force", |force| force.help("Also write objects that Kubernetes may delete again, and accept the backup of another cluster")))]
 #[command(mut_arg("at", |it| it.requires("snapshot").conflicts_with("revision")))]
 pub struct PutBack {
     /// Prefix of the keys; '' for all
     #[arg(required_unless_present = "namespace")]
     pub prefix: Option<Prefix>,
-    /// A Kubernetes namespace with all its objects; without a time, those that its deletion has removed
+    /// A Kubernetes namespace with all its objects; without a time, as it was before its deletion
     #[arg(long, short, value_name = "NAME", conflicts_with = "prefix", value_parser = namespace_name)]
     pub namespace: Option<String>,
-    /// Take them from a snapshot file, data directory or backup store
+    /// Read the keys from a snapshot file, data directory or backup store
     #[arg(long, value_name = "FILE", required_unless_present_any = ["revision", "namespace"])]
     pub snapshot: Option<PathBuf>,
     #[command(flatten)]
     pub reading: open::Reading,
-    /// Take them from this revision, of the cluster or of the snapshot
+    /// Read the keys at this revision of the cluster or of the snapshot
     #[arg(long, alias = "rev", value_parser = text::parse::positive::<i64>)]
     pub revision: Option<i64>,
     /// Only bring back keys that are missing; keys that exist keep their values

@@ -20,7 +20,7 @@ use super::target::{Fallback, Found, Target, usage};
 struct Resize {
     /// The same as --cluster
     name: Option<String>,
-    /// Number of nodes of a local cluster after the change [default: the next odd number]
+    /// Number of nodes of a local cluster after the change [default: the next odd number in that direction]
     #[arg(short, long, value_name = "N", allow_negative_numbers = true)]
     nodes: Option<usize>,
     #[command(flatten)]

@@ -26,7 +26,7 @@ use crate::output;
 #[command(mut_arg("at", |flag| flag.visible_alias("revision").alias("rev").requires("file")))]
 #[command(mut_arg("cluster", Fallback::Local.describe()))]
 pub struct Restore {
-    /// Snapshot file, data directory or backup store [default: the latest backup of a local cluster]
+    /// Snapshot file, data directory or backup store [default for a stopped local cluster: its latest backup]
     file: Option<PathBuf>,
     #[command(flatten)]
     moment: Moment,

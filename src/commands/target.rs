@@ -343,7 +343,9 @@ impl Found {
             return self.announce();
         }
         let title = &self.title;
-        Err(usage(format!("this changes {title}: --write allows it, --dry-run shows the plan")))
+        Err(usage(format!(
+            "this would change {title}: add --write to run it, or --dry-run to see the plan"
+        )))
     }
 
     /// Names a remote cluster that is about to be changed. Asks if its context may mean another one.

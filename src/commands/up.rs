@@ -173,7 +173,7 @@ async fn report(home: &Home, up: &launch::Up, as_json: bool) -> anyhow::Result<E
     let is_unasked = spec.engine == Engine::Builtin && spec.settings.failover.is_none();
     if up.outcome == UpOutcome::Created && is_unasked && spec.nodes.len() > 1 && !as_json {
         output::print(
-            "\nThese nodes replace a dead leader faster than etcd; with --failover etcd they do not.\n",
+            "\nThese nodes replace a dead leader faster than etcd. For etcd's timing, use --failover etcd.\n",
         )?;
     }
     if !view.has_quorum() {

@@ -53,7 +53,7 @@ pub struct RouteArguments {
     /// Command that prints its log and follows it
     #[arg(long, value_name = "COMMAND")]
     pub logs_command: Option<String>,
-    /// Answer yes where it is unknown whether a context, journal entry or backup is of this cluster
+    /// If in doubt, assume that the context, journal entry or backup belongs to this cluster
     #[arg(long)]
     pub same_cluster: bool,
 }

@@ -98,7 +98,10 @@ pub fn help_of(usage: &str, sections: &[Section]) -> String {
                 "" => String::new(),
                 default => format!(" '{default}'"),
             };
-            out.push_str(&format!("  --{}{default}\n        {}\n", flag.name, flag.about));
+            out.push_str(&format!("  --{}{default}\n", flag.name));
+            for line in text::wrap(flag.about, 72) {
+                out.push_str(&format!("        {line}\n"));
+            }
         }
     }
     out

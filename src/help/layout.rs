@@ -4,25 +4,18 @@
 
 use clap::{Arg, Command};
 
-/// Both have sections that begin with `# COMMAND`, or several commands separated by commas.
+/// These files have sections that begin with `# COMMAND`, or several commands separated by commas.
 pub const DETAILS: &str = include_str!("details.txt");
 pub const CONSEQUENCES: &str = include_str!("consequences.txt");
+/// The flags that `-h` only names, so that it fits a screen.
+const RARE_FLAGS: &str = include_str!("rare_flags.txt");
 
 pub const CONNECTION_HEADING: &str = "Connection (as in etcdctl)";
 pub const ROUTE_HEADING: &str = "Route and control";
-const FLAGS_IN_SUMMARY: [&str; 7] = ["endpoints", "cacert", "cert", "key", "user", "ssh", "kube"];
-/// The commands that create a cluster have too many flags for one screen.
-const ONLY_IN_LONG_HELP: [&str; 9] = [
-    "grant",
-    "client-host",
-    "node-bin",
-    "node-flag",
-    "failover",
-    "heartbeat-interval",
-    "election-timeout",
-    "snapshot-count",
-    "pre-vote",
-];
+const FLAGS_IN_SUMMARY: [&str; 9] =
+    ["cluster", "context", "endpoints", "cacert", "cert", "key", "user", "ssh", "kube"];
+/// Begins the line with the names of the rare flags.
+pub const MORE_FLAGS: &str = "Also in --help: ";
 
 fn section<'a>(file: &'a str, path: &str) -> Option<&'a str> {
     let mut sections =
@@ -46,21 +39,43 @@ pub fn is_shared(argument: &Arg) -> bool {
         && !argument.is_positional()
 }
 
-fn with_summary_of_shared_flags(command: Command) -> Command {
-    let shared =
-        command.get_arguments().filter(|argument| is_shared(argument)).filter_map(Arg::get_long);
-    let named = Vec::from_iter(shared.filter(|flag| FLAGS_IN_SUMMARY.contains(flag)));
-    if named.is_empty() {
+fn with_summary_of_flags(command: Command, path: &str) -> Command {
+    let flags = |is_meant: &dyn Fn(&Arg) -> bool| {
+        let meant = command.get_arguments().filter(|argument| is_meant(argument));
+        Vec::from_iter(meant.filter_map(Arg::get_long)).join(", --")
+    };
+    let is_in = |argument: &Arg, flags: &[&str]| {
+        argument.get_long().is_some_and(|flag| flags.contains(&flag))
+    };
+    let connects =
+        !flags(&|argument| is_shared(argument) && is_in(argument, &FLAGS_IN_SUMMARY)).is_empty();
+    let is_connection = |argument: &Arg| {
+        connects && (is_shared(argument) || is_in(argument, &["cluster", "context"]))
+    };
+    let rare = Vec::from_iter(section(RARE_FLAGS, path).unwrap_or_default().split_whitespace());
+    let mut summary = String::new();
+    if !rare.is_empty() {
+        summary += &format!("{MORE_FLAGS}--{}.\n", flags(&|argument| is_in(argument, &rare)));
+    }
+    if connects {
+        let has =
+            |flag: &&str| command.get_arguments().any(|argument| argument.get_long() == Some(flag));
+        let named = Vec::from_iter(FLAGS_IN_SUMMARY.into_iter().filter(has)).join(", --");
+        summary += &format!("To connect: --{named}. See --help for all such flags.\n");
+    }
+    if summary.is_empty() {
         return command;
     }
     let end = command.get_after_help().cloned().unwrap_or_default();
     let long_end = command.get_after_long_help().unwrap_or(&end).clone();
-    let summary =
-        format!("To connect: --{}. See --help for all such flags.\n{end}", named.join(", --"));
     let hide = |argument: Arg| {
-        if is_shared(&argument) { argument.hide_short_help(true) } else { argument }
+        if is_connection(&argument) || is_in(&argument, &rare) {
+            argument.hide_short_help(true)
+        } else {
+            argument
+        }
     };
-    command.mut_args(hide).after_help(summary).after_long_help(long_end)
+    command.mut_args(hide).after_help(format!("{summary}{end}")).after_long_help(long_end)
 }
 
 fn laid_out(mut command: Command, path: &str) -> Command {
@@ -82,19 +97,12 @@ fn laid_out(mut command: Command, path: &str) -> Command {
             .before_help(format!("{about}\n\n{consequences}"))
             .before_long_help(long.join("\n\n"));
     }
-    if ["up", "run", "drill run"].contains(&path) {
-        command = command.mut_args(|argument| {
-            let is_rare = argument.get_long().is_some_and(|flag| ONLY_IN_LONG_HELP.contains(&flag));
-            argument.hide_short_help(is_rare)
-        });
-    }
     // clap does not wrap the usage.
     if path == "diff" {
-        command = command.override_usage(
-            "etcd-tui diff [OPTIONS] <--with|--snapshot|--revision|--with-prefix> … [PREFIX]",
-        );
+        command = command
+            .override_usage("etcd-tui diff [OPTIONS] <--with|--snapshot|--revision|…> [PREFIX]");
     }
-    with_subcommands(with_summary_of_shared_flags(command), &format!("{path} "))
+    with_subcommands(with_summary_of_flags(command, path), &format!("{path} "))
 }
 
 fn with_subcommands(command: Command, prefix: &str) -> Command {

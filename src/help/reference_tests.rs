@@ -2,10 +2,12 @@
 
 use clap::Command;
 
-use super::layout::{CONSEQUENCES, is_shared};
+use super::layout::{CONSEQUENCES, MORE_FLAGS, is_shared};
 
 const COLUMNS: usize = 110;
-const LINES_MAX: usize = 55;
+/// The screen that `-h` fits.
+const SCREEN_COLUMNS: usize = 80;
+const SCREEN_LINES: usize = 40;
 const INTRODUCTION: &str = "# Commands
 
 This page is generated from the help. `etcd-tui COMMAND --help` adds examples, and says how a command differs from similar ones.
@@ -45,6 +47,11 @@ fn the_command_reference_is_the_short_help() {
             let is_summarised = is_shared(&argument) && argument.is_hide_short_help_set();
             argument.hide_short_help(is_summarised)
         });
+        let end = command.get_after_help().cloned().unwrap_or_default().to_string();
+        let command = match end.strip_prefix(MORE_FLAGS).and_then(|rest| rest.split_once('\n')) {
+            Some((_, rest)) => command.after_help(rest.to_owned()),
+            None => command,
+        };
         page += &format!("\n## {path}\n\n```text\n{}```\n", short_help(command));
     }
     let shared = program
@@ -71,9 +78,9 @@ fn help_wraps_and_the_short_one_fits_a_screen() {
     for (path, command) in below(&crate::cli::definition(), "") {
         let (long, short) = (
             command.clone().term_width(COLUMNS).render_long_help().to_string(),
-            short_help(command),
+            command.term_width(SCREEN_COLUMNS).render_help().to_string(),
         );
-        if short.lines().count() > LINES_MAX
+        if short.lines().count() > SCREEN_LINES
             || long.lines().any(|line| line.chars().count() > COLUMNS)
         {
             misfits.push((path, short.lines().count()));

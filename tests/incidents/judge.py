@@ -97,7 +97,7 @@ class Judge:
         kept_until = time.monotonic()
         if "the backup ends at revision" in transcript:
             kept_until = self.backup_time
-        elif any(loss in transcript for loss in ["alone are lost", "will be lost", "may have newer"]):
+        elif any(loss in transcript for loss in ["will be lost", "may have newer"]):
             kept_until = self.fault_time
         contents = []
         for host in hosts:

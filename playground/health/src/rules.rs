@@ -174,7 +174,7 @@ pub static RULES: [Rule; METRICS] = [
     )
     .high(1.0)
     .say(
-        "{} requests of the last minute took it over 0.1 s to apply",
+        "it took over 0.1 s to apply {} of the requests in the last minute",
         "others waited meanwhile: its log names them; usual reasons are large ranges and \
              transactions, a slow disk or a busy CPU",
     ),

@@ -23,14 +23,14 @@ use crate::{snapshot_file, state_dir};
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exit codes: 0 all start and have lost nothing, 1 one is in use or cannot be \
-                        read, 2 wrong usage, 3 one is damaged or does not start."
+    after_help = "Exit codes: 0 all directories are intact, 1 a directory is in use or cannot be \
+                        read, 2 wrong usage, 3 a directory is damaged or does not start."
 )]
 pub struct Doctor {
     /// Data directories of stopped members, their subdirectories `member`, or archives of them
     #[arg(value_name = "DIR", required = true)]
     pub directories: Vec<PathBuf>,
-    /// Where the log of the one DIR is, if its member has this flag
+    /// The member's --wal-dir; give only one DIR with it
     #[arg(long, value_name = "PATH")]
     pub wal_dir: Option<PathBuf>,
     /// Print JSON

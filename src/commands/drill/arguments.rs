@@ -65,7 +65,7 @@ pub struct Run {
     /// Allow drills to break the remote cluster
     #[arg(long, requires = "named")]
     pub write: bool,
-    /// Answer yes where it is unknown whether the context still leads to its cluster
+    /// If in doubt, assume that the context still points to the same cluster
     #[arg(long, requires = "write")]
     pub same_cluster: bool,
     #[command(flatten)]

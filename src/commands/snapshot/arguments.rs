@@ -100,7 +100,7 @@ pub struct Restore {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_value_t = false, default_missing_value = "true")]
     pub mark_compacted: bool,
-    /// Engine that will run on the directory; etcd's is made by etcdutl [default: builtin]
+    /// Engine that will run on the directory; `etcd` needs etcdutl [default: builtin]
     #[arg(long, value_name = "ENGINE")]
     pub engine: Option<EngineName>,
     /// Path of etcd's etcdutl; implies --engine etcd [default: the first on the path]

@@ -210,8 +210,10 @@ impl Driver {
 
     pub fn decline(&mut self, prompt: &Prompt) {
         let texts: Vec<&str> = prompt.risks.iter().map(|risk| risk.text.as_str()).collect();
-        self.runner.rows[prompt.index].state =
-            State::Failed(format!("{}; --force accepts that", texts.join("; ")));
+        self.runner.rows[prompt.index].state = State::Failed(format!(
+            "{}. To accept this, confirm it in a terminal or add --force",
+            texts.join("; ")
+        ));
     }
 
     /// Leaves out a step that is still to be done.

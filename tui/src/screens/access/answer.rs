@@ -99,7 +99,7 @@ fn caveats(facts: &AuthFacts) -> Vec<Vec<Piece>> {
     if facts.identity.enabled != Some(false) {
         return Vec::new();
     }
-    let text = "Everybody may now: authentication is off. Once it is on:";
+    let text = "Authentication is off, so all have access. With it on:";
     vec![sentence(Tone::Warn, text)]
 }
 

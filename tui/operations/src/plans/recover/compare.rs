@@ -309,8 +309,8 @@ impl Found {
             ),
             (None, 0, []) => format!("{source} has the newest data: no acknowledged write is lost"),
             (None, 0, unread) => format!(
-                "{source} has the newest data: only writes that reached {} alone are lost",
-                unread.join(" and ")
+                "{source} has the newest data: writes that reached only {} will be lost",
+                unread.join(" or ")
             ),
         }
     }
@@ -516,7 +516,7 @@ mod tests {
         let tips = [Some((2, 90)), Some((3, 80)), None, Some((3, 70))];
         assert_eq!(
             said(tips, None, "", true).unwrap(),
-            "b has the newest data: only writes that reached c alone are lost"
+            "b has the newest data: writes that reached only c will be lost"
         );
         assert!(said(tips, Some("a"), "", true).unwrap().contains("will be lost"));
         assert!(said(tips, None, "b", true).unwrap().starts_with("the data of a is used"));

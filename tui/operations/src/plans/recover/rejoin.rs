@@ -115,7 +115,7 @@ impl Step for Rejoin {
                         "it gets all data again, unless the new cluster is created on it"
                     }
                     true => "its old data is moved aside; it gets all data again",
-                    false => "the plan adds it; you start it with these flags and without data",
+                    false => "start it yourself, with these flags and an empty data directory",
                 };
                 self.shared.check(seen, Severity::Harmless, effect)
             }

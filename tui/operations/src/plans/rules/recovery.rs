@@ -189,9 +189,9 @@ fn assumptions(evidence: &Evidence, recovery: &Recovery) -> Vec<Risk> {
                 )
             }
             Some(site) if could_return && site.data.is_some() => {
-                let next = if recovery.keeps(name) { "added" } else { "cleared of that data" };
+                let next = if recovery.keeps(name) { "added again" } else { "cleared" };
                 format!(
-                    "this assumes that {name}, which has old data, stays off until it is {next}"
+                    "do not start {name} yourself until it is {next}, because it has the old data"
                 )
             }
             Some(_) => return None,
@@ -210,7 +210,7 @@ pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
         let (source, losses) =
             (recovery.source.clone().unwrap_or_default(), recovery.losses.clone());
         let text = format!(
-            "this stops all members, and replaces them with a new cluster that starts on {source}; {}",
+            "this will stop all members, and replace them with a new cluster that starts on {source}; {}",
             losses.join("; ")
         );
         risks.push(Risk { kind: RiskKind::NewCluster { source, losses }, text });

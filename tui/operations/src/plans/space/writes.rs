@@ -113,7 +113,7 @@ impl Step for TestWrites {
     fn check(&self, seen: &Situation<'_>) -> Check {
         match seen.cluster.answers().next() {
             Some(_) => {
-                let text = "a write whose condition is never true: changes nothing";
+                let text = "sends a test write that changes no key";
                 Check::Ready(Consequence::new(Severity::Harmless, text))
             }
             None => Check::Blocked("no member responds".to_owned()),
