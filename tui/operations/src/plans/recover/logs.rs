@@ -172,12 +172,15 @@ impl Logs {
         }
         // Until the last stop, a leader without a quorum may append entries that it cannot commit.
         let is_frozen = recovery.is_frozen || recovery.absent.is_none();
-        let has_grown = |log: &LogEnd, then: (u64, u64)| match is_frozen {
+        let has_grown = |name: &str, log: &LogEnd, then: (u64, u64)| match is_frozen {
             true => (log.tip.term, log.tip.index) > then,
-            false => log.tip.term > then.0 || log.commit > then.1,
+            false => {
+                log.tip.term > then.0 || log.commit > then.1.max(recovery.compared_commit(name))
+            }
         };
-        let grown =
-            self.ends().filter(|(_, log)| recovery.newest.is_some_and(|then| has_grown(log, then)));
+        let grown = self
+            .ends()
+            .filter(|(name, log)| recovery.newest.is_some_and(|then| has_grown(name, log, then)));
         let names: Vec<&str> = grown.map(|(name, _)| name).collect();
         // A minority has only the writes whose loss was accepted, and the new cluster cannot be undone.
         let is_unseen = |name: &str| seen.cluster.site(name).is_none_or(|it| it.known().is_err());
@@ -256,4 +259,36 @@ pub fn confirm_own_cluster(seen: &Situation<'_>, recovery: &mut Recovery) -> Res
     Err(Next::Failed(format!(
         "a restore or another recovery has already created a new cluster from {source}, so this plan is given up: finish the other plan, or `replace` the members that the new cluster lacks"
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longer_of_two_histories_has_grown_only_if_it_has_changed() {
+        let logs = |longer| {
+            let reading = |(name, term, commit): (&str, u64, u64)| {
+                let log = LogEnd { tip: Tip::new(term, commit), commit, checksum: Some(1) };
+                Reading { name: name.into(), log: Ok(log), is_present: true }
+            };
+            Logs([("a", 2, longer), ("b", 5, 30)].map(reading).into())
+        };
+        let compared = logs(900);
+        let recovery = Recovery {
+            newest: compared.newest(),
+            log_ends: Some(compared.marks()),
+            absent: Some(Vec::new()),
+            ..Recovery::default()
+        };
+        let seen = Situation {
+            cluster: &Default::default(),
+            now: Default::default(),
+            title: "",
+            write_refusal: None,
+            with_certificate: false,
+        };
+        assert_eq!(compared.news(&seen, &recovery), None);
+        assert!(logs(901).news(&seen, &recovery).is_some());
+    }
 }

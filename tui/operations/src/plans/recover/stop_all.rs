@@ -171,7 +171,7 @@ impl Step for StopAll {
         }
         let result = match &unseen.into_iter().map(|(name, _)| name).collect::<Vec<_>>()[..] {
             [] => "no member runs".to_owned(),
-            names => format!("nothing responds at the URLs of {}", names.join(" and ")),
+            names => format!("nothing responds at the URLs of {}", names.join(", ")),
         };
         self.advance(context, event).map_or_else(|next| next, |()| Next::Done(result))
     }

@@ -9,6 +9,12 @@ use crate::cluster::saved_plan::Recovery;
 use crate::maintenance::{Contact, Evidence, Witness};
 
 impl Recovery {
+    /// A member's commit index at the comparison. With two histories, it lies beyond the newest log.
+    pub fn compared_commit(&self, name: &str) -> u64 {
+        let mut marks = self.log_ends.iter().flatten();
+        marks.find(|(own, _)| own == name).map_or(0, |(_, mark)| mark.commit)
+    }
+
     /// Whether the source has the data of the new cluster.
     pub fn is_founded(&self, evidence: &Evidence) -> bool {
         let source = self.source.as_ref().and_then(|name| evidence.named(name));
@@ -144,11 +150,9 @@ fn is_as_compared(evidence: &Evidence, recovery: &Recovery) -> Result<(), Object
     }
     for it in recovery.old(evidence) {
         let (name, was_absent) = (&it.name, absent.contains(&it.name));
-        let has_committed = it
-            .status
-            .as_ref()
-            .zip(recovery.newest)
-            .is_some_and(|(now, then)| now.commit_index > then.1 && then.1 > 0);
+        let has_committed = it.status.as_ref().zip(recovery.newest).is_some_and(|(now, then)| {
+            now.commit_index > then.1.max(recovery.compared_commit(name)) && then.1 > 0
+        });
         match it.host() {
             _ if has_committed && !recovery.expects_writes() => {
                 return Err(Rule::Consent
