@@ -49,7 +49,7 @@ def rescue(lab: Lab) -> Iterator[tuple[str, str]]:
         lab.cli(f"put /shop/{fruit}")
     lab.cli("backup tutorial --to backups")
     path = f"PATH={Path(lab.program).parent}:{lab.environment['PATH']}"
-    with running(lab, [path, "PS1=$ ", "bash", "--norc"], PROMPT, 110, 26) as shell:
+    with running(lab, [path, "PS1=$ ", "bash", "--norc"], PROMPT, 130, 24) as shell:
         camera = Camera(shell)
         chapter(
             camera, "A prefix is deleted by mistake, and comes back from the backup.",

@@ -94,6 +94,8 @@ class Camera(Terminal):
         self.frames: list[tuple[float, Screen]] = []
         self.began = time.monotonic()
         self.key, self.caption = "", ""
+        # The caption gives the picture its width, because a shell does not fill its rows.
+        self.columns = int(self.tmux("display-message", "-p", "#{pane_width}"))
 
     def seconds(self) -> float:
         return time.monotonic() - self.began
@@ -115,7 +117,7 @@ class Camera(Terminal):
         screen = super().look()
         bar, key = Style("#ffffff", "#30363d", bold=True), Style(cells.BACKGROUND, "#f2cc60", bold=True)
         row = [(character, key) for character in (f" {self.key} " if self.key else "")]
-        row += [(character, bar) for character in f" {self.caption}".ljust(max(map(len, screen)) - len(row))]
+        row += [(character, bar) for character in f" {self.caption}".ljust(self.columns - len(row))]
         frame = (*screen, (), tuple(row))
         if not self.frames or frame != self.frames[-1][1]:
             self.frames.append((self.seconds() if self.frames else 0, frame))
