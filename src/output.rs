@@ -137,7 +137,9 @@ pub fn print_messages(as_json: bool, messages: &[String]) -> anyhow::Result<()> 
 
 /// Prompts for `name`, and returns whether it was typed. It does not block other tasks.
 pub async fn confirms(risk: &str, name: &str) -> bool {
-    let prompt = format!("{risk}.\nType {name} to continue: ");
+    let (sentences, columns) = (format!("{risk}."), width(&io::stderr()));
+    let lines = Vec::from_iter(sentences.lines().flat_map(|line| text::wrap(line, columns)));
+    let prompt = format!("{}\nType {name} to continue: ", lines.join("\n"));
     let (sender, typed) = tokio::sync::oneshot::channel();
     // After Ctrl-C, the runtime would wait for a blocking task of its own.
     std::thread::spawn(move || sender.send(ask(&prompt)));

@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(answer[0], "/app/config/* read role deploy");
         assert!(answer.contains(&"Who can read or write the key ci".to_owned()), "{answer:?}");
         let off = text(&about_user(&team(false), "bob"));
-        assert!(off[0].contains("authentication is off"), "{off:?}");
+        assert!(off[0].contains("Authentication is off"), "{off:?}");
         assert!(off[1].starts_with("nothing: no role"), "{off:?}");
     }
 }

@@ -122,7 +122,7 @@ pub fn sameness(answers: &[MemberHash], revision: i64) -> (Sameness, String) {
     }
     let text = match same.len() > different.len() {
         true => format!(
-            "{} differs from {} at revision {at}: replace it",
+            "{} differs from {} at revision {at}: replace it if the others have the right data",
             different.join(", "),
             same.join(", ")
         ),
