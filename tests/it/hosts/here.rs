@@ -37,7 +37,7 @@ fn a_quorum_comes_back_by_a_start_or_from_the_survivor() {
     staging.says(2, "kill n1", "--write");
     let (_, said) = staging.machine.run(&["heal", "staging"]);
     assert!(said.contains("staging is a saved context"), "{said}");
-    staging.says(1, "kill n1,n2 --write", "writes stop; --force");
+    staging.says(1, "kill n1,n2 --write", "writes stop. To accept this");
     staging.says(0, "kill n1,n2 --write --force", "n2 is killed");
     let said = staging.says(0, "recover --write", "the quorum is back");
     assert!(said.contains("not needed") && !said.contains("stop all"), "{said}");

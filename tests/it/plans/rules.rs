@@ -52,7 +52,7 @@ fn a_refused_login_is_no_lost_quorum_and_a_real_loss_needs_no_login() {
     enable_authentication(&staging);
     staging.says(1, "recover --write --force --user=root:wrong", "login refused");
     staging.says(1, "recover --write --force", "the cluster has a quorum");
-    staging.says(1, "stop n1,n2 --write --user=root:wrong", "writes stop; --force");
+    staging.says(1, "stop n1,n2 --write --user=root:wrong", "writes stop. To accept this");
     assert_eq!(staging.column("pid"), pids);
     staging.lose_two();
     staging.says(0, "recover --write --force --user=root:right", "all members have the same data");
@@ -83,7 +83,7 @@ fn consent_does_not_outlive_its_facts() {
         &variables,
         &["recover", "staging", "--write", "--snapshot", &format!("{home}/monday.db")],
     );
-    terminal.shows("compare the survivors: n3 gets");
+    terminal.shows("compare the survivors: n3 is restored from");
     terminal.shows("Type staging");
     for index in 0..2 {
         let data = &staging.cluster.nodes[index].directory;

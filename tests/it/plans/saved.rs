@@ -98,7 +98,11 @@ fn a_plan_that_cannot_be_saved_needs_consent_and_then_goes_on() {
     let staging = Staging::start(Machine::new(), Engine::Ours, &[]);
     std::os::unix::fs::symlink("nowhere", staging.machine.home.path().join("plans")).unwrap();
     let before = staging.column("pid");
-    staging.says(1, "rolling-restart --write", "cannot be resumed after an interruption; --force");
+    staging.says(
+        1,
+        "rolling-restart --write",
+        "cannot be resumed after an interruption. To accept this",
+    );
     assert_eq!(staging.column("pid"), before);
     staging.says(
         0,
