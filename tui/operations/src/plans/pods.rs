@@ -103,8 +103,9 @@ impl Step for StartUtilities {
     }
 
     fn check(&self, seen: &Situation<'_>) -> Check {
+        // Even with a quorum, a stopped member is started only if its data is seen.
         let check = harmless_in(
-            self.recovery.as_ref(),
+            self.recovery.as_ref().filter(|recovery| !recovery.is_undoing()),
             seen,
             "tries each permission first; utility pods are removed when the plan ends",
         );

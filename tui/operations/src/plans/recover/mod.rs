@@ -68,6 +68,11 @@ impl Shared {
         }
     }
 
+    /// Whether it first starts the members that an earlier attempt has stopped.
+    pub fn is_undoing(&self) -> bool {
+        self.0.lock().is_undoing
+    }
+
     fn is_needed(&self, seen: &Situation<'_>) -> bool {
         let recovery = self.0.lock();
         recovery.has_begun || recovery.restoration.is_some() || !seen.cluster.has_quorum()

@@ -203,6 +203,26 @@ mod tests {
     use crate::cluster::Cluster;
 
     #[test]
+    fn with_a_quorum_the_volumes_are_read_only_to_undo_an_attempt() {
+        let mut cluster = Cluster::default();
+        (cluster.view.health, cluster.view.reason) = (health::State::AtRisk, "2 of 3".to_owned());
+        let seen = Situation {
+            cluster: &cluster,
+            now: Default::default(),
+            title: "",
+            write_refusal: None,
+            with_certificate: false,
+        };
+        for is_undoing in [false, true] {
+            let shared = Shared(Default::default());
+            shared.0.lock().is_undoing = is_undoing;
+            let step =
+                crate::plans::pods::StartUtilities { names: Vec::new(), recovery: Some(shared) };
+            assert_eq!(matches!(step.check(&seen), Check::Ready(_)), is_undoing);
+        }
+    }
+
+    #[test]
     fn a_pod_that_is_slow_to_start_gets_time_for_an_election() {
         let (mut step, mut cluster) =
             (StartStopped::new(Shared(Default::default())), Cluster::default());
