@@ -24,8 +24,8 @@ use super::open;
 use super::target::{Found, Permission, Prefix, Target};
 use crate::output::{self, Meter};
 
-pub const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 some keys were skipped because \
-    they changed meanwhile or you may not read them, 130 interrupted.";
+pub const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 some keys were skipped, \
+    130 interrupted. A key is skipped if another client has changed it, or if you may not read it.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]

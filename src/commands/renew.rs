@@ -23,7 +23,7 @@ pub struct Renew {
     /// Add this host name or IP address, to the certificates of all members or of one
     #[arg(long, value_name = "[MEMBER=]NAME,…", value_delimiter = ',', value_parser = alternative_name)]
     san: Vec<String>,
-    /// Days of validity, limited by the CA's expiry [default: as before, and at least 365]
+    /// Days of validity, limited by the CA's expiry [default: that of the old certificate, and at least 365]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     days: Option<u32>,
     #[command(flatten)]

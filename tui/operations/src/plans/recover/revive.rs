@@ -24,6 +24,7 @@ pub struct StartStopped {
     notes: Vec<String>,
     /// When the last start has ended, on the clock of the step.
     since_ms: u64,
+    /// When the time for an election ends that began with the start of the last pod.
     pod_awaited_until_ms: u64,
 }
 
