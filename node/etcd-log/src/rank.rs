@@ -25,6 +25,12 @@ impl Tip {
         Self { term, index, terms: Vec::new() }
     }
 
+    /// Whether it would win an election against a log that has committed entries beyond its end. Raft
+    /// excludes that, unless members have lost their data and bootstrapped again with their old ids.
+    pub fn contradicts(&self, other: &Tip, commit_of_other: u64) -> bool {
+        self.term > other.term && self.index < commit_of_other
+    }
+
     /// Each known term with its last index, the newest first.
     fn term_ends(&self) -> impl Iterator<Item = (u64, u64)> {
         let earlier = self.terms.windows(2).rev();

@@ -207,8 +207,26 @@ fn clusters(all: &[Examined]) -> Vec<Vec<usize>> {
     groups
 }
 
+/// Two directories whose logs have different histories, the shorter one first.
+fn fork<'a>(cluster: &[&'a Examined]) -> Option<(&'a Examined, &'a Examined)> {
+    for shorter in cluster.iter().filter(|one| one.report.cluster_id.is_some()) {
+        for longer in cluster {
+            if let (Some(own), Some(other), Some(commit)) =
+                (&shorter.report.tip, &longer.report.tip, longer.report.commit)
+                && own.contradicts(other, commit)
+            {
+                return Some((shorter, longer));
+            }
+        }
+    }
+    None
+}
+
 /// Ranks the directories of one cluster by their logs.
 fn compare(all: &mut [Examined], mut cluster: Vec<usize>) {
+    if fork(&Vec::from_iter(cluster.iter().map(|at| &all[*at]))).is_some() {
+        return;
+    }
     // Of equal logs, the one that needs no fix and knows more to be committed comes first.
     cluster
         .order_by_key(|at| (all[*at].status() != "ok", std::cmp::Reverse(all[*at].report.commit)));

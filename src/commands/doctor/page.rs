@@ -96,6 +96,12 @@ fn problems(one: &Examined) -> String {
 /// Which directory is best, and what the others lack.
 fn verdict(cluster: &[&Examined]) -> String {
     let ranked: Vec<_> = cluster.iter().filter_map(|it| Some((it, it.lacks?))).collect();
+    if let Some((shorter, longer)) = super::fork(cluster) {
+        return format!(
+            "The logs have different histories, so none is best. {} has committed entries that {} lacks, whose member may have lost its data and bootstrapped again.\n",
+            longer.path, shorter.path
+        );
+    }
     let newest =
         ranked.iter().filter(|(_, (lacks, _))| *lacks == 0).max_by_key(|(it, _)| it.is_best);
     let Some((newest, _)) = newest.filter(|_| cluster.len() > 1) else { return String::new() };

@@ -111,13 +111,11 @@ impl Logs {
     }
 
     /// The member that would win an election, and one that has committed entries beyond the end of its log.
-    /// Raft excludes that, unless members have lost their data and bootstrapped again with their old ids.
     pub fn fork(&self) -> Option<(&str, &str)> {
         // Without a checksum, only the committed part of the log may be known.
         let whole = self.ends().filter(|(_, log)| log.checksum.is_some());
         let (winner, newest) = whole.max_by_key(|(_, log)| (log.tip.term, log.tip.index))?;
-        let is_beyond =
-            |log: &LogEnd| log.tip.term < newest.tip.term && log.commit > newest.tip.index;
+        let is_beyond = |log: &LogEnd| newest.tip.contradicts(&log.tip, log.commit);
         let (longer, _) =
             self.ends().filter(|(_, log)| is_beyond(log)).max_by_key(|(_, log)| log.commit)?;
         Some((winner, longer))
