@@ -4,7 +4,7 @@
 //! [`Committed`] is consistent: each change follows from the previous one (versions count up, a deleted
 //! key existed). So an answer that contradicts it is a violation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 
 use crate::record::{Event, History, KeyRange, Pair};
@@ -17,6 +17,10 @@ pub struct Committed {
     events: BTreeMap<i64, Vec<Event>>,
     /// For each key its values, with the revision from which each is valid.
     keys: BTreeMap<String, Vec<(i64, Option<Pair>)>>,
+    /// The revisions at which each key has got each value.
+    puts: HashMap<(String, String), Vec<i64>>,
+    /// The keys that were ever attached to each lease.
+    attached: HashMap<i64, BTreeSet<String>>,
 }
 
 impl Committed {
@@ -29,6 +33,7 @@ impl Committed {
         for pair in &history.start {
             let versions = committed.keys.entry(pair.key.clone()).or_default();
             versions.push((pair.mod_revision, Some(pair.clone())));
+            committed.index(pair);
         }
         let mut wrong = Vec::new();
         let mut last = history.start_revision;
@@ -78,7 +83,18 @@ impl Committed {
         };
         versions.push((revision, after));
         self.events.entry(revision).or_default().push(event.clone());
+        if let Event::Put(pair) = event {
+            self.index(pair);
+        }
         Ok(())
+    }
+
+    fn index(&mut self, pair: &Pair) {
+        self.puts
+            .entry((pair.key.clone(), pair.value.clone()))
+            .or_default()
+            .push(pair.mod_revision);
+        self.attached.entry(pair.lease).or_default().insert(pair.key.clone());
     }
 
     /// The revision before the first event.
@@ -130,7 +146,7 @@ impl Committed {
 
     /// The keys that are attached to a lease at a revision.
     pub fn keys_of_lease(&self, lease: i64, revision: i64) -> BTreeSet<&str> {
-        let keys = self.keys.keys();
+        let keys = self.attached.get(&lease).into_iter().flatten();
         keys.filter(|key| self.pair_at(key, revision).is_some_and(|pair| pair.lease == lease))
             .map(String::as_str)
             .collect()
@@ -138,8 +154,6 @@ impl Committed {
 
     /// The revisions at which this value was put under this key.
     pub fn revisions_of(&self, key: &str, value: &str) -> Vec<i64> {
-        let versions = self.keys.get(key).map_or(&[][..], Vec::as_slice);
-        let put = |pair: &Option<Pair>| pair.as_ref().is_some_and(|pair| pair.value == value);
-        versions.iter().filter(|(_, pair)| put(pair)).map(|(at, _)| *at).collect()
+        self.puts.get(&(key.to_owned(), value.to_owned())).cloned().unwrap_or_default()
     }
 }

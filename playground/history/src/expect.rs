@@ -14,6 +14,14 @@ pub struct Expected {
     pub answer: Answer,
 }
 
+impl Expected {
+    /// Whether it makes these changes, and no others.
+    pub fn is_exactly(&self, events: &[Event]) -> bool {
+        events.len() == self.events.len()
+            && events.iter().all(|event| self.events.get(event.key()) == Some(event))
+    }
+}
+
 /// The state at one revision, with what the request itself has changed so far.
 struct State<'a> {
     committed: &'a Committed,

@@ -17,6 +17,7 @@
 //!   outcome is unknown, both possibilities are allowed.
 //! - A history without observations proves nothing, and is reported as such.
 
+mod causes;
 pub mod committed;
 pub mod expect;
 pub mod leases;

@@ -8,10 +8,11 @@
 //! Real time: a linearizable operation returns a revision that is not older than any that was returned (also
 //! by a watch) before it was sent. No change is seen before it was requested.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::causes::Candidates;
 use crate::committed::Committed;
-use crate::expect::{Expected, expect};
+use crate::expect::expect;
 use crate::record::{Answer, Event, History, Nanos, Operation, Outcome, Request, Response};
 use crate::verdict::{Report, Rule, Violation, describe};
 
@@ -78,7 +79,7 @@ fn answered(
     }
     let write = expect(&operation.request, committed, revision - 1, revision);
     let read = expect(&operation.request, committed, revision, revision + 1);
-    let changed = !write.events.is_empty() && happened(&write, committed, revision);
+    let changed = !write.events.is_empty() && write.is_exactly(committed.events_at(revision));
     if changed && write.answer == response.answer {
         if read.events.is_empty() && read.answer == response.answer {
             ledger.either.insert(index);
@@ -104,13 +105,6 @@ fn answered(
             .and(format!("revision {revision}: {held:?}"))
             .and(format!("the value was written at revisions {elsewhere:?}")),
     )
-}
-
-/// Whether exactly these changes are what the revision holds.
-fn happened(expected: &Expected, committed: &Committed, revision: i64) -> bool {
-    let events = committed.events_at(revision);
-    events.len() == expected.events.len()
-        && events.iter().all(|event| expected.events.get(event.key()) == Some(event))
 }
 
 fn claim(index: usize, revision: i64, history: &History, causes: &mut Causes) -> Option<Violation> {
@@ -145,91 +139,24 @@ fn unclaimed(
     report: &mut Report,
 ) {
     let Ledger { causes, either } = ledger;
-    let is_unknown =
-        |index: &usize| matches!(history.operations[*index].outcome, Outcome::Unknown(_));
-    let possible: Vec<usize> = (0..history.operations.len())
-        .filter(|index| is_unknown(index) || either.contains(index))
-        .collect();
-    let revisions: Vec<i64> = committed
+    let outcome = |index: usize| &history.operations[index].outcome;
+    let possible = Candidates::new(history, committed, |index| {
+        matches!(outcome(index), Outcome::Unknown(_)) || either.contains(&index)
+    });
+    let refused =
+        Candidates::new(history, committed, |index| matches!(outcome(index), Outcome::Refused(_)));
+    let revisions: Vec<(i64, Nanos)> = committed
         .between(committed.start(), i64::MAX)
-        .map(|(revision, _)| revision)
-        .filter(|revision| !causes.contains_key(revision))
+        .filter(|(revision, _)| !causes.contains_key(revision))
+        .map(|(revision, _)| (revision, seen.first(revision).unwrap_or(Nanos::MAX)))
         .collect();
-    let candidates: Vec<Vec<usize>> = revisions
-        .iter()
-        .map(|revision| {
-            let first = seen.first(*revision).unwrap_or(Nanos::MAX);
-            let fits = |index: &&usize| {
-                let Operation { request, invoked, outcome, .. } = &history.operations[**index];
-                *invoked <= first
-                    && may_be_at(outcome, *revision)
-                    && touches(request, committed.events_at(*revision))
-                    && happened(
-                        &expect(request, committed, revision - 1, *revision),
-                        committed,
-                        *revision,
-                    )
-            };
-            possible.iter().filter(fits).copied().collect()
-        })
-        .collect();
-    let matched = match_up(&candidates);
-    for (revision, cause) in revisions.into_iter().zip(matched) {
+    for (&(revision, _), cause) in revisions.iter().zip(possible.assign(&revisions)) {
         match cause {
             Some(index) => drop(causes.insert(revision, index)),
             None if is_end_of_lease(committed, revision) => {}
-            None => report.violations.push(phantom(history, committed, causes, revision)),
+            None => report.violations.push(phantom(history, committed, causes, &refused, revision)),
         }
     }
-}
-
-/// An acknowledged operation happened at its revision and nowhere else.
-fn may_be_at(outcome: &Outcome, revision: i64) -> bool {
-    !matches!(outcome, Outcome::Ok(response) if response.revision != revision)
-}
-
-/// A cheap test before the costly one.
-fn touches(request: &Request, events: &[Event]) -> bool {
-    match request {
-        Request::Put(put) => events.len() == 1 && events[0].key() == put.key,
-        Request::Get(_) | Request::Grant { .. } | Request::KeepAlive { .. } => false,
-        _ => true,
-    }
-}
-
-/// Gives each row one of its candidates, none to two rows, to as many rows as possible.
-fn match_up(candidates: &[Vec<usize>]) -> Vec<Option<usize>> {
-    let mut taken: HashMap<usize, usize> = HashMap::new();
-    for row in 0..candidates.len() {
-        augment(row, candidates, &mut taken, &mut BTreeSet::new());
-    }
-    let mut matched = vec![None; candidates.len()];
-    for (candidate, row) in taken {
-        matched[row] = Some(candidate);
-    }
-    matched
-}
-
-fn augment(
-    row: usize,
-    candidates: &[Vec<usize>],
-    taken: &mut HashMap<usize, usize>,
-    tried: &mut BTreeSet<usize>,
-) -> bool {
-    for candidate in &candidates[row] {
-        if !tried.insert(*candidate) {
-            continue;
-        }
-        let free = match taken.get(candidate).copied() {
-            None => true,
-            Some(other) => augment(other, candidates, taken, tried),
-        };
-        if free {
-            taken.insert(*candidate, row);
-            return true;
-        }
-    }
-    false
 }
 
 /// Whether the revision is all keys of one lease going.
@@ -241,25 +168,25 @@ pub fn is_end_of_lease(committed: &Committed, revision: i64) -> bool {
 pub fn lease_that_ended(committed: &Committed, revision: i64) -> Option<i64> {
     let events = committed.events_at(revision);
     let lease = committed.pair_at(events.first()?.key(), revision - 1)?.lease;
+    if lease == 0 || events.iter().any(|event| matches!(event, Event::Put(_))) {
+        return None;
+    }
     let keys = committed.keys_of_lease(lease, revision - 1);
-    let gone = events
-        .iter()
-        .all(|event| matches!(event, Event::Delete { .. }) && keys.contains(event.key()));
-    (lease != 0 && gone && keys.len() == events.len()).then_some(lease)
+    let gone = events.iter().all(|event| keys.contains(event.key()));
+    (gone && keys.len() == events.len()).then_some(lease)
 }
 
-fn phantom(history: &History, committed: &Committed, causes: &Causes, revision: i64) -> Violation {
+fn phantom(
+    history: &History,
+    committed: &Committed,
+    causes: &Causes,
+    refused: &Candidates<'_>,
+    revision: i64,
+) -> Violation {
     let events = committed.events_at(revision);
-    let request_of = |operation: &&Operation| {
-        let expected = expect(&operation.request, committed, revision - 1, revision);
-        touches(&operation.request, events) && happened(&expected, committed, revision)
-    };
-    let refused = history.operations.iter().find(|operation| {
-        matches!(operation.outcome, Outcome::Refused(_)) && request_of(operation)
-    });
-    if let Some(operation) = refused {
+    if let Some(index) = refused.any(revision) {
         let what = format!("a refused write took effect at revision {revision}");
-        return Violation::new(Rule::PhantomWrite, what).shown_by([operation]);
+        return Violation::new(Rule::PhantomWrite, what).shown_by([&history.operations[index]]);
     }
     let written = |event: &Event| match event {
         Event::Put(pair) => committed.revisions_of(&pair.key, &pair.value),

@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use playground::launch;
 use protocol::drill::Verdict;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use super::observer::Observations;
@@ -29,7 +30,10 @@ pub async fn report(state: &RunState, machine: &DrillMachine, started: Instant) 
     let mut report = head(state, machine, duration_ms);
     if let Some(load) = load {
         load.observer.abort();
-        fill(&mut report, state, machine, &load, recording);
+        fill(&mut report, state, machine, &load, recording.as_ref());
+        if let Some(Recording { history, .. }) = recording {
+            check_history(&mut report, state, machine, history).await;
+        }
     }
     take_down(state).await;
     let put_back = machine.rollback.as_ref().is_none_or(Result::is_ok);
@@ -44,7 +48,10 @@ pub async fn report(state: &RunState, machine: &DrillMachine, started: Instant) 
     let application = report.application.as_ref();
     let (verdict, why) =
         judge::verdict(&state.drill, machine, &report.table, &report.consistency, application);
-    (report.verdict, report.why) = (verdict, why);
+    (report.verdict, report.why) = match verdict {
+        Verdict::Pass if report.interrupted => (Verdict::Aborted, "it was interrupted".into()),
+        _ => (verdict, why),
+    };
     judge_program(&mut report, state, machine);
     let is_required =
         state.options.extras.user_program.iter().any(|it| it.required.contains(&report.drill));
@@ -191,7 +198,7 @@ fn fill(
     state: &RunState,
     machine: &DrillMachine,
     load: &RunningLoad,
-    recording: Option<Recording>,
+    recording: Option<&Recording>,
 ) {
     let millis = |at: std::time::Duration| at.saturating_sub(load.began).as_millis() as u64;
     (report.engine, report.engine_version) = load.engine.clone();
@@ -217,7 +224,7 @@ fn fill(
     report.leader = seen.leaders.spans();
     report.logs = excerpts(&report.steps, &seen);
     drop(seen);
-    let Some(Recording { history, timeline }) = recording else { return };
+    let Some(Recording { timeline, .. }) = recording else { return };
     let aliases = load.context.aliases.lock().clone();
     let lost = load.context.clock.lost_time(load.origin.into_std());
     let circumstances = doubts::Circumstances {
@@ -235,7 +242,7 @@ fn fill(
         machine,
         aliases: &aliases,
         members: &load.members,
-        timeline: &timeline,
+        timeline,
         load_began: load.began,
     };
     report.table = evidence.table();
@@ -247,8 +254,7 @@ fn fill(
     for row in &mut report.table {
         row.what = load.context.substitute(&row.what);
     }
-    report.series = series(&timeline, report.rollback_ms + 3000);
-    report.consistency = consistency(&state.drill, machine, &history);
+    report.series = series(timeline, report.rollback_ms + 3000);
 }
 
 /// The drill without the expectations that say nothing about the program: those after the step that
@@ -288,17 +294,40 @@ fn undecided_end(
     })
 }
 
-fn consistency(drill: &Drill, machine: &DrillMachine, history: &history::History) -> Consistency {
-    let is_cut_short = machine.ended != Ended::Completed;
-    let unjudged = drill
-        .workload
-        .unjudged
-        .clone()
-        .or(is_cut_short.then(|| "the drill was not completed".into()));
-    if unjudged.is_some() {
-        return Consistency { unjudged, ..Consistency::default() };
+async fn check_history(
+    report: &mut Report,
+    state: &RunState,
+    machine: &DrillMachine,
+    history: history::History,
+) {
+    if let Some(why) = &state.drill.workload.unjudged {
+        report.consistency.unjudged = Some(why.clone());
+    } else if machine.ended != Ended::Completed {
+        report.consistency.unjudged = Some("the drill was not completed".into());
+    } else if let Some(checked) =
+        unless_stopped(state.stop.clone(), move || history::check(&history)).await
+    {
+        report.consistency = consistency(&checked);
+    } else {
+        report.consistency.unjudged = Some("the check of the history was interrupted".into());
+        report.interrupted = true;
     }
-    let report = history::check(history);
+}
+
+/// The work gets a thread of its own, because the runtime would wait for a blocking task before it exits.
+async fn unless_stopped<T: Send + 'static>(
+    mut stop: watch::Receiver<bool>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let (sender, result) = oneshot::channel();
+    std::thread::spawn(move || sender.send(work()));
+    tokio::select! {
+        result = result => result.ok(),
+        Ok(_) = stop.wait_for(|is_stopped| *is_stopped) => None,
+    }
+}
+
+fn consistency(report: &history::Report) -> Consistency {
     Consistency {
         unjudged: None,
         acknowledged_writes: report.acknowledged_writes,
@@ -359,4 +388,21 @@ fn excerpts(steps: &[StepReport], seen: &Observations) -> Vec<LogExcerpt> {
         }
     }
     excerpts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_signal_ends_the_wait_for_a_check_that_goes_on() {
+        let (signal, stop) = watch::channel(false);
+        assert_eq!(unless_stopped(stop.clone(), || 7).await, Some(7));
+        let (_open, never) = std::sync::mpsc::channel::<()>();
+        let check = move || {
+            signal.send_replace(true);
+            never.recv()
+        };
+        assert_eq!(unless_stopped(stop, check).await, None);
+    }
 }

@@ -273,3 +273,32 @@ fn keys_that_go_before_their_lease() {
     revoked.operations.push(operation((6 * SECOND, 7 * SECOND), revoke, 3, Answer::Done));
     assert_eq!(check(&revoked).verdict(), Verdict::Safe, "{}", check(&revoked));
 }
+
+/// A comparison of each revision with each request would not end in hours.
+#[test]
+fn a_long_outage_with_unknown_outcomes_is_checked() {
+    let mut history = History { start_revision: 1, ..History::default() };
+    for round in 1..=20_000 {
+        let value = round.to_string();
+        let revision = 2 * round as i64;
+        history.events.push(Event::Put(pair("a", &value, revision, revision, 1, 0)));
+        history.events.push(Event::Delete { key: "a".into(), revision: revision + 1 });
+        let delete =
+            operation((round, 0), Request::Delete { range: KeyRange::one("a") }, 0, Answer::Done);
+        for sent in [put((round, 0), &value, 0), delete].into_iter().filter(|_| round % 4 != 0) {
+            history.operations.push(Operation {
+                finished: None,
+                outcome: Outcome::Unknown("timeout".into()),
+                ..sent
+            });
+        }
+    }
+    let mut report = crate::Report::default();
+    crate::replay::check(
+        &history,
+        &crate::committed::Committed::new(&history).unwrap(),
+        &mut report,
+    );
+    assert_eq!((report.unknown, report.violations.len()), (30_000, 10_000));
+    assert!(report.violations.iter().all(|violation| violation.rule == Rule::PhantomWrite));
+}
