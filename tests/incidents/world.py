@@ -13,7 +13,13 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ROOT / "target/tools"
-PROGRAMS = {"3.4": Path("/usr/bin"), "3.5": TOOLS / "etcd35", "3.7": TOOLS / "etcd37"}
+PROGRAMS = {
+    "3.4": Path("/usr/bin"),
+    "3.5.1": TOOLS / "etcd35",
+    "3.5": TOOLS / "etcd35-recent",
+    "3.6": TOOLS / "etcd36",
+    "3.7": TOOLS / "etcd37",
+}
 PATH = f"{ROOT}/tests/hosts/stand-ins:/usr/sbin:/usr/bin:/sbin:/bin"
 NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 

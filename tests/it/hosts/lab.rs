@@ -19,6 +19,11 @@ pub struct Lab {
 
 impl Lab {
     pub fn start(kind: &str) -> Option<Self> {
+        Self::with_etcd(kind, tools::etcdutl37())
+    }
+
+    /// With the etcd beside this etcdutl.
+    pub fn with_etcd(kind: &str, etcdutl: Result<PathBuf, String>) -> Option<Self> {
         let sshd = PathBuf::from("/usr/sbin/sshd");
         let sshd = sshd
             .exists()
@@ -29,18 +34,12 @@ impl Lab {
             .is_ok_and(|it| it.status.success())
             .then(PathBuf::new)
             .ok_or("network namespaces need root".to_owned());
-        if !tools::are_there([
-            unshare,
-            sshd,
-            tools::openssl(),
-            Engine::Etcd37.program(),
-            tools::etcdutl37(),
-        ]) {
+        if !tools::are_there([unshare, sshd, tools::openssl(), etcdutl.clone()]) {
             return None;
         }
         Some(Self::of(
             kind,
-            Engine::Etcd37.program().unwrap().parent().unwrap(),
+            etcdutl.unwrap().parent().unwrap(),
             &["--quota-backend-bytes=777000000"],
         ))
     }

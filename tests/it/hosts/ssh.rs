@@ -4,7 +4,7 @@ use std::process::Command;
 
 use super::lab::Lab;
 use crate::support::etcdctl::Running;
-use crate::support::eventually;
+use crate::support::{eventually, tools};
 
 const MEMBERS: [&str; 3] = ["cp1", "cp2", "cp3"];
 
@@ -139,4 +139,22 @@ fn no_learner_is_added_at_a_dead_host_without_consent() {
         lab.says(1, "replace cp3 --context prod --write", "the host of cp3 does not respond");
     assert!(said.contains("etcd-tui replace cp3 --on HOST --context prod --write"), "{said}");
     assert_eq!(lab.etcdctl(1, "member list"), before);
+}
+
+fn a_member_is_replaced(lab: Option<Lab>) {
+    let Some(lab) = lab else { return };
+    lab.says(0, "context add prod --ssh cp1 --read-key", "saved prod");
+    lab.etcdctl(1, "put key value");
+    lab.says(0, "replace cp3 --context prod --write", "read through cp3: it serves reads");
+    assert_eq!(lab.etcdctl(3, "get key --print-value-only"), "value\n");
+}
+
+#[test]
+fn a_unit_of_a_recent_etcd_3_5_is_replaced() {
+    a_member_is_replaced(Lab::with_etcd("systemd", tools::etcdutl35_recent()));
+}
+
+#[test]
+fn a_process_of_etcd_3_6_is_replaced() {
+    a_member_is_replaced(Lab::with_etcd("plain", tools::etcdutl36()));
 }
