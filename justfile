@@ -13,17 +13,13 @@ check:
 test-fast:
     cargo test --workspace --lib --bins --locked
 
-# The unit tests, and some tests of each feature. Those that need a program that is missing count as ignored.
+# The first tier: the unit tests, and some tests of each feature. `.ci/run` has the other two.
 test:
     cargo test --workspace --locked
 
-# The slow and timed tests that `just test` leaves to CI.
-test-slow:
-    ETCD_TUI_SUITES=slow cargo test --workspace --locked --test it
-
-# Every drill of the catalogue, as CI runs them.
-test-drills:
-    ETCD_TUI_SUITES=drills cargo test --workspace --locked --test it
+# The second tier, or parts of the third: `just ci drills`, `just ci --all`.
+ci *PARTS:
+    .ci/run {{PARTS}}
 
 # The scenarios on real etcd alone: after adding or changing one, `just test-reference compat::kv`.
 test-reference *FILTER:

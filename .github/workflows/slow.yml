@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        recipe: [advisories, hosts, incidents, kubernetes, simulations, test-libraries, test-reference]
+        recipe: [advisories, ci --all, hosts, incidents, kubernetes, simulations, test-libraries, test-reference]
     # User-mode Linux keeps its memory in /dev/shm.
     container:
       image: rust:1.95-bookworm

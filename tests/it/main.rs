@@ -14,6 +14,7 @@ mod compat;
 mod differential;
 mod doctor;
 mod drills;
+mod edits;
 mod engines;
 mod faults;
 mod histories;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use crate::hosts::{column, processes_with};
-use crate::support::tools::{self, Engine};
+use crate::support::tools;
 use crate::support::{eventually, machine::Machine, within};
 
 /// The limit of a wait for a real machine.

@@ -39,7 +39,7 @@ impl Kind {
     /// The name in `ETCD_TUI_SUITES` that selects the test of this kind with this name.
     pub fn suite(self, name: &str) -> &'static str {
         match self {
-            Self::Product | Self::Timed => super::suites::of(name, self == Self::Timed),
+            Self::Product | Self::Timed => super::suites::of(name),
             Self::Reference => "reference",
             Self::Hosts => "hosts",
             Self::Kubernetes => "kubernetes",
@@ -141,8 +141,8 @@ pub fn main() -> ExitCode {
         })
     });
     let mut trials: Vec<_> = functions.chain(drills).collect();
-    // A test that is asked for by name runs although it is slow.
-    let default = if arguments.filter.is_some() { "product,slow" } else { "product" };
+    // A test that is asked for by name runs in whichever tier it is.
+    let default = if arguments.filter.is_some() { super::suites::OF_PRODUCT } else { "quick" };
     let suites = std::env::var("ETCD_TUI_SUITES").unwrap_or_else(|_| default.into());
     for suite in suites.split(',') {
         assert!(

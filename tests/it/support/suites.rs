@@ -1,63 +1,68 @@
-//! Divides the tests of the product between `cargo test` and the suite `slow`. CI runs both.
+//! Divides the tests of the product among the three tiers of `docs/testing.md`.
 //!
 //! # Invariant
-//! Each top-level module keeps a test in `cargo test`, and each name here selects a test.
+//! Each test is in exactly one suite. A test that no list here names runs in CI, and not in `cargo test`.
 
-/// The beginnings of the names of slow tests. Timed tests are slow too.
-const SLOW: &[&str] = &[
-    "backups::random::",
-    "backups::unattended::an_old_store",
-    "bench::",
-    "clients::",
-    "differential::",
-    "doctor::random_damage::",
-    "engines::etcd_",
-    "faults::ours::",
-    "histories::",
-    "hosts::",
-    "links::",
-    "plans::",
-    "scripts::etcd37::",
-    "terminal::metrics_of_etcd",
-    "upgrades::remote::a_restart",
-    "upgrades::rolling::",
+/// The first tier, by whole names. These tests need no other program.
+const QUICK: &str = include_str!("../quick.txt");
+
+/// The parts of the third tier, each with the beginnings of its names.
+const WEEKLY: [(&str, &[&str]); 3] = [
+    (
+        "server",
+        &[
+            "clients::",
+            "compat::memory_limit::",
+            "compat::v2::",
+            "differential::",
+            "histories::",
+            "proxies::",
+            "tls::clients::",
+            "tls::peers::",
+        ],
+    ),
+    ("drills", &["bench::", "drills::", "programs::"]),
+    ("launcher", &["engines::etcd_", "links::", "portable::", "terminal::metrics_of_etcd"]),
 ];
 
-/// The slow tests that `cargo test` runs nevertheless, so that it uses each feature once.
-const KEPT: &[&str] = &[
-    "bench::calls_are_counted",
+/// Those of them that CI runs, as a sample or because they guard stored data.
+const SAMPLE: &[&str] = &[
     "clients::etcdctl::etcdctl35",
+    "compat::v2::survival::",
     "differential::as_etcd37_answers_its_users",
-    "drills::a_drill_that_kills_the_leader_passes",
-    "faults::ours::the_leader_is_killed_under_load",
+    "drills::a_recovery",
     "histories::ours::the_leader_is_killed_twice",
-    "hosts::here::a_quorum_comes_back_by_a_start",
-    "hosts::here::an_upgrade_is_rehearsed",
-    "hosts::ssh::no_learner_is_added",
-    "links::commands_change_links",
-    "plans::rehearsal::",
-    "plans::saved::a_plan_that_cannot_be_saved",
     "programs::drills::a_lost_registration_is_named",
+    "programs::proxy::",
 ];
+
+pub const OF_PRODUCT: &str = "quick,ci,server,drills,launcher";
+
+pub fn is_quick(name: &str) -> bool {
+    QUICK.lines().any(|line| line == name)
+}
 
 /// The suite of a test of the product.
-pub fn of(name: &str, is_timed: bool) -> &'static str {
+pub fn of(name: &str) -> &'static str {
     let is_among = |starts: &[&str]| starts.iter().any(|start| name.starts_with(start));
-    if (is_timed || is_among(SLOW)) && !is_among(KEPT) { "slow" } else { "product" }
+    if is_quick(name) {
+        "quick"
+    } else if name.contains("::ours_with_etcdctl34::") {
+        "server"
+    } else if is_among(SAMPLE) {
+        "ci"
+    } else {
+        WEEKLY.iter().find(|(_, starts)| is_among(starts)).map_or("ci", |(suite, _)| suite)
+    }
 }
 
 #[test]
-fn every_module_keeps_a_test_and_no_name_is_outdated() {
+fn no_listed_name_is_outdated() {
     let tests = inventory::iter::<super::harness::Test>;
-    for start in SLOW.iter().chain(KEPT) {
+    for start in WEEKLY.iter().flat_map(|(_, starts)| *starts).chain(SAMPLE) {
         assert!(tests().any(|test| test.name().starts_with(start)), "no test begins with {start}");
     }
-    let module = |name: &'static str| name.split("::").next();
-    let kept: Vec<_> = tests()
-        .filter(|test| test.kind.suite(test.name()) == "product")
-        .map(|test| module(test.name()))
-        .collect();
-    for test in tests() {
-        assert!(kept.contains(&module(test.name())), "keep a test beside {}", test.name());
+    for name in QUICK.lines() {
+        assert!(tests().any(|test| test.name() == name), "there is no test {name}");
     }
 }

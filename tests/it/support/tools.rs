@@ -83,6 +83,15 @@ pub fn etcdutl() -> Result<PathBuf, String> {
     from_wheel("etcdutl")
 }
 
+/// That of a recent patch release of 3.5.
+pub fn etcdutl35_recent() -> Result<PathBuf, String> {
+    from_tools("etcdutl", "etcd35-recent", "ETCD_TUI_ETCD35_RECENT_DIR")
+}
+
+pub fn etcdutl36() -> Result<PathBuf, String> {
+    from_tools("etcdutl", "etcd36", "ETCD_TUI_ETCD36_DIR")
+}
+
 pub fn etcdutl37() -> Result<PathBuf, String> {
     from_build("etcdutl")
 }
@@ -176,6 +185,11 @@ pub fn has_etcd37() -> bool {
 /// Whether all `needed` programs exist. If not, the test is reported as skipped, or fails where
 /// tools are required.
 pub fn are_there<const N: usize>(needed: [Result<PathBuf, String>; N]) -> bool {
+    assert!(
+        needed.iter().all(|program| *program == Engine::Ours.program())
+            || !std::thread::current().name().is_some_and(super::suites::is_quick),
+        "this test needs another program: take it out of tests/it/quick.txt"
+    );
     let missing: Vec<String> = needed.into_iter().filter_map(Result::err).collect();
     if missing.is_empty() {
         return true;

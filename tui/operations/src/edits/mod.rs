@@ -18,8 +18,6 @@ mod means;
 mod origin;
 mod plan;
 mod put_back;
-#[cfg(test)]
-mod real_tests;
 mod request;
 mod saved_file;
 mod saved_plans;
