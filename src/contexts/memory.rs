@@ -172,6 +172,23 @@ impl Contexts {
 mod tests {
     use super::*;
 
+    #[test]
+    fn the_names_of_every_release_are_read() {
+        let releases =
+            std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/upgrades/releases"))
+                .unwrap();
+        let with_names = Vec::from_iter(
+            releases.flatten().map(|entry| entry.path()).filter(|path| path.join("names").exists()),
+        );
+        assert!(!with_names.is_empty());
+        for release in with_names {
+            let [known] = &Namesakes::read(&release, "prod").unwrap().clusters[..] else {
+                panic!("{release:?}")
+            };
+            assert_eq!((known.memory_name.as_str(), known.identity.endpoints.len()), ("prod", 3));
+        }
+    }
+
     fn select(state: &Path, host: &str, is_latest: bool) -> String {
         let mut identity = ClusterIdentity::of_title("prod");
         identity.add_ssh_host(host);

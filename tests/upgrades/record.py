@@ -456,7 +456,7 @@ class Recorder:
         urls = ",".join(client.url for client in clients)
         self.run(self.program, "context", "add", "prod", urls, "--control=commands")
         shutil.copy(self.root / ".config/etcd-tui/contexts/prod.toml", self.out / "contexts")
-        for memory in ("hosts", "identities"):
+        for memory in ("hosts", "identities", "names"):
             shutil.copytree(self.root / "local/home" / memory, self.out / memory)
         (self.out / "plans").mkdir()
         self.interrupt("restart n", "rolling-restart")
