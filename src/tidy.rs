@@ -35,7 +35,7 @@ const SOURCES: &[&str] = &[
     "playground/advice/src",
     "playground/bench/src",
     "playground/drills/src",
-    "playground/health/src",
+    "node/health/src",
     "playground/history/src",
     "playground/links/src",
     "playground/protocol/src",
@@ -81,7 +81,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         "playground/drills",
         &["advice", "client", "health", "history", "os", "playground", "proto", "protocol", "text"],
     ),
-    ("playground/health", &[]),
+    ("node/health", &[]),
     ("playground/history", &[]),
     ("playground/links", &["protocol"]),
     ("playground/protocol", &["advice", "health", "text"]),
@@ -196,7 +196,7 @@ const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
         &["tokio", "tonic", "Instant::now", "std::fs"],
     ),
     (
-        &["playground/health/src", "playground/protocol/src"],
+        &["node/health/src", "playground/protocol/src"],
         &["tokio", "Instant::now", "SystemTime::now", "std::fs"],
     ),
     (

@@ -80,7 +80,7 @@ impl Scope {
             remote.as_ref().map_or_else(|| found.observer(), |remote| remote.observer());
         let mut context = match &remote {
             Some(remote) => remote.context.clone(),
-            None => contexts::edit_context(found.known_as(), observer.pool.clone()),
+            None => contexts::cluster_session(found.known_as(), observer.pool.clone()),
         };
         if found.view.is_some() {
             if let Ok(home) = state_dir::open()

@@ -146,7 +146,7 @@ pub async fn save(
         (opening.open(&mut context.arguments()).await?.known_as, None)
     };
     // The user accepts the cluster that responds now.
-    contexts::edit_context(known_as, std::sync::Arc::new(client::Pool::new(Default::default())))
+    contexts::cluster_session(known_as, std::sync::Arc::new(client::Pool::new(Default::default())))
         .forget();
     if let Some(connection) = connection {
         if let Some(place) = &connection.kube_place {

@@ -7,7 +7,8 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Args};
 use client::FailureKind;
 use client::key_range::KeyRange;
-use operations::edits::{Compared, Comparison, Difference, DifferentKey, EditContext};
+use operations::edits::{Compared, Comparison, Difference, DifferentKey};
+use operations::session::{ClusterSession};
 use serde_json::json;
 use tokio::sync::mpsc;
 
@@ -83,7 +84,7 @@ async fn compare_with_other(arguments: &Diff) -> anyhow::Result<ExitCode> {
 
 async fn compare(
     arguments: &Diff,
-    context: EditContext,
+    context: ClusterSession,
     other: Option<Found>,
 ) -> anyhow::Result<ExitCode> {
     let here = arguments.prefix.clone().unwrap_or_default().0;
@@ -103,7 +104,7 @@ async fn compare(
         all
     };
     let comparing = async {
-        tokio::join!(EditContext { others, ..context }.compare(comparison, sender), collect).1
+        tokio::join!(ClusterSession { others, ..context }.compare(comparison, sender), collect).1
     };
     let compared = tokio::select! {
         compared = comparing => compared,

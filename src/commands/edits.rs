@@ -7,9 +7,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use client::key_range::KeyRange;
-use operations::edits::{
-    Choices, EditContext, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate,
-};
+use operations::edits::{EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate};
+use operations::session::{Choices, ClusterSession};
 use operations::journal::{Journal, JournalEntry};
 use operations::time;
 use playground::Home;
@@ -137,7 +136,7 @@ pub async fn import(Import { file, flags }: &Import) -> anyhow::Result<ExitCode>
 pub async fn seed(home: &Home, view: &ClusterView, file: &Path) -> anyhow::Result<()> {
     let found = Found::as_owner(home, view.clone());
     let journal = Some(Journal::new(home.cluster(&view.cluster).path()));
-    let context = EditContext { journal, ..found.edits(found.pool().await?)? };
+    let context = ClusterSession { journal, ..found.edits(found.pool().await?)? };
     let source = EditSource::Import(file.to_owned());
     let (sender, mut updates) = mpsc::channel(1);
     let request = EditRequest { title: format!("seed {}", file.display()), source };
@@ -270,7 +269,7 @@ impl Executed {
 /// Plans an edit, and makes it if `confirm` agrees. A signal stops it after the transactions that are
 /// under way.
 pub async fn execute(
-    context: EditContext,
+    context: ClusterSession,
     request: EditRequest,
     dry_run: bool,
     confirm: impl AsyncFn(&EditPreview) -> anyhow::Result<()>,
@@ -329,7 +328,7 @@ pub fn print(
 
 /// Makes an edit, and prints its result.
 pub async fn carry_out(
-    context: EditContext,
+    context: ClusterSession,
     cluster: &str,
     request: EditRequest,
     dry_run: bool,

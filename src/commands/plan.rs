@@ -6,7 +6,7 @@ use clap::Args;
 use futures::future::BoxFuture;
 use operations::cluster::risk::{self, Risk};
 use operations::diagnosis;
-use operations::edits::EditContext;
+use operations::session::ClusterSession;
 use operations::observer::Observer;
 use operations::plan_run::{Operator, PlanRun, StepReport, StepState};
 use operations::plans::{Argument, Consent, Finding, NodePlan, PlanKind, Status};
@@ -160,7 +160,7 @@ pub async fn open(
 pub async fn observe(
     found: &Found,
     joining: Vec<String>,
-) -> anyhow::Result<(Observer, EditContext)> {
+) -> anyhow::Result<(Observer, ClusterSession)> {
     let every = if found.view.is_some() { LOCAL_POLL_EVERY } else { POLL_EVERY };
     let mut observer = Observer::start(found.endpoints.clone(), found.credentials.clone(), every);
     let mut context = found.edits(observer.pool.clone())?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use operations::cluster::saved_plan::SavedPlan;
 use operations::diagnosis;
-use operations::edits::EditContext;
+use operations::session::ClusterSession;
 use playground::{Client, Engine, Home, launch};
 use protocol::{ClusterView, LinkFault, LinkView, NodeState, NodeView, Role};
 use serde::Serialize;
@@ -117,7 +117,7 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
                 let rules = Client::connect(home, name).await?.clients().await?.faults;
                 call_faults.extend(rules.iter().map(ToString::to_string));
             }
-            (view, EditContext::plans_of_local(home.cluster(name).path(), name), None)
+            (view, ClusterSession::plans_of_local(home.cluster(name).path(), name), None)
         }
         None => {
             let (view, plans, steps) =
@@ -194,7 +194,7 @@ async fn remote_view(
             anyhow::bail!("cannot reach {}: {failure}", found.title);
         }
         (cluster, context) =
-            (observer.cluster, contexts::edit_context(found.known_as(), observer.pool));
+            (observer.cluster, contexts::cluster_session(found.known_as(), observer.pool));
         view = cluster.view_of_members(&found.title);
     }
     let plans = context.saved_plans();

@@ -8,7 +8,8 @@ use std::process::ExitCode;
 use backup_store::{At, Selection};
 use clap::Args;
 use client::key_range::KeyRange;
-use operations::edits::{EditContext, EditRequest, EditSource, Extent};
+use operations::edits::{EditRequest, EditSource, Extent};
+use operations::session::{ClusterSession};
 use protocol::UsageError;
 
 use super::edits::{EXIT_CODES, EditFlags, Restoring, carry_out};
@@ -85,7 +86,7 @@ pub async fn run(arguments: &PutBack) -> anyhow::Result<ExitCode> {
                 .await?;
         }
         let mut context =
-            EditContext { others: Some(cluster.as_other()), ..shown.edits(shown.pool().await?)? };
+            ClusterSession { others: Some(cluster.as_other()), ..shown.edits(shown.pool().await?)? };
         context.means.choices = choices;
         carry_out(context, &cluster.title, request, flags.permission.dry_run, flags.json, false)
             .await

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::Args;
-use operations::edits::UnpackBackup;
+use operations::session::UnpackBackup;
 use operations::plans::PlanKind;
 use playground::Home;
 use protocol::Request;

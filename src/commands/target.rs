@@ -7,7 +7,7 @@
 
 use crate::contexts::RouteArguments;
 use crate::output::{self, Meter};
-use operations::edits::{EditContext, KnownAs, OtherCluster, ReachOther};
+use operations::session::{ClusterSession, KnownAs, OtherCluster, ReachOther};
 use operations::remote::Remote;
 use std::sync::Arc;
 use std::time::Duration;
@@ -363,9 +363,9 @@ impl Found {
     }
 
     /// For changes that are recorded in the journal.
-    pub fn edits(&self, pool: Arc<Pool>) -> anyhow::Result<EditContext> {
+    pub fn edits(&self, pool: Arc<Pool>) -> anyhow::Result<ClusterSession> {
         state_dir::open()?;
-        Ok(contexts::edit_context(self.known_as(), pool))
+        Ok(contexts::cluster_session(self.known_as(), pool))
     }
 
     /// What controls the members of a remote cluster, once they and their hosts were asked. `None` if

@@ -2,7 +2,7 @@
 
 use super::route::{Opened, Opening};
 use crate::{download, output, state_dir};
-use operations::edits::{EditContext, KnownAs, Means, OtherCluster};
+use operations::session::{ClusterSession, KnownAs, Means, OtherCluster};
 use operations::journal::Journal;
 use operations::remote::Remote;
 use playground::PlaygroundError;
@@ -185,7 +185,7 @@ impl Connection {
     /// Begins to watch the members' hosts, if they are reached. `every` is the time between two polls.
     pub fn supervise(&self, every: Duration) -> Option<Arc<Remote>> {
         let pool = Arc::new(client::Pool::new(self.credentials.clone()));
-        let context = edit_context(self.known_as.clone(), pool);
+        let context = cluster_session(self.known_as.clone(), pool);
         Some(Remote::start(self.fleet.clone()?, self.endpoints.clone(), context, every))
     }
 
@@ -225,11 +225,11 @@ impl Connection {
 }
 
 /// For changes of a cluster that are recorded in the journal, if there is a state directory.
-pub fn edit_context(known_as: KnownAs, pool: Arc<client::Pool>) -> EditContext {
+pub fn cluster_session(known_as: KnownAs, pool: Arc<client::Pool>) -> ClusterSession {
     let state_directory = state_dir::open().ok().map(|home| home.path().to_owned());
     let journal = state_directory.as_deref().map(Journal::new);
     let save_snapshot = Some(tui::snapshots_for_plans(download::for_terminal_ui()));
     let cluster = known_as.identity.name.clone();
     let means = Means { known_as, save_snapshot, state_directory, ..Means::default() };
-    EditContext { pool, journal, cluster, others: None, means }
+    ClusterSession { pool, journal, cluster, others: None, means }
 }

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use text::order::Order as _;
 use tui::{ContextColor, ContextFields};
 
-pub use connection::{Connection, edit_context};
+pub use connection::{Connection, cluster_session};
 pub use import::{Found, KUBERNETES_DIRECTORY, found};
 pub use password::PasswordSource;
 pub use route::{Opening, RouteArguments, RouteDown, is_allowed};

@@ -11,7 +11,7 @@ use clap::Args;
 use hosts::{
     Access, ControlKind, ControlSettings, Fleet, KubePlace, Memory, Reach, Runs, Site, Source, Way,
 };
-use operations::edits::KnownAs;
+use operations::session::KnownAs;
 use protocol::identity::{ClusterIdentity, History, Sameness, compare};
 
 use super::memory::Namesakes;

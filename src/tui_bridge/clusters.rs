@@ -1,7 +1,7 @@
 //! What the terminal UI can learn of other clusters: those of this machine, and the saved contexts.
 
 use client::{Credentials, User};
-use operations::edits::{KnownAs, OtherCluster};
+use operations::session::{KnownAs, OtherCluster};
 use playground::{Client, Home, launch};
 use tui::{Answer, ClusterList, ContextFields, ContextSummary, LocalCluster, LocalState};
 

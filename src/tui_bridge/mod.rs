@@ -276,7 +276,7 @@ async fn local_session(
     let control = local_control::start(home, &view.cluster, Vec::new()).await?;
     let session = tui::Session {
         is_local: true,
-        known_as: operations::edits::KnownAs::local(&view),
+        known_as: operations::session::KnownAs::local(&view),
         control: Some(control.clone()),
         endpoints: view.endpoints(),
         title: view.cluster.clone(),

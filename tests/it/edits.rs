@@ -6,10 +6,11 @@ use std::time::Instant;
 use client::key_range::KeyRange;
 use client::{Credentials, Pool};
 use operations::edits::{
-    Content, EditContext, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate, KeyEdit,
+    Content, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate, KeyEdit,
     ShortEdit,
 };
 use operations::journal::Journal;
+use operations::session::ClusterSession;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -19,7 +20,7 @@ use crate::support::tools::Engine;
 const PREFIX: &str = "/etcd-tui-test/";
 
 struct Session {
-    context: EditContext,
+    context: ClusterSession,
     _directory: tempfile::TempDir,
 }
 
@@ -34,7 +35,7 @@ fn session(url: &str) -> Session {
     let pool = Arc::new(Pool::new(Credentials::default()));
     pool.set_endpoints(&[url.to_owned()]);
     let journal = Some(Journal::new(directory.path()));
-    let context = EditContext {
+    let context = ClusterSession {
         pool,
         journal,
         cluster: "test".to_owned(),

@@ -97,7 +97,7 @@ pub struct Session {
     pub endpoints: Vec<String>,
     /// The name of the cluster.
     pub title: String,
-    pub known_as: operations::edits::KnownAs,
+    pub known_as: operations::session::KnownAs,
     /// The colour of the name in the header.
     pub color: Option<ContextColor>,
     /// What runs the members: the supervisor of a local cluster, or what reaches their hosts.
@@ -133,7 +133,7 @@ pub struct Session {
     pub open_snapshot: Option<OpenSnapshot>,
     /// Saves a snapshot of a member to a file.
     pub save_snapshot: Option<SaveSnapshot>,
-    pub unpack_backup: Option<operations::edits::UnpackBackup>,
+    pub unpack_backup: Option<operations::session::UnpackBackup>,
     /// A message to show when the session begins.
     pub notice: Option<String>,
 }

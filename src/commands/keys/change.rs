@@ -8,7 +8,8 @@ use std::process::ExitCode;
 
 use client::key_range::KeyRange;
 use client::kubernetes::is_of_kubernetes;
-use operations::edits::{EditContext, EditPreview, EditRequest, EditSource, header};
+use operations::edits::{EditPreview, EditRequest, EditSource};
+use operations::session::{ClusterSession, header};
 use operations::keys;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest};
 
@@ -22,7 +23,7 @@ const VALUE_BYTES_MAX: u64 = 64 << 20;
 const KUBERNETES: &str = "this changes Kubernetes' keys without the checks of its API server";
 
 impl Change {
-    async fn open(&self) -> anyhow::Result<EditContext> {
+    async fn open(&self) -> anyhow::Result<ClusterSession> {
         let found = self.target.find(None).await?;
         let is_unnamed = !self.target.has_name() && !self.target.client.has_typed("endpoints");
         if !(is_unnamed && env::is_running_here(&found.endpoints)) {

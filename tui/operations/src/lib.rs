@@ -21,6 +21,7 @@ pub mod plans;
 pub mod poll;
 pub mod readings;
 pub mod remote;
+pub mod session;
 pub mod space;
 pub mod time;
 

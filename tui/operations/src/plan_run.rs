@@ -6,7 +6,7 @@ use crate::cluster::risk::Risk;
 use crate::cluster::saved_plan::Choices;
 use crate::cluster::{Cluster, Polling};
 use crate::diagnosis::{self, Fault};
-use crate::edits::EditContext;
+use crate::session::ClusterSession;
 use crate::maintenance::Answer;
 use crate::observer::Observer;
 use crate::plans::{
@@ -22,7 +22,7 @@ use std::time::Duration;
 /// A plan on a cluster that is observed.
 pub struct PlanRun {
     observer: Observer,
-    context: EditContext,
+    context: ClusterSession,
     driver: Driver,
     warned: BTreeSet<String>,
 }
@@ -87,7 +87,7 @@ impl PlanRun {
     /// own choice.
     pub async fn new(
         mut observer: Observer,
-        mut context: EditContext,
+        mut context: ClusterSession,
         kind: &PlanKind,
         argument: Option<Argument>,
     ) -> Result<Self, PlanError> {
@@ -112,7 +112,7 @@ impl PlanRun {
     /// Surveys the cluster, and makes the plan. One that was interrupted goes on, unless `is_anew`.
     pub async fn open(
         mut observer: Observer,
-        context: EditContext,
+        context: ClusterSession,
         kind: &PlanKind,
         argument: Option<Argument>,
         is_anew: bool,
@@ -126,7 +126,7 @@ impl PlanRun {
                 failure: failure.clone(),
             });
         }
-        let context = EditContext { pool: observer.pool.clone(), ..context };
+        let context = ClusterSession { pool: observer.pool.clone(), ..context };
         Self::new(observer, context, kind, argument).await
     }
 
@@ -340,7 +340,7 @@ struct Unattended;
 impl Operator for Unattended {}
 
 /// Makes a member the leader, under the lock and the rules of all plans.
-pub async fn move_leader(context: EditContext, member: u64) -> Result<(), Failure> {
+pub async fn move_leader(context: ClusterSession, member: u64) -> Result<(), Failure> {
     let (endpoints, credentials) = (context.pool.endpoints(), context.pool.credentials().clone());
     let mut observer = Observer::start(endpoints, credentials, Duration::from_millis(200));
     if let Some(control) = context.means.control.clone() {

@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::Cluster;
-use crate::edits::EditContext;
+use crate::session::ClusterSession;
 use crate::maintenance::member_list::Search;
 use crate::observer::Observer;
 use crate::plan_run::{Operator, PlanRun};
@@ -39,7 +39,7 @@ const PLAN_POLL_EVERY: Duration = Duration::from_millis(500);
 pub struct Remote {
     pub fleet: Arc<Fleet>,
     /// Its journal and its means; the pool is that of the observer.
-    pub context: EditContext,
+    pub context: ClusterSession,
     endpoints: Vec<String>,
     cluster: watch::Receiver<Cluster>,
     clock: Clock,
@@ -103,7 +103,7 @@ impl Remote {
     pub fn start(
         fleet: Arc<Fleet>,
         endpoints: Vec<String>,
-        mut context: EditContext,
+        mut context: ClusterSession,
         every: Duration,
     ) -> Arc<Self> {
         // The memory of the hosts, which stands in for a missing one, is about to change.

@@ -7,7 +7,7 @@ use crate::messages::clusters::{ClusterList, ContextFields, ContextHealth};
 use crate::messages::msg::{Msg, Reply};
 use client::{Credentials, Failure, FailureKind, User};
 use operations::cluster::Cluster;
-use operations::edits::OtherCluster;
+use operations::session::OtherCluster;
 use operations::observer::Observer;
 use std::pin::Pin;
 use std::sync::Arc;

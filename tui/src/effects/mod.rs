@@ -28,7 +28,8 @@ use client::{Credentials, Failure, Pool, User, metrics};
 use clusters::{Clusters, reply};
 use futures::TryFutureExt as _;
 use operations::cluster::PollResult;
-use operations::edits::{EditContext, KnownAs, Means, PlannedEdit, ReachOther, ShortEdit};
+use operations::edits::{PlannedEdit, ShortEdit};
+use operations::session::{ClusterSession, KnownAs, Means, ReachOther};
 use operations::journal::Journal;
 use operations::space::{self, SpaceRequest};
 use operations::{certificates, connection_test, history, poll};
@@ -61,7 +62,7 @@ pub struct Executor {
     opening: Option<AbortHandle>,
     open_snapshot: Option<OpenSnapshot>,
     save_snapshot: Option<SaveSnapshot>,
-    edits: EditContext,
+    edits: ClusterSession,
     planned: Option<(RequestId, PlannedEdit)>,
     comparison: Option<AbortHandle>,
     measuring: Option<AbortHandle>,
@@ -83,7 +84,7 @@ pub struct ExecutorOptions {
     pub clusters: Option<Arc<dyn Clusters>>,
     pub open_snapshot: Option<OpenSnapshot>,
     pub save_snapshot: Option<SaveSnapshot>,
-    pub unpack_backup: Option<operations::edits::UnpackBackup>,
+    pub unpack_backup: Option<operations::session::UnpackBackup>,
     pub control: Option<Arc<dyn operations::Control>>,
     pub state_directory: Option<PathBuf>,
     /// Time between two polls.
@@ -124,7 +125,7 @@ impl Executor {
             state_directory: options.state_directory,
             ..Means::default()
         };
-        let edits = EditContext { pool: pool.clone(), journal, cluster, others, means };
+        let edits = ClusterSession { pool: pool.clone(), journal, cluster, others, means };
         // The channel is still empty.
         let _ = messages.try_send(Msg::SavedPlans(edits.saved_plans()));
         let mut executor = Self {

@@ -100,7 +100,7 @@ async fn follow<T, S: Copy>(
 }
 
 /// The same for plans, which show no progress.
-pub fn for_plans(save: SaveSnapshot) -> operations::edits::SaveSnapshot {
+pub fn for_plans(save: SaveSnapshot) -> operations::session::SaveSnapshot {
     Arc::new(move |wire, file| {
         let saving = save(wire, file, Arc::new(|_| {}));
         Box::pin(async move {

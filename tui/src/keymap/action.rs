@@ -148,7 +148,7 @@ pub enum Action {
     NewCluster,
     Connect,
     Learn,
-    EditContext,
+    ClusterSession,
     TestConnection,
     RemoveContext,
     // Overlays
@@ -376,7 +376,7 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::NewCluster, "new-cluster", "new cluster", "start a new cluster on this machine"),
     d(Action::Connect, "connect", "connect", "connect to a cluster that runs elsewhere"),
     d(Action::Learn, "learn", "learn", "learn what etcd does when members fail"),
-    d(Action::EditContext, "edit-connection", "edit", "change how the cluster is reached"),
+    d(Action::ClusterSession, "edit-connection", "edit", "change how the cluster is reached"),
     d(Action::TestConnection, "test-connection", "test", "test the connection step by step"),
     d(Action::RemoveContext, "remove-connection", "remove", "remove the saved connection"),
     d(Action::Submit, "submit", "ok", "accept"),

@@ -3,7 +3,7 @@
 use crate::certificates::{self, Certificate};
 use crate::cluster::{Cluster, EndpointState};
 use crate::diagnosis::{self, Case, Fault};
-use crate::edits::EditContext;
+use crate::session::ClusterSession;
 use crate::maintenance::{Examination, hash};
 use crate::observer::Observer;
 use crate::plans::{MemberHash, Sameness, sameness};
@@ -54,7 +54,7 @@ struct Reached {
 /// that `is_saved` is expected to lead to the same cluster each time.
 pub async fn survey(
     mut observer: Observer,
-    context: &EditContext,
+    context: &ClusterSession,
     remote: Option<&Remote>,
     is_saved: bool,
     wants: impl Fn(&str) -> bool,
@@ -136,7 +136,7 @@ fn is_healthy(cluster: &Cluster) -> bool {
     cluster.health().state == health::State::Healthy
 }
 
-async fn examine(context: &EditContext, remote: Option<&Remote>, polled: &Cluster) -> Examination {
+async fn examine(context: &ClusterSession, remote: Option<&Remote>, polled: &Cluster) -> Examination {
     let is_short = polled.voters().total < context.remembered().voters;
     let with_hosts = async {
         let mut cluster = polled.clone();

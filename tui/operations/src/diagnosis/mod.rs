@@ -21,7 +21,7 @@ pub use data::notes;
 pub use fault::{Cause, Fault, Remedy, Repair};
 
 use crate::cluster::Cluster;
-use crate::edits::EditContext;
+use crate::session::ClusterSession;
 use crate::maintenance::member_list::Search;
 use crate::maintenance::{Evidence, Examination};
 use crate::plans::MemberHash;
@@ -129,7 +129,7 @@ pub fn wanted(cluster: &Cluster) -> Evidence {
 }
 
 /// For commands that do not compare hashes.
-pub async fn examine_and_diagnose(context: &EditContext, mut cluster: Cluster) -> Vec<Fault> {
+pub async fn examine_and_diagnose(context: &ClusterSession, mut cluster: Cluster) -> Vec<Fault> {
     cluster.saved_plans = context.saved_plans();
     let found = context.examine(wanted(&cluster)).await;
     diagnose(Case::new(&cluster, &found, crate::time::unix_ms()))

@@ -1,6 +1,6 @@
 //! Compares the keys below two prefixes: reads both in order, and each at one revision.
 
-use super::{EditContext, REPORT_EVERY};
+use super::{ClusterSession, REPORT_EVERY};
 use crate::edits::{Compared, Comparison, Difference, DifferentKey};
 use client::key_range::KeyRange;
 use client::pages::Pages;
@@ -52,7 +52,7 @@ impl<'a> Side<'a> {
     }
 }
 
-impl EditContext {
+impl ClusterSession {
     pub async fn compare(self, comparison: Comparison, messages: mpsc::Sender<Compared>) {
         let mut compared = Compared::default();
         let outcome = self.find_differences(&comparison, &messages, &mut compared).await;

@@ -8,36 +8,29 @@ mod bulk;
 mod compare;
 mod comparison;
 mod etcdctl;
-mod examine;
-mod inspection;
 mod key_change;
 mod kubernetes;
 mod leases;
-mod maintenance;
-mod means;
 mod origin;
 mod plan;
 mod put_back;
 mod request;
 mod saved_file;
-mod saved_plans;
 mod transaction;
 mod versions;
 mod write;
 
-use crate::journal::{Journal, JournalEntry};
+use crate::journal::JournalEntry;
+use crate::session::{ClusterSession, KnownAs, Means, OtherCluster, entry, header};
 use client::keys::kv;
 use client::{Credentials, Failure, Pool, members};
-use futures::future::BoxFuture;
 use key_change::{KeyChange, conflicts};
-pub use means::{KnownAs, Means, SaveSnapshot, UnpackBackup};
 use plan::Planner;
-use proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use proto::etcdserverpb::{ResponseHeader, StatusRequest, TxnRequest, TxnResponse};
+use proto::etcdserverpb::{ResponseHeader, TxnRequest, TxnResponse};
 use saved_file::{Reader, SavedFile, Writer};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
@@ -50,32 +43,6 @@ pub use request::*;
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// Time between two reports of progress.
 const REPORT_EVERY: Duration = Duration::from_millis(100);
-
-/// What every edit needs.
-#[derive(Clone)]
-pub struct EditContext {
-    pub pool: Arc<Pool>,
-    /// `None` if there is no state directory.
-    pub journal: Option<Journal>,
-    /// The name of the cluster in the journal.
-    pub cluster: String,
-    pub others: Option<ReachOther>,
-    pub means: Means,
-}
-
-/// The other side of a copy or a comparison.
-#[derive(Clone)]
-pub struct OtherCluster {
-    pub endpoints: Vec<String>,
-    pub credentials: Credentials,
-    pub known_as: KnownAs,
-}
-
-/// Finds the endpoints and the user of another cluster by its name. The second argument says whether
-/// it is to be changed. `None` for a URL that it does not know. The error is a sentence for the user.
-pub type ReachOther = Arc<
-    dyn Fn(String, bool) -> BoxFuture<'static, Result<Option<OtherCluster>, String>> + Send + Sync,
->;
 
 /// An edit that was planned. Its file is removed if it is not made.
 struct Plan {
@@ -116,7 +83,7 @@ impl PlannedEdit {
     }
 }
 
-impl EditContext {
+impl ClusterSession {
     /// Makes a short edit: all changes or none.
     pub async fn edit(self, mut edit: EditRequest) -> Result<ShortEdit, Failure> {
         let restores = edit.source.restores();
@@ -378,19 +345,6 @@ impl EditContext {
         outcome
     }
 
-    fn new_entry(&self, text: &str) -> JournalEntry {
-        static ENTRIES: AtomicU64 = AtomicU64::new(0);
-        let (unix_ms, number) = (crate::time::unix_ms(), ENTRIES.fetch_add(1, Ordering::Relaxed));
-        JournalEntry {
-            id: format!("{unix_ms:013}-{}-{number}", std::process::id()),
-            unix_ms,
-            cluster: self.cluster.clone(),
-            identity: Some(self.means.known_as.identity.clone()),
-            text: text.to_owned(),
-            ..JournalEntry::default()
-        }
-    }
-
     /// Begins the entry and the saved file of an edit.
     async fn begin(&self, title: &str) -> Result<(ResponseHeader, JournalEntry, Writer), Failure> {
         let journal = self.journal.as_ref().ok_or_else(no_directory)?;
@@ -444,16 +398,6 @@ impl EditContext {
     }
 }
 
-/// A new entry for a change of the cluster as it is now.
-async fn entry(
-    context: &EditContext,
-    title: &str,
-) -> Result<(ResponseHeader, JournalEntry), Failure> {
-    let header = header(&context.pool).await?;
-    let entry = JournalEntry { revision: header.revision, ..context.new_entry(title) };
-    Ok((header, entry))
-}
-
 /// What undoing an entry is called: after the change that it all began with.
 fn undo_text(entries: &[JournalEntry], undone: &JournalEntry) -> String {
     let earlier =
@@ -489,19 +433,6 @@ impl Progress {
 async fn send(pool: &Pool, request: TxnRequest) -> Result<TxnResponse, Failure> {
     let channel = pool.any()?;
     pool.within(ANSWER_WITHIN, kv(channel).txn(request)).await
-}
-
-/// The id and the revision of the cluster.
-pub async fn header(pool: &Pool) -> Result<ResponseHeader, Failure> {
-    let mut client = MaintenanceClient::new(pool.any()?);
-    let header = match pool.within(ANSWER_WITHIN, client.status(StatusRequest {})).await {
-        // Some versions of etcd show their status to root only.
-        Err(failure) if failure.kind == client::FailureKind::Denied => {
-            send(pool, TxnRequest::default()).await?.header
-        }
-        status => status?.header,
-    };
-    Ok(header.unwrap_or_default())
 }
 
 fn no_directory() -> Failure {

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::key_change::KeyChange;
 use super::saved_file::Reader;
-use super::{ANSWER_WITHIN, EditContext};
+use super::{ANSWER_WITHIN, ClusterSession};
 use crate::journal::JournalEntry;
 
 /// How many keys of an entry are looked up in the history.
@@ -93,7 +93,7 @@ async fn history_of_key(
     })
 }
 
-impl EditContext {
+impl ClusterSession {
     async fn present_identity(&self, header: &ResponseHeader) -> ClusterIdentity {
         let mut present =
             ClusterIdentity { id: Some(header.cluster_id), ..self.means.known_as.identity.clone() };

@@ -4,9 +4,10 @@ use super::etcdctl::FirstChanges;
 use super::key_change::{KeyChange, revision};
 use super::saved_file::{Reader, SavedFile, Writer};
 use super::write::Schedule;
-use super::{Choices, EditContext, Progress, disk_failure};
+use super::{ClusterSession, Progress, disk_failure};
 use crate::edits::{EditPreview, EditSource, KeyEdit};
 use crate::journal::{Journal, JournalEntry};
+use crate::session::Choices;
 use client::key_range::KeyRange;
 use client::keys::versions;
 use client::pages::Pages;
@@ -32,7 +33,12 @@ pub struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    pub fn new(context: &'a EditContext, writer: Writer, title: &str, recent: Option<i64>) -> Self {
+    pub fn new(
+        context: &'a ClusterSession,
+        writer: Writer,
+        title: &str,
+        recent: Option<i64>,
+    ) -> Self {
         let preview = EditPreview {
             title: title.to_owned(),
             recent: recent.map(|_| 0),

@@ -57,15 +57,6 @@ pub enum Extent {
     Exact,
 }
 
-/// The safeguards that the user has turned off.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Choices {
-    /// A key whose lease has expired comes back without one.
-    pub drops_expired_leases: bool,
-    /// Objects of Kubernetes are written although its controllers may delete them.
-    pub ignores_controllers: bool,
-}
-
 impl EditSource {
     /// The cluster that is changed, if it is not that of the session.
     pub fn other_cluster(&self) -> Option<&str> {

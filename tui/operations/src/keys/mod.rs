@@ -13,7 +13,8 @@ pub use spool::Spool;
 pub use unrecorded::{delete_unrecorded, plan_deletion, put_unrecorded};
 pub use watch::watch;
 
-use crate::edits::{Content, EditContext, EditRequest, KeyEdit, ShortEdit};
+use crate::edits::{Content, EditRequest, KeyEdit, ShortEdit};
+use crate::session::{ClusterSession};
 use client::keys::kv;
 use client::pages::Pages;
 use client::{Credentials, Failure, FailureKind, Pool, members};
@@ -129,7 +130,7 @@ pub fn get<'a>(
 
 /// Writes a key. The response always has the version that was replaced.
 pub async fn put(
-    context: &EditContext,
+    context: &ClusterSession,
     request: &PutRequest,
     dry_run: bool,
 ) -> Result<PutResponse, Failure> {

@@ -216,7 +216,7 @@ impl Screen for ConnectionScreen {
     fn hints(&self, _shared: &Shared) -> Vec<Action> {
         match self.editing() {
             Some(_) => vec![Action::Save, Action::NextField, Action::Cancel],
-            None => vec![Action::Open, Action::EditContext, Action::TestConnection, Action::Back],
+            None => vec![Action::Open, Action::ClusterSession, Action::TestConnection, Action::Back],
         }
     }
 
@@ -225,7 +225,7 @@ impl Screen for ConnectionScreen {
             (Action::Open, Some(name)) => {
                 out.run(Command::Clusters(ClusterCommand::Visit(Place::Context(name))))
             }
-            (Action::EditContext, name) => {
+            (Action::ClusterSession, name) => {
                 let at = self.field_to_change();
                 self.begin(out, name);
                 self.at = at;

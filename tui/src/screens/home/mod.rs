@@ -150,7 +150,7 @@ impl Screen for HomeScreen {
     }
 
     fn hints(&self, _shared: &Shared) -> Vec<Action> {
-        let on_contexts = [Action::EditContext, Action::TestConnection, Action::RemoveContext];
+        let on_contexts = [Action::ClusterSession, Action::TestConnection, Action::RemoveContext];
         match self.table.current().map(|row| &row.place) {
             Some(Place::Context(_)) => [vec![Action::Open], on_contexts.to_vec()].concat(),
             Some(_) => vec![Action::Open],
@@ -174,7 +174,7 @@ impl Screen for HomeScreen {
             Action::NewCluster => self.ask_for_name(out),
             Action::Connect => out.run(Command::Clusters(ClusterCommand::Edit(None))),
             Action::Learn => out.run(Command::Clusters(ClusterCommand::Visit(Place::Learn))),
-            Action::EditContext => {
+            Action::ClusterSession => {
                 if let Some(name) = self.context(out) {
                     out.run(Command::Clusters(ClusterCommand::Edit(Some(name))));
                 }

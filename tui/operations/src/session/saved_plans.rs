@@ -4,7 +4,7 @@
 
 use hosts::{Memory, MemoryError};
 
-use super::EditContext;
+use super::ClusterSession;
 use crate::cluster::saved_plan::{self, KEPT_FOR_MS, SavedPlan};
 use crate::time::unix_ms;
 
@@ -31,7 +31,7 @@ fn recent_plans(file: &Memory) -> Result<Vec<SavedPlan>, PlanStoreError> {
     Ok(plans)
 }
 
-impl EditContext {
+impl ClusterSession {
     fn plan_file(&self) -> Result<Memory, PlanStoreError> {
         Ok(self.memory("plans").ok_or(PlanStoreError::NoDirectory)?.with_format(FORMAT))
     }

@@ -11,7 +11,7 @@ use hosts::{Control, Memory, Outcome, Ran, Task};
 use protocol::ClusterView;
 use protocol::identity::ClusterIdentity;
 
-use super::{EditContext, EditOutcome};
+use super::{ClusterSession, EditOutcome};
 use crate::cluster::Cluster;
 use crate::cluster::remembered::Remembered;
 use crate::journal::JournalEntry;
@@ -74,7 +74,7 @@ fn failure(error: hosts::Error) -> Failure {
     }
 }
 
-impl EditContext {
+impl ClusterSession {
     pub(super) async fn on_host(&self, name: String, task: Task) -> Result<Outcome, Failure> {
         let control = self.means.control.clone();
         let control =

@@ -10,14 +10,14 @@ use client::members::Member;
 use futures::future::{join, join_all};
 use hosts::{Control, Outcome, StoredMembers, Task};
 
-use super::EditContext;
+use super::ClusterSession;
 use crate::maintenance::member_list::{Search, on_host};
 use crate::maintenance::{Evidence, Witness, probe};
 
 /// Each host that is found may have newer data, which names further hosts.
 const SEARCH_ROUNDS_MAX: usize = 4;
 
-impl EditContext {
+impl ClusterSession {
     pub(crate) async fn inspect(&self, mut evidence: Evidence) -> Evidence {
         evidence.remembered_revision = self.remembered().revision;
         let Some(control) = &self.means.control else {

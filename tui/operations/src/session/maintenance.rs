@@ -1,13 +1,13 @@
 //! Records changes of the cluster that change no keys. They are made even if nothing can be recorded:
 //! the disk of this machine must not stop the rescue of a cluster.
 
-use super::EditContext;
-use crate::edits::EditOutcome;
+use super::ClusterSession;
+use crate::journal::EditOutcome;
 use crate::maintenance::{self, Answer, Maintenance};
 use client::{Failure, FailureKind};
 use futures::future::BoxFuture;
 
-impl EditContext {
+impl ClusterSession {
     /// Carries out a maintenance request, and writes an entry if it changes the cluster.
     pub async fn maintain(self, request: Maintenance) -> Result<Answer, Failure> {
         match request {

@@ -8,14 +8,14 @@ use client::{FailureKind, members, metrics};
 use futures::future::{join_all, join5};
 use hosts::{Condition, Outcome, Site, Task};
 
-use super::EditContext;
+use super::ClusterSession;
 use crate::maintenance::{Contact, Evidence, Examination, Rival, Witness, probe, test_read};
 
 const RESPONDS_WITHIN: Duration = Duration::from_secs(2);
 /// A member that exits at each start has another process after this time.
 const CRASHES_WITHIN: Duration = Duration::from_secs(2);
 
-impl EditContext {
+impl ClusterSession {
     pub async fn examine(&self, wanted: Evidence) -> Examination {
         let evidence = self.inspect(wanted).await;
         let revision = evidence.statuses().map(|status| status.revision).min().unwrap_or(0);
