@@ -6,10 +6,13 @@
 //! do not count as length. A folder that is named here but missing is a failure, because a
 //! check that reads nothing passes for ever.
 
+mod crates;
 mod layers;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use crates::MAY_IMPORT;
 
 /// Longest file without its tests.
 const FILE_LINES_MAX: usize = 600;
@@ -23,6 +26,7 @@ const SOURCES: &[&str] = &[
     "node/backup-store/src",
     "node/bbolt/src",
     "node/client/src",
+    "node/etcd-facts/src",
     "node/etcd-log/src",
     "node/text/src",
     "node/net/src",
@@ -45,57 +49,6 @@ const SOURCES: &[&str] = &[
     "tests",
 ];
 
-/// Crates of the workspace that each crate may depend on.
-const MAY_IMPORT: &[(&str, &[&str])] = &[
-    ("node/os", &[]),
-    ("node/proto", &[]),
-    ("node/net", &["os", "text"]),
-    ("node/backup-store", &["client", "node", "os", "proto", "protocol", "text"]),
-    ("node/bbolt", &[]),
-    ("node/etcd-log", &[]),
-    ("node", &["bbolt", "etcd_log", "net", "os", "proto", "state", "text"]),
-    ("node/state", &["proto"]),
-    ("node/proxy", &["node", "proto"]),
-    ("node/client", &["net", "proto", "text"]),
-    ("node/text", &[]),
-    (
-        "playground",
-        &["advice", "client", "health", "link-proxies", "os", "proto", "protocol", "text"],
-    ),
-    (
-        "playground/client-proxy",
-        &[
-            "client",
-            "link-proxies",
-            "node",
-            "os",
-            "playground",
-            "proto",
-            "protocol",
-            "proxy",
-            "text",
-        ],
-    ),
-    ("playground/bench", &["advice", "client", "os", "playground", "proto", "protocol", "text"]),
-    (
-        "playground/drills",
-        &["advice", "client", "health", "history", "os", "playground", "proto", "protocol", "text"],
-    ),
-    ("node/health", &[]),
-    ("playground/history", &[]),
-    ("playground/links", &["protocol"]),
-    ("playground/protocol", &["advice", "health", "text"]),
-    ("tui", &["advice", "client", "health", "operations", "proto", "protocol", "text"]),
-    ("tui/hosts", &["bbolt", "etcd_log", "net", "os", "protocol", "state", "text"]),
-    (
-        "tui/operations",
-        &[
-            "advice", "bbolt", "client", "etcd_log", "health", "hosts", "os", "proto", "protocol",
-            "text",
-        ],
-    ),
-];
-
 const WORKSPACE_CRATES: &[&str] = &[
     "advice",
     "backup-store",
@@ -104,6 +57,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "client",
     "client-proxy",
     "drills",
+    "etcd_facts",
     "etcd_log",
     "health",
     "history",

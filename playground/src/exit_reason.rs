@@ -1,8 +1,10 @@
 //! Finds out why a node process ended, from its exit status and the end of its log.
 //!
-//! Known log messages (our own node's and etcd's) become a sentence with the remedy. For any other
-//! exit the last error line of the log is shown. Texts are compared here, because its log is all that an
-//! ended process leaves.
+//! A message that [`etcd_facts`] knows becomes a sentence with the remedy. For any other exit the last error line
+//! of the log is shown.
+
+use etcd_facts::exit::{Sign, is_error, is_fatal};
+use etcd_facts::log_line::LogLine;
 
 /// How a process ended.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -22,56 +24,23 @@ pub struct ExitReason {
     pub why: String,
 }
 
-/// Placeholder for the command that replaces the node.
-const REPLACE: &str = "{replace}";
-
-const REMOVED: &str =
-    "this member was removed from the cluster: {replace} wipes it and adds it again";
-
-const DAMAGED: &str = "its log is damaged, and skipping the damage could lose acknowledged writes: \
-     {replace} removes it and adds it again";
-
-/// Log messages and their meaning. The first match counts, so specific ones come first.
-const TEXTS: [(&str, &str); 14] = [
-    ("must be removed", REMOVED),
-    ("has been permanently removed", REMOVED),
-    (
-        "has already been bootstrapped",
-        "its data is gone, but the cluster still lists it as a member: {replace} removes it and \
-         adds it again",
-    ),
-    (
-        "is out of range [lastIndex",
-        "its data is gone, and the leader expects entries that it acknowledged: {replace} removes \
-         it and adds it again",
-    ),
-    (
-        "cluster ID mismatch",
-        "its peers belong to another cluster: two clusters share these addresses",
-    ),
-    (
-        "member count is unequal",
-        "--initial-cluster does not match the members of the cluster: {replace} adds it correctly",
-    ),
-    (
-        "unmatched member while checking PeerURLs",
-        "--initial-cluster does not match the members of the cluster: {replace} adds it correctly",
-    ),
-    ("; the file was left as it is", DAMAGED),
-    ("crc mismatch", DAMAGED),
-    ("max entry size limit exceeded", DAMAGED),
-    ("wal: unexpected EOF", DAMAGED),
-    (
-        "flag provided but not defined",
-        "this binary does not know one of its flags, which its log names: correct your own flag, or use \
-         another binary with --etcd-bin",
-    ),
-    ("no space left on device", "the disk is full: free some space, then start it again"),
-    (
-        "address already in use",
-        "another process listens on its port: stop that process, then start it again",
-    ),
-];
+/// `None` if the line of the log says it best.
+fn meaning(sign: Sign, replace: &str) -> Option<String> {
+    let renewal = format!("{replace} removes it and adds it again");
+    Some(match sign {
+        Sign::Removed => format!("this member was removed from the cluster: {replace} wipes it and adds it again"),
+        Sign::AlreadyBootstrapped => format!("its data is gone, but the cluster still lists it as a member: {renewal}"),
+        Sign::LogTooShort => format!("its data is gone, and the leader expects entries that it acknowledged: {renewal}"),
+        Sign::OtherCluster => "its peers belong to another cluster: two clusters share these addresses".into(),
+        Sign::WrongInitialCluster => format!("--initial-cluster does not match the members of the cluster: {replace} adds it correctly"),
+        Sign::DamagedLog => format!("its log is damaged, and skipping the damage could lose acknowledged writes: {renewal}"),
+        Sign::UnknownFlag => "this binary does not know one of its flags, which its log names: correct your own flag, or use another binary with --etcd-bin".into(),
+        Sign::DiskFull => "the disk is full: free some space, then start it again".into(),
+        Sign::PortInUse => "another process listens on its port: stop that process, then start it again".into(),
+        Sign::FileTooLarge => "a write to its disk failed: free some space, then start it again".into(),
+        Sign::Inconsistent | Sign::DamagedDatabase | Sign::NoAccess => return None,
+    })
+}
 
 /// Explains an exit. `tail` is the end of the node's log, oldest line first. `on_request` says that
 /// the supervisor killed the process. `replace` is the command that replaces the node.
@@ -79,15 +48,14 @@ pub fn explain(exit: Exit, tail: &[String], on_request: bool, replace: &str) -> 
     if on_request {
         return ExitReason { removed: false, why: "killed on request".to_owned() };
     }
-    for (text, meaning) in TEXTS {
-        if tail.iter().any(|line| line.contains(text)) {
-            let why = meaning.replace(REPLACE, replace);
-            return ExitReason { removed: meaning == REMOVED, why };
-        }
-    }
-    if tail.iter().any(|line| line.contains("file too large")) {
-        let why = "a write to its disk failed: free some space, then start it again".to_owned();
-        return ExitReason { removed: false, why };
+    // A member also mentions its log when nothing is wrong with that.
+    let sign_of = |line: &String| {
+        Sign::of(line).filter(|sign| *sign != Sign::DamagedLog || is_fatal(line) || is_error(line))
+    };
+    if let Some(sign) = tail.iter().filter_map(sign_of).min()
+        && let Some(why) = meaning(sign, replace)
+    {
+        return ExitReason { removed: sign == Sign::Removed, why };
     }
     let ended = match exit {
         Exit::Code(code) => format!("exited with status {code}"),
@@ -104,27 +72,14 @@ pub fn explain(exit: Exit, tail: &[String], on_request: bool, replace: &str) -> 
 
 /// The last log line that reports an error; without one, the last line.
 pub fn last_message(tail: &[String]) -> Option<String> {
-    let is_error = |line: &&String| {
-        ["\"level\":\"error\"", "\"level\":\"fatal\"", "\"level\":\"panic\"", "panicked at"]
-            .iter()
-            .any(|mark| line.contains(mark))
-            || line.starts_with("panic: ")
+    let line = tail.iter().rfind(|line| is_fatal(line) || is_error(line)).or(tail.last())?;
+    let Some(parsed) = LogLine::parse(line).filter(|parsed| !parsed.message.is_empty()) else {
+        return Some(line.trim().to_owned());
     };
-    let line = tail.iter().rev().find(is_error).or_else(|| tail.last())?;
-    Some(summary(line))
-}
-
-/// Message and error of a JSON log line; other lines are returned unchanged.
-pub fn summary(line: &str) -> String {
-    let Ok(serde_json::Value::Object(fields)) = serde_json::from_str(line) else {
-        return line.trim().to_owned();
-    };
-    let text = |name: &str| fields.get(name).and_then(serde_json::Value::as_str);
-    match (text("msg"), text("error").or(text("err"))) {
-        (Some(message), Some(error)) => format!("{message}: {error}"),
-        (Some(message), None) => message.to_owned(),
-        _ => line.trim().to_owned(),
-    }
+    Some(match parsed.field("error").or(parsed.field("err")) {
+        Some(error) => format!("{}: {error}", parsed.message),
+        None => parsed.message,
+    })
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use crate::failure::suggest_https;
 use crate::pool::Rank;
 use crate::{Failure, FailureKind, Pool, Session, Wire};
+use etcd_facts::{Behaviour, Version};
 use proto::etcdserverpb::cluster_client::ClusterClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{
@@ -34,11 +35,13 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
-    /// Whether this version refuses all simple tokens after it has joined with a snapshot (etcd #13134).
+    /// Whether its version is known not to have this behaviour.
+    pub fn lacks(&self, behaviour: Behaviour) -> bool {
+        Version::parse(&self.version).is_some_and(|version| !version.has(behaviour))
+    }
+
     pub fn needs_restart_for_tokens(&self) -> bool {
-        let numbers: Vec<u32> =
-            self.version.split('.').map_while(|part| part.parse().ok()).collect();
-        matches!(numbers[..], [3, ..=3, _] | [3, 4, ..=19] | [3, 5, ..=2])
+        self.lacks(Behaviour::AcceptsTokensAfterSnapshot)
     }
 
     /// The applied index, or else the commit index.

@@ -7,7 +7,6 @@
 //! - [`clients`], [`call`], [`call_fault`]: what applications do behind a proxy, and faults of calls.
 //! - [`selector`]: nodes by name or role.
 //! - [`identity`]: whether a record belongs to a cluster.
-//! - [`log_line`]: log lines of nodes.
 //! - [`drill`]: a drill in the catalogue, while it runs, and its result; [`timeline`]: how clients
 //!   were served meanwhile; [`application`]: the application that used the cluster.
 //!
@@ -23,7 +22,6 @@ mod error;
 pub mod event;
 pub mod identity;
 pub mod link;
-pub mod log_line;
 pub mod node_fault;
 pub mod request;
 pub mod selector;

@@ -8,10 +8,12 @@
 //! 0.0.0.0 reaches this machine without counting as one. So traffic between members passes the
 //! proxies of the links.
 
+use etcd_facts::{Behaviour, Version};
+
 use crate::{
     certificates::Certificates,
     dirs::ClusterDirs,
-    spec::{ClusterSpec, Engine, Failover, NodeSpec, VersionFlags},
+    spec::{ClusterSpec, Engine, Failover, NodeSpec},
 };
 
 /// The hidden subcommand of this program that replaces itself with another program.
@@ -44,7 +46,7 @@ pub fn command(
         (Engine::Etcd, Some(binary)) => {
             let mut shown = vec![binary.path.display().to_string()];
             shown.extend(common_flags(spec, node, dirs));
-            shown.extend(etcd_flags(spec, VersionFlags::of(binary.version)));
+            shown.extend(etcd_flags(spec, binary.version));
             let mut argv = vec![GUARD.to_owned(), supervisor.to_string()];
             argv.extend(shown.iter().cloned());
             let environment = proxy.map(proxy_environment).unwrap_or_default();
@@ -108,12 +110,12 @@ fn common_flags(spec: &ClusterSpec, node: &NodeSpec, dirs: &ClusterDirs) -> Vec<
     flags
 }
 
-fn etcd_flags(spec: &ClusterSpec, needs: VersionFlags) -> Vec<String> {
+fn etcd_flags(spec: &ClusterSpec, version: Version) -> Vec<String> {
     let mut flags = Vec::new();
-    if needs.names_logger {
+    if !version.has(Behaviour::LogsJson) {
         flags.push("--logger=zap".to_owned());
     }
-    if needs.names_pre_vote && spec.settings.pre_vote.is_none() {
+    if !version.has(Behaviour::PreVotes) && spec.settings.pre_vote.is_none() {
         flags.push("--pre-vote=true".to_owned());
     }
     flags.extend(chosen_flags(spec));

@@ -5,12 +5,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::spec::{Binary, ClusterSpec, Engine, NodeSpec, Version};
+use etcd_facts::Behaviour;
 
-/// The first version whose tools can raise the revision.
-const BUMPS_SINCE: Version = Version { major: 3, minor: 6, patch: 0 };
-/// The first version whose `etcdctl` cannot restore.
-const CTL_UNTIL: Version = Version { major: 3, minor: 6, patch: 0 };
+use crate::spec::{Binary, ClusterSpec, Engine, NodeSpec};
 
 /// The restore of one node.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +36,7 @@ pub fn missing(spec: &ClusterSpec, bump: bool) -> Option<String> {
     let mut binaries = binaries.filter(|_| spec.engine == Engine::Etcd);
     binaries.find_map(|binary| match tool(binary) {
         Err(why) => Some(why),
-        Ok(_) if bump && binary.version < BUMPS_SINCE => Some(format!(
+        Ok(_) if bump && !binary.version.has(Behaviour::AlwaysRaisesRevision) => Some(format!(
             "the tools of etcd {} cannot raise the revision: use 3.6 or later",
             binary.version
         )),
@@ -49,9 +46,14 @@ pub fn missing(spec: &ClusterSpec, bump: bool) -> Option<String> {
 
 fn tool(binary: &Binary) -> Result<PathBuf, String> {
     let beside = |name: &str| Some(binary.path.with_file_name(name)).filter(|path| path.is_file());
-    let ctl = || beside("etcdctl").filter(|_| binary.version < CTL_UNTIL);
+    let ctl =
+        || beside("etcdctl").filter(|_| !binary.version.has(Behaviour::RestoresOnlyWithEtcdutl));
     beside("etcdutl").or_else(ctl).ok_or_else(|| {
-        let wanted = if binary.version < CTL_UNTIL { "etcdutl or etcdctl" } else { "etcdutl" };
+        let wanted = if !binary.version.has(Behaviour::RestoresOnlyWithEtcdutl) {
+            "etcdutl or etcdctl"
+        } else {
+            "etcdutl"
+        };
         format!(
             "restoring a snapshot needs {wanted} in the same directory as {}",
             binary.path.display()

@@ -17,15 +17,14 @@ mod choice;
 mod engine;
 mod node_flag;
 mod settings;
-mod version;
 
 pub use access::{Access, SECOND_PORT};
 pub use binary::Binary;
 pub use choice::EngineChoice;
 pub use engine::Engine;
+pub use etcd_facts::Version;
 pub use node_flag::NodeFlag;
 pub use settings::{Failover, Settings};
-pub use version::{Version, VersionFlags};
 
 /// Largest cluster. etcd recommends at most seven members.
 pub const NODES_MAX: usize = 9;

@@ -8,4 +8,4 @@ systemctl restart k3s.service
 ## preflight: Start
 has_programs /bin/etcd
 ## logs
-follow journalctl -u k3s.service -o cat --no-pager -n 1000 -f
+follow journalctl -u k3s.service -o json --all --no-pager -n 1000 -f

@@ -130,7 +130,7 @@ has_programs setsid gzip dd; can_rebuild "$data" "$wal" $((2 * $(size_of "$data/
 tool=$(tool_of /proc/7/root/bin/etcd)
 [ -z "$(raising "$tool" 1)" ] || echo raises
 ## logs
-follow journalctl -u etcd.service -o cat --no-pager -n 1000 -f
+follow journalctl -u etcd.service -o json --all --no-pager -n 1000 -f
 ## examine
 data=/srv/etcd; wal=/srv/etcd/member/wal
 tool=$(tool_of /proc/7/root/bin/etcd)

@@ -135,7 +135,7 @@ can_start_unit etcd.service
 has_programs cmp; note_package /bin/etcd; cmp -s /new/etcd /bin/etcd || has_room "$(dirname /bin/etcd)" $((4 * $(size_of /new/etcd)))
 has_no_v2_keys /bin/etcd "$data" "$wal"
 ## logs
-follow journalctl -u etcd.service -o cat --no-pager -n 1000 -f
+follow journalctl -u etcd.service -o json --all --no-pager -n 1000 -f
 ## examine
 data=/data; wal=/data/member/wal
 tool=$(tool_of /bin/etcd)

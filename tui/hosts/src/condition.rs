@@ -141,9 +141,7 @@ pub async fn read(shell: &Shell, site: &Site) -> Result<Condition, Error> {
     }
     match site.manager().as_deref().and_then(|manager| manager.image()) {
         Some(image) => {
-            let version = crate::commands::checks::image_version(image);
-            condition.version =
-                version.map(|[major, minor, patch]| format!("{major}.{minor}.{patch}"));
+condition.version = etcd_facts::Version::of_image(image).map(String::from);
         }
         None if site.is_awaited && launch.mounts.is_none() => {
             lines.push(format!("timeout 20 env -i {} --version", quote(&launch.program)));

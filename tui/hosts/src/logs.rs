@@ -9,6 +9,7 @@ use std::io::{self, Seek as _, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_facts::log_line::bare;
 use os::Reopenable;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::Child;
@@ -29,14 +30,6 @@ const OPEN_AGAIN_AFTER: Duration = Duration::from_secs(2);
 pub struct Mirror {
     file: Reopenable,
     _copying: JoinSet<()>,
-}
-
-/// A line without what the container runtime puts before it: `TIME stderr F `.
-fn bare(line: &str) -> &str {
-    match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
-        [_, "stderr" | "stdout", "F" | "P", rest] => rest,
-        _ => line,
-    }
 }
 
 impl Fleet {
@@ -69,7 +62,7 @@ impl Fleet {
         let output = child.wait_with_output().await.map_err(|it| Error::Failed(it.to_string()))?;
         let text = String::from_utf8_lossy(&output.stdout);
         match (output.status.success(), text.lines().last()) {
-            (true, _) => Ok(text.lines().map(|line| bare(line).to_owned()).collect()),
+            (true, _) => Ok(text.lines().map(|line| bare(line).into_owned()).collect()),
             (false, Some(why)) => Err(Error::Failed(text::printable(why))),
             (false, None) => Err(Error::Failed(crate::child::last_words(&output))),
         }
@@ -132,7 +125,7 @@ impl Copy {
             (&mut output).take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await,
             Ok(1..)
         ) {
-            let line = bare(String::from_utf8_lossy(&bytes).trim_end()).to_owned();
+            let line = bare(String::from_utf8_lossy(&bytes).trim_end()).into_owned();
             if !copied.contains(&line) {
                 self.append(line);
             }

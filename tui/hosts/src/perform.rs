@@ -13,12 +13,6 @@ use crate::{
     kube, snapshot, trial, without_scripts,
 };
 
-/// The flags that a minor version of etcd has removed, for images, which cannot be asked.
-const REMOVED: [((u32, u32), &[&str]); 2] = [
-    ((3, 6), &["--enable-v2", "--experimental-enable-v2v3", "--proxy"]),
-    ((3, 7), &["--experimental-", "--discovery-fallback", "--discovery-proxy"]),
-];
-
 pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Claim>) -> Ran {
     let mut commands = Vec::new();
     let outcome = async {
@@ -307,16 +301,14 @@ async fn check_program(shell: &Shell, site: &Site, program: &str) -> Result<Outc
 
 fn check_image(site: &Site, image: &str) -> Result<Outcome, Error> {
     let is_plain = image.chars().all(|c| c.is_ascii_alphanumeric() || "./:@-_".contains(c));
-    let (Some([major, minor, patch]), true) = (checks::image_version(image), is_plain) else {
+    let (Some(version), true) = (etcd_facts::Version::of_image(image), is_plain) else {
         return Err(Error::Refused(format!(
             "{} runs from an image: name one with its version, like etcd:3.7.4-0",
             site.name
         )));
     };
-    let gone: Vec<&str> =
-        REMOVED.iter().filter(|it| it.0 <= (major, minor)).flat_map(|it| it.1).copied().collect();
     let flags =
         site.launch.settings().into_iter().filter_map(|it| Some(it.split_once('=')?.0.to_owned()));
-    let removed = flags.filter(|flag| gone.iter().any(|start| flag.starts_with(start))).collect();
-    Ok(Outcome::Program { version: format!("{major}.{minor}.{patch}"), removed })
+    let removed = flags.filter(|flag| version.has_removed(flag)).collect();
+    Ok(Outcome::Program { version: version.to_string(), removed })
 }

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use etcd_facts::log_line;
 use playground::logs::Follower;
+use protocol::ClusterEvent;
 use protocol::timeline::FeedLine;
-use protocol::{ClusterEvent, log_line};
 use tokio::time::Instant;
 
 use super::leaders::Leaders;

@@ -2,6 +2,7 @@
 //!
 //! Invariant: they leave the member and its data unchanged.
 
+use etcd_facts::Version;
 use text::shell::quote;
 
 use super::data::{etcd, is_ours};
@@ -111,8 +112,8 @@ fn has_tools(site: &Site, manager: &dyn ServiceManager) -> Vec<String> {
     let etcd = etcd(site);
     let mut lines = vec![format!("tool=$(tool_of {etcd})")];
     if let (Some(image), None) = (manager.image(), &site.process) {
-        lines.push(match image_version(image) {
-            Some([major, minor, _]) => format!(
+        lines.push(match Version::of_image(image) {
+            Some(Version { major, minor, .. }) => format!(
                 r#"[ "$(minor_of {etcd})" = {major}.{minor} ] || fail its image has etcd {major}.{minor}: install that version on its host"#
             ),
             None => format!(r#"note "its image names no version, so the host's etcd $(minor_of {etcd}) is used""#),
@@ -120,13 +121,6 @@ fn has_tools(site: &Site, manager: &dyn ServiceManager) -> Vec<String> {
     }
     lines.push(r#"[ -z "$(raising "$tool" 1)" ] || echo raises"#.to_owned());
     lines
-}
-
-/// The version in the tag of an image.
-pub fn image_version(image: &str) -> Option<[u32; 3]> {
-    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
-    let numbers = tag.trim_start_matches('v').split('-').next()?.split('.');
-    numbers.map_while(|it| it.parse().ok()).collect::<Vec<u32>>().try_into().ok()
 }
 
 pub fn examine(site: &Site) -> String {

@@ -33,8 +33,8 @@ pub type SignCache = parking_lot::Mutex<HashMap<String, (String, Instant, Signs)
 impl Signs {
     pub fn of(previous: &[String], present: &[String]) -> Self {
         let member_in = |line: &String| {
-            let (_, rest) = line.split_once("\"local-member-id\":\"")?;
-            u64::from_str_radix(rest.split('"').next()?, 16).ok().filter(|id| *id != 0)
+            let parsed = etcd_facts::log_line::LogLine::parse(line)?;
+            u64::from_str_radix(parsed.field("local-member-id")?, 16).ok().filter(|id| *id != 0)
         };
         let fatal = |log| Exit::of(log).filter(|exit| exit.kind != ExitKind::Unclear);
         let member = present.iter().rev().find_map(member_in);

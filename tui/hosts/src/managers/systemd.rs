@@ -94,7 +94,7 @@ impl ServiceManager for Systemd<'_> {
 }
 
 pub fn journal(unit: &str, tail: Tail) -> String {
-    format!("journalctl -u {} -o cat --no-pager -n {}", quote(unit), tail.arguments())
+    format!("journalctl -u {} -o json --all --no-pager -n {}", quote(unit), tail.arguments())
 }
 
 pub fn trial(unit: &str, site: &Site) -> TrialPlan {

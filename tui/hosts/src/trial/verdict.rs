@@ -2,7 +2,7 @@
 //!
 //! Invariant: a failure that the trial itself may have caused is never a refutation.
 
-use protocol::log_line::LogLine;
+use etcd_facts::log_line::LogLine;
 
 use crate::{Error, Outcome};
 
@@ -102,22 +102,7 @@ fn exited(status: &str, log: &[String], own_signs: &[String]) -> NotPassed {
 
 /// A stack trace or the usage may follow the line that matters.
 fn cause(log: &[String]) -> Option<String> {
-    let signs = [
-        "\"fatal\"",
-        "\"panic\"",
-        "panic: ",
-        "fatal error: ",
-        " C | ",
-        "flag provided",
-        "invalid value",
-        "invalid boolean",
-        "verify flags",
-        "verifying flags",
-    ];
-    let named = log
-        .iter()
-        .find(|line| line.starts_with("error: ") || signs.iter().any(|sign| line.contains(sign)));
-    let line = named.or(log.last())?;
+    let line = log.iter().find(|line| etcd_facts::exit::is_fatal(line)).or(log.last())?;
     let Some(LogLine { mut message, fields, .. }) = LogLine::parse(line) else {
         return Some(line.clone());
     };

@@ -69,6 +69,10 @@ impl Witness {
         self.host()?.pod.as_ref()
     }
 
+    pub fn version(&self) -> Option<etcd_facts::Version> {
+        etcd_facts::Version::parse(&self.status.as_ref()?.version)
+    }
+
     pub fn is_voter(&self) -> bool {
         self.is_listed && !self.member.learner
     }

@@ -6,7 +6,7 @@ use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use operations::time::local_time;
-use protocol::log_line::LogLine;
+use etcd_facts::log_line::LogLine;
 use unicode_segmentation::UnicodeSegmentation;
 use unicode_width::UnicodeWidthStr;
 

@@ -339,7 +339,7 @@ impl Found {
                     && site.launch.get("enable-v2").is_none()
         };
         let may_have_v2 = !is_controlled(seen, &source)
-            && seen.cluster.answers().any(|it| it.version.as_str() < "3.6");
+            && seen.cluster.answers().any(|status| status.lacks(etcd_facts::Behaviour::HasNoV2Api));
         if may_have_v2 || seen.cluster.sites.iter().any(has_v2) {
             losses.push("any keys of the v2 API are lost".to_owned());
         }

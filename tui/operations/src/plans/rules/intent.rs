@@ -5,11 +5,11 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+use etcd_facts::{Behaviour, Version};
 use client::members::Member;
 use hosts::{Need, NewHost, PodTask, Process, StartKind, Task};
 use protocol::NodeAction;
 
-use super::versions::Version;
 use crate::cluster::saved_plan::{Recovery, Replacement};
 use crate::maintenance::member_list::ListSource;
 use crate::maintenance::{Contact, Evidence, Maintenance, MemberChange, Witness};
@@ -304,14 +304,14 @@ impl Intent {
             Self::Act(names, NodeAction::Restart) => (evidence.named(names.first()?)?, Need::Start),
             Self::Upgrade { name, program, version } => {
                 let witness = evidence.named(name)?;
-                let minors = Version::of(witness)
+                let drops_v2 = witness.version()
                     .zip(Version::parse(version))
-                    .map(|(old, new)| (old.minor, new.minor));
+                    .is_some_and(|(old, new)| !old.has(Behaviour::HasNoV2Api) && new.has(Behaviour::HasNoV2Api));
                 (
                     witness,
                     Need::Upgrade {
                         program: program.clone(),
-                        drops_v2: minors == Some(((3, 5), (3, 6))),
+                        drops_v2,
                     },
                 )
             }

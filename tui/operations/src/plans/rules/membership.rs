@@ -2,10 +2,10 @@
 //!
 //! Invariant: after each change, a quorum of the new configuration is proven to serve.
 
+use etcd_facts::{Behaviour, Version};
 use health::quorum;
 use hosts::Task;
 
-use super::versions::Version;
 use super::{Judgement, Objection, Rule, absences, names, reached};
 use crate::cluster::risk::{Risk, RiskKind};
 use crate::cluster::saved_plan::Replacement;
@@ -162,8 +162,8 @@ pub fn add(evidence: &Evidence, urls: &[String], follows_healthy: bool) -> Judge
         return Err(Rule::Preflight.refuses(format!("etcd accepts no further learner besides {learners}: promote, replace or remove that first")));
     }
     let total = evidence.voters().count();
-    let is_lenient =
-        evidence.voters().filter_map(Version::of).min().is_some_and(|it| it.minor >= (3, 7));
+    let versions: Vec<Version> = evidence.voters().filter_map(Witness::version).collect();
+    let is_lenient = !versions.is_empty() && versions.iter().all(|version| version.has(Behaviour::AddsBesideAbsentVoter));
     let needed = if is_lenient { quorum(total + 1).min(total) } else { total };
     let is_strict =
         flag(evidence, &["strict-reconfig-check"], "true").is_none_or(|it| it != "false");
@@ -185,9 +185,9 @@ pub fn join(evidence: &Evidence, name: &str) -> Judgement {
     let (witness, _) = reached(evidence, name)?;
     has_quorum(evidence)?;
     let others: Option<Vec<Version>> =
-        evidence.listed().filter(|it| it.name != name).map(Version::of).collect();
-    match Version::of(witness).zip(others.and_then(|all| all.into_iter().min())) {
-        Some((own, oldest)) if own.minor < oldest.minor && witness.member.id == 0 => {
+        evidence.listed().filter(|it| it.name != name).map(Witness::version).collect();
+    match witness.version().zip(others.and_then(|all| all.into_iter().min())) {
+        Some((own, oldest)) if own.series() < oldest.series() && witness.member.id == 0 => {
             Err(Rule::Preflight.refuses(format!(
                 "{name} runs etcd {own}, and could not join members of {oldest}: upgrade it first"
             )))

@@ -2,9 +2,9 @@
 //!
 //! Invariant: a running etcd that may have keys is not stopped. A host may have been mistyped.
 
+use etcd_facts::Version;
 use hosts::{Condition, FileRole, NewHost, Site, host_of};
 
-use super::versions::Version;
 use super::{Judgement, Rule, membership, reached};
 use crate::certificates::date;
 use crate::cluster::risk::{Risk, RiskKind};
@@ -99,7 +99,7 @@ pub fn certificate_flaw(Host { site, condition }: Host<'_>) -> Option<String> {
 
 /// Why it could not work with a member that runs these versions of etcd.
 pub fn version_misfit(own: &str, others: &[String]) -> Option<String> {
-    let minor = |version: &str| Version::parse(version).map(|version| version.minor);
+    let minor = |version: &str| Version::parse(version).map(Version::series);
     if others.iter().any(|other| minor(other) == minor(own)) {
         return None;
     }

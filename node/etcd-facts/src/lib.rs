@@ -1,0 +1,11 @@
+//! What we know about etcd: how its versions differ, and what its logs mean. Pure.
+//!
+//! Invariant: a fact cites etcd's source, or is tested on what a real etcd has written.
+
+mod behaviour;
+pub mod exit;
+pub mod log_line;
+mod version;
+
+pub use behaviour::Behaviour;
+pub use version::{NoVersion, Version};
