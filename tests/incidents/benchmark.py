@@ -5,6 +5,7 @@ Invariant: both sides of a ratio come from one run, on the same cluster and the 
 
 import os
 import random
+import subprocess
 import time
 
 from on_call import Operator
@@ -76,22 +77,50 @@ def compare(operator, command, by_hand):
     )
 
 
-def run(program):
+def large_cluster(program):
     world = World("3.7", has_tls=False, disk=None)
     world.settings = {"quota_backend_bytes": 8 << 30, "snapshot_count": 100, "snapshot_catchup_entries": 50}
     world.bootstrap(3)
     first, value = world.hosts[0], random.Random(1).randbytes(1 << 19).hex()
     for number in range(MIB):
         eventually("a put", lambda key=f"large{number}": world.etcdctl(first, "put", key, text=value))
-    assert world.etcdctl(first, "snapshot", "save", "backup.db", seconds=WAIT_S)
     operator = Operator(program, world, random.Random(1), 3)
     operator.has_context = True
     operator.name_hosts(world.hosts)
+    return world, operator
+
+
+def longest_write(operator, command):
+    """In milliseconds, while a command runs."""
+    longest = 0
+    with subprocess.Popen(command, env=operator.variables | {"TERM": "xterm"}, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as child:
+        while child.poll() is None:
+            for host in operator.world.hosts:
+                began = time.monotonic()
+                host.post("kv/put", key="a2V5")
+                longest = max(longest, time.monotonic() - began)
+                time.sleep(0.02)
+    return longest * 1000
+
+
+def looks(program):
+    """What looking at the cluster costs a client, as the median of three runs."""
+    world, operator = large_cluster(program)
+    world.must(world.hosts[0], "compact", "--physical", str(MIB))
+    shell("sync")
+    commands = {"nothing": ["sleep", "5"], "the UI": ["script", "-qc", f"stty rows 24 cols 80; timeout --foreground 10 {program} connect prod", "/dev/null"]}
+    commands |= {words: [program, *words.split(), "prod"] for words in ["check", "report", "check --hashes"]}
+    return "; ".join(f"{name}: {sorted(longest_write(operator, command) for _ in range(3))[1]:.0f} ms" for name, command in commands.items())
+
+
+def run(program):
+    world, operator = large_cluster(program)
+    assert world.etcdctl(world.hosts[0], "snapshot", "save", "backup.db", seconds=WAIT_S)
     figures = [compare(operator, "replace cp3", replace_by_hand)]
     print(figures[0])
     figures.append(compare(operator, "restore backup.db", restore_by_hand))
     operator.name_hosts(world.hosts, "--same-cluster")
     for count in [1, 2]:
         world.hosts[-1].vanish()
-        figures.append(f"check with {count} of 3 hosts dead: {timed(operator.check):.0f} s")
+        figures.append(f"check with {count} of 3 hosts dead: {timed(lambda: operator.run(['check', 'prod'])):.0f} s")
     return "; ".join(figures)

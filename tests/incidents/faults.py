@@ -1,4 +1,9 @@
-"""The faults of an incident. Each takes the incident, and one of the original hosts that is still there."""
+"""The faults of an incident. Each takes the incident, and one of the original hosts that is still there.
+
+One that hits other hosts than that returns them.
+"""
+
+import re
 
 from world import certify, eventually, shell
 
@@ -11,6 +16,70 @@ def corrupt(incident, host):
         file.write(content.replace(b"right-value", b"wrong-value"))
     host.start()
     eventually("the corrupt member", lambda: host.log().count("ready to serve") > 1)
+
+
+def no_fault(incident, host):
+    return []
+
+
+def lower_revision(incident, host):
+    """It skips writes, as etcd 3.5.0 to 3.5.2 could after a crash."""
+    world, database, index = incident.world, host.data / "member/snap/db", re.compile(rb"consistent_index\0{4}.{4}", re.DOTALL)
+    host.run("systemctl stop etcd.service")
+    before = database.read_bytes()
+    host.start()
+    for number in range(5):
+        world.must(host, "put", f"skipped/{number}", "x")
+    host.run("systemctl stop etcd.service")
+    latest = max(index.findall(database.read_bytes()))
+    database.write_bytes(index.sub(lambda _: latest, before))
+    host.start()
+    assert "kvs" not in world.must(host, "get", "skipped/0")
+
+
+def start_empty(incident, hosts, writes=None):
+    """They bootstrap with their old ids, and clients write less or more than the cluster had."""
+    world = incident.world
+    revision = world.must(hosts[0], "get", "marker")["header"]["revision"]
+    for host in world.hosts:
+        host.crash()
+    for host in hosts:
+        host.wipe()
+        host.start()
+    for number in range(writes or incident.random.choice([2, revision + 40])):
+        world.must(hosts[0], "put", f"fresh/{number}", "x")
+    return hosts
+
+
+def empty_majority(incident, host):
+    start_empty(incident, [other for other in incident.world.hosts if other is not host])
+    if incident.random.random() < 0.7 or incident.context == "none":
+        host.start()
+    return list(incident.world.hosts)
+
+
+def all_empty(incident, host):
+    return start_empty(incident, list(incident.world.hosts))
+
+
+def restored_one(incident, host):
+    incident.judge.stop_writing()
+    host.crash()
+    host.restore_by_hand("backup.db")
+
+
+def partition(incident, host):
+    rules = "type filter hook input priority 0; tcp dport 2380 drop; tcp sport 2380 drop;"
+    shell(f"ip netns exec {host.alias} nft 'table inet lab {{ chain input {{ {rules} }}; }}'")
+    eventually("the partition", lambda: not incident.world.serves(host))
+
+
+def stalled_disk(incident, host):
+    host.run(
+        "setsid strace -f -qq -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_enter=900s "
+        "-p $(cat /var/tmp/unit/pid) </dev/null &>/dev/null & echo $! >/var/tmp/stall.pid"
+    )
+    eventually("the stall", lambda: not incident.world.serves(host))
 
 
 def learner(incident, host):
@@ -59,6 +128,7 @@ def all_addresses(incident, host):
     for step in ["crash", "move", "start"]:
         for each in incident.world.hosts:
             getattr(each, step)()
+    return list(incident.world.hosts)
 
 
 def expired(incident, host):
@@ -103,8 +173,10 @@ def dead_host(incident, host):
 
 def dead_majority(incident, host):
     hosts = incident.world.hosts
-    for each in incident.random.sample(hosts, len(hosts) // 2 + 1):
+    dead = incident.random.sample(hosts, len(hosts) // 2 + 1)
+    for each in dead:
         each.vanish()
+    return dead
 
 
 def dead_site(incident, host):
@@ -114,12 +186,17 @@ def dead_site(incident, host):
 
 # These need a cluster that is whole, so an incident has at most one of them.
 CHANGES = [interrupted_plan, half_repair, failed_join]
+# An incident with one of these has no other fault.
+ALONE = [no_fault, empty_majority, all_empty, restored_one]
 # In the order in which they are applied.
 ALL = [
     learner,
     no_space,
     *CHANGES,
     corrupt,
+    lower_revision,
+    stalled_disk,
+    partition,
     address,
     all_addresses,
     expired,
@@ -130,14 +207,20 @@ ALL = [
     dead_host,
     dead_majority,
     dead_site,
+    *ALONE,
 ]
 
 
 def can_combine(faults, count):
-    if sum(fault in [*CHANGES, corrupt] for fault in faults) > 1:
+    if len(faults) > 1 and any(fault in ALONE for fault in faults):
         return False
-    if count == 1 and (corrupt in faults or half_repair in faults):
+    if sum(fault in [*CHANGES, corrupt, lower_revision] for fault in faults) > 1:
+        return False
+    if count == 1 and {corrupt, lower_revision, half_repair, partition, empty_majority, restored_one} & set(faults):
+        return False
+    # These two are made by writes.
+    if no_space in faults and {lower_revision, stalled_disk} & set(faults):
         return False
     # If too few intact copies are left, nothing can show which data is wrong.
     losses = sum(fault in [lost_data, damaged_data, dead_host] for fault in faults)
-    return corrupt not in faults or (count - losses >= 3 and dead_majority not in faults)
+    return not {corrupt, lower_revision} & set(faults) or (count - losses >= 3 and dead_majority not in faults)

@@ -2,8 +2,9 @@
 
 import subprocess
 
+from faults import all_addresses, start_empty
 from repairs import says
-from world import TOOLS, certify, eventually, shell
+from world import PROGRAMS, certify, eventually, shell
 
 
 def swapped_addresses(incident):
@@ -40,11 +41,7 @@ def restored_apart(incident):
     for host in world.hosts:
         host.crash()
     for host in world.hosts:
-        shell(f"""
-            {TOOLS}/etcd35/etcdutl snapshot restore last.db --data-dir {host.data}/restored
-            cd {host.data}; mv member before; mv restored/member .; chown -R nobody .""")
-        host.start()
-        world.must(host, "get", "marker")
+        host.restore_by_hand("last.db")
     assert incident.operator.check()["next"]["cause"] == "second-cluster"
     for host in world.hosts:
         host.crash()
@@ -69,6 +66,99 @@ def foreign_certificate(incident):
     certify(host.pki / "member", host.name, host.address)
 
 
+def dead_entry_host(incident):
+    """The context names only that host, and the others were reached through it."""
+    incident.world.hosts[0].vanish()
+    incident.world.must(incident.world.hosts[0], "put", "alive", "1")
+    step = incident.operator.check()["next"]
+    assert (step["cause"], step["members"]) == ("host-down", ["cp1"]), step
+    says(incident, 0, "backup --to store", "saved and verified")
+
+
+def foreign_backup(incident):
+    world = incident.world
+    other = world.new_host("staging")
+    other.configure(initial_cluster=f"staging={other.url(2380)}")
+    other.start()
+    world.must(other, "put", "key", "x" * 20_000)
+    world.must(other, "snapshot", "save", "other.db")
+    other.vanish()
+    says(incident, 0, "restore other.db --dry-run", "the backup is of another cluster")
+
+
+def lock_under_alarm(incident):
+    """The alarm CORRUPT keeps the lock of an operator who has gone from expiring."""
+    world, host = incident.world, incident.world.hosts[-1]
+    lease = world.must(host, "lease", "grant", "10")
+    world.must(host, "put", "/etcd-tui/lock", '{"holder": "a colleague", "token": 1}', f"--lease={lease['ID']:x}")
+    host.post("maintenance/alarm", action="ACTIVATE", memberID=lease["member_id"], alarm="CORRUPT")
+
+
+def large_database(incident):
+    """Only --hashes makes a member read it, also after a restart has emptied etcd's cache of hashes."""
+    world, host = incident.world, incident.world.hosts[0]
+    for each in world.hosts:
+        each.configure(quota_backend_bytes=1 << 30)
+        each.crash()
+        each.start()
+    for number in range(10):
+        eventually("a put", lambda key=f"large{number}": world.etcdctl(host, "put", key, text="x" * 1_000_000))
+
+    def compares(flags, text, scans):
+        world.must(host, "put", "key", "1")
+        before = host.metric("etcd_mvcc_hash_rev_duration_seconds_count")
+        assert text in incident.operator.look("check", *flags).stdout, text
+        incident.operator.look("ps")
+        assert host.metric("etcd_mvcc_hash_rev_duration_seconds_count") == before + scans, f"the database was read for {text}"
+
+    compares([], "only the revisions", 0)
+    world.must(host, "compact", "--physical", str(world.must(host, "get", "key")["header"]["revision"]))
+    compares([], "at their last compaction", 0)
+    compares(["--hashes"], "have the same data", 1)
+    host.run("systemctl stop etcd.service")
+    host.start()
+    compares([], "only the revisions", 0)
+
+
+def recovery_of_two_histories(incident):
+    world = incident.world
+    *empty, last = world.hosts
+    incident.operator.name_hosts(world.hosts)
+    start_empty(incident, empty)
+    all_addresses(incident, last)
+    said = says(incident, 1, "recover --write", "have different histories")
+    assert "below fresh/" in said and "marker" in said
+    for host in world.hosts:
+        host.crash()
+    assert "none is best" in incident.operator.run(["doctor", *(str(host.data) for host in world.hosts)])[1]
+    says(incident, 0, f"recover --from {last.name} --write", "will be lost")
+
+
+def stopped_last_copy(incident):
+    world, operator = incident.world, incident.operator
+    *empty, last = world.hosts
+    for _ in range(100):
+        last.post("kv/put", key="a2V5")
+    start_empty(incident, empty, writes=2)
+    says(incident, 0, f"replace {last.name} --dry-run", "may have the only copy")
+    assert "marker" in operator.look("check").stdout and "marker" not in operator.look("report").stdout
+
+
+def only_endpoints(incident):
+    """Neither a load balancer nor a wrong password is a fault of the cluster."""
+    world, operator = incident.world, incident.operator
+    urls = ",".join(host.url(2379) for host in world.hosts)
+    gateway = subprocess.Popen([PROGRAMS[world.version] / "etcd", "gateway", "start", f"--endpoints={urls}"])
+    eventually("the gateway", lambda: shell("ss -Hltn sport = :23790"))
+    for _ in range(5):
+        assert operator.run(["check", "http://127.0.0.1:23790", "--skip=metrics", *operator.login()])[0] == 0
+    gateway.kill()
+    operator.run(["context", "add", "direct", urls, "--user=root", "--password-from=env:PASSWORD"])
+    for password, code in [("secret", 0), ("wrong", 3), ("secret", 0)]:
+        operator.variables |= {"PASSWORD": password, "ETCDCTL_PASSWORD": password}
+        assert operator.run(["check", "direct", "--skip=metrics"])[0] == code
+
+
 # Each with the choices that it needs.
 ALL = {
     swapped_addresses: "context=fresh",
@@ -76,4 +166,11 @@ ALL = {
     restored_apart: "3.5",
     foreign_certificate: "tls=1",
     older_password: "tls=0,users=1,context=none",
+    dead_entry_host: "context=fresh",
+    foreign_backup: "users=0",
+    lock_under_alarm: "3.7,tls=0,users=0",
+    large_database: "3.5,tls=0",
+    recovery_of_two_histories: "tls=0,users=0,grown=0,context=fresh",
+    stopped_last_copy: "tls=0,users=0,grown=0,context=none",
+    only_endpoints: "3.7,tls=0,users=1,grown=0,context=none",
 }

@@ -1,20 +1,24 @@
 """The operator, who runs `check` and does what it says.
 
-Invariant: it does not know the faults. It knows its hosts, its CA and its backup.
+Invariant: it does not know the faults. It knows its hosts, its CA, its backup and what its data looks like.
 """
 
 import json
 import os
 import pty
 import re
+import shutil
 import signal
 import subprocess
 import time
 from pathlib import Path
 
+from answers import Answers
 from world import shell
 
 STEPS_MAX = 14
+# How often in a row it accepts the advice to look again.
+WAITS_MAX = 4
 
 
 class Operator:
@@ -22,6 +26,7 @@ class Operator:
         self.program, self.world, self.random, self.count = program, world, random, count
         self.has_context, self.entries = False, []
         self.transcript, self.password = "", "secret"
+        self.answers, self.original, self.record_as = Answers(world), [], None
         # Of the last command: the memory of its largest process, and its longest time without output.
         self.peak_kib = self.silence = 0
         here = Path.cwd()
@@ -30,6 +35,7 @@ class Operator:
             "ETCD_TUI_HOME": f"{here}/laptop",
             "XDG_CONFIG_HOME": f"{here}/laptop/config",
             "PASSWORD": "secret",
+            "ETCD_TUI_RECORD_DIR": str(here),
         }
 
     def login(self):
@@ -80,13 +86,41 @@ class Operator:
         self.transcript += said
         return child.returncode, said
 
+    def look(self, *words):
+        with self.answers.around():
+            return subprocess.run([self.program, *words, *self.naming()], env=self.variables, input="", capture_output=True, text=True, check=False)
+
     def check(self):
-        began, command = time.monotonic(), [self.program, "check", "--json", "--skip=metrics", *self.naming()]
-        done = subprocess.run(command, env=self.variables, input="", capture_output=True, text=True, check=False)
+        began, done = time.monotonic(), self.look("check", "--json")
         result = json.loads(done.stdout)
         findings = [finding["text"] for finding in result["clusters"][0]["findings"] if finding["status"] != "ok"]
-        print(f"check, {time.monotonic() - began:.0f} s: {result['status']}: {result['next'] or findings}")
+        print(f"check, {time.monotonic() - began:.0f} s: {result['status']}: {findings}\n    next: {result['next']}")
+        self.answers.judge_check(done.returncode, result)
+        if self.record_as and Path("inventory.json").exists():
+            shutil.copy("inventory.json", f"{self.record_as}.json")
+        self.record_as = None
         return result
+
+    def ps(self, step):
+        text = self.look("ps").stdout
+        print("ps:", *re.findall(r"(?m)^(?:cluster|Next).*", text))
+        self.answers.judge_ps(text, step)
+
+    def right_side(self, step):
+        """The one with most of the keys that the cluster had before the incident."""
+
+        def old_keys(side):
+            host = next(host for host in self.world.hosts if host.name == side["members"][0])
+            found = self.world.etcdctl(host, "get", "m", "x", "--keys-only", "--consistency=s")
+            return found.get("count", 0) if found else int(b"right-value" in b"".join(map(Path.read_bytes, host.data.glob("member/snap/db"))))
+
+        return max(step["sides"], key=old_keys)
+
+    def keep_right_side(self, step):
+        first = self.right_side(step)["members"][0]
+        for command in re.findall("`(.*?)`", re.search(rf"To keep that of {first}\b[^.]*", step["manual"])[0]):
+            code, _ = self.run([*command.split(), *self.naming(), "--write"])
+            self.answers.judge_repair(command.split(), code, self.original)
 
     def prepare_host(self, name=None):
         host = self.world.new_host(name)
@@ -102,15 +136,23 @@ class Operator:
             for host in hosts:
                 shell(f"mount -o remount,size={self.world.disk} {host.data}")
         elif step["cause"] in ("second-cluster", "other-cluster"):
+            if not hosts:
+                wrong = [name for side in step["sides"] if side != self.right_side(step) for name in side["members"]]
+                hosts = [host for host in self.world.hosts if host.name in wrong]
             for host in hosts:
                 host.run("systemctl stop etcd.service; cd /var/lib/lab; mv member wrong.$$")
+        elif step["cause"] == "data-differs":
+            self.keep_right_side(step)
+        elif step["cause"] in ("network", "unknown"):
+            for host in self.world.hosts:
+                if re.search(rf"\b{host.name}\b", step["why"]):
+                    host.run("nft flush ruleset; kill -KILL $(cat /var/tmp/stall.pid); rm /var/tmp/stall.pid")
         elif step["cause"] == "other-data":
             for host in self.world.hosts:
                 host.start()
+        elif "--same-cluster" in step["manual"] and any(host.alias not in self.entries for host in (hosts if step["members"] else self.world.hosts)):
+            return self.name_hosts(self.world.hosts, "--same-cluster")
         elif step["cause"] == "no-route":
-            left = self.world.hosts
-            if any(host.alias not in self.entries for host in left):
-                return self.name_hosts(left, "--same-cluster")
             self.has_context, self.entries = False, [self.prepare_host() for _ in range(self.count)]
             return ["restore", "backup.db", "--on", ",".join(self.entries), *self.login(), "--write"]
         words = [{"CA-KEY": "ca.key", "BACKUP": "backup.db"}.get(word, word) for word in step.get("then", [])]
@@ -121,14 +163,17 @@ class Operator:
 
     def follow(self, judge):
         """Returns the causes that `check` has named."""
-        causes = []
+        causes, last, repeats = [], None, 0
         for _ in range(STEPS_MAX):
-            result = self.check()
-            step = result["next"]
-            if not step and result["status"] == "ok":
+            step = self.check()["next"]
+            self.ps(step)
+            if not step:
                 return causes
-            causes.append(step["cause"] if step else "none")
-            if step and (words := step.get("command") or self.by_hand(step)):
+            causes.append(step["cause"])
+            advice = (step["cause"], step["members"], step.get("command"), self.answers.ever, list(self.entries))
+            last, repeats = advice, repeats + 1 if advice == last else 0
+            assert repeats <= WAITS_MAX * (step["cause"] in ("unknown", "slow")), f"the advice for {step['cause']} brings no progress"
+            if words := step.get("command") or self.by_hand(step):
                 with judge.watching():
-                    self.run(words)
+                    self.answers.judge_repair(words, self.run(words)[0], self.original)
         raise AssertionError(f"no health after {STEPS_MAX} steps: {' '.join(causes)}")

@@ -3,6 +3,7 @@
 Invariant: all of it lives in the namespaces of one run, and is read with etcd's own tools only.
 """
 
+import http.client
 import json
 import os
 import shutil
@@ -99,6 +100,20 @@ class Host:
     def url(self, port):
         return f"{'https' if self.world.has_tls else 'http'}://{self.address}:{port}"
 
+    def request(self, method, path, body=None):
+        """Without TLS and users."""
+        connection = http.client.HTTPConnection(self.address, 2379, timeout=60)
+        connection.request(method, path, body)
+        response = connection.getresponse()
+        assert response.status == 200, response.read()
+        return response.read().decode()
+
+    def post(self, path, **fields):
+        return json.loads(self.request("POST", f"/v3/{path}", json.dumps(fields)))
+
+    def metric(self, name):
+        return float(self.request("GET", "/metrics").split(f"\n{name} ")[1].split()[0])
+
     def configure(self, **settings):
         self.settings |= settings
         values = {"name": self.name, "data_dir": "/var/lib/lab", "bcrypt_cost": 4, **self.world.settings}
@@ -125,10 +140,18 @@ class Host:
         self.run("systemctl start etcd.service")
 
     def crash(self):
-        self.run("cd /var/tmp/unit; rm wanted; kill -KILL $(cat pid); systemctl stop etcd.service")
+        self.run("cd /var/tmp/unit; rm wanted; kill -KILL $(cat pid ../stall.pid); systemctl stop etcd.service")
 
     def wipe(self):
         shutil.rmtree(self.data / "member", ignore_errors=True)
+
+    def restore_by_hand(self, snapshot):
+        """Without --initial-cluster, so that it becomes a cluster of its own."""
+        shell(f"""
+            {PROGRAMS["3.5.1" if self.world.version == "3.4" else self.world.version]}/etcdutl snapshot restore {snapshot} --data-dir {self.data}/restored
+            cd {self.data}; mv member before; mv restored/member .; chown -R nobody .""")
+        self.start()
+        self.world.must(self, "get", "marker")
 
     def vanish(self):
         shell(f"ip link set {self.alias} down")
@@ -186,15 +209,22 @@ class World:
         self.publish(host)
         return host
 
-    def etcdctl(self, host, *words, text="", seconds=3):
-        """Its JSON, or None after a failure."""
+    def run_etcdctl(self, host, words, text, seconds):
         flags = [f"--endpoints={host.url(2379)}", f"--command-timeout={seconds}s", "--write-out=json"]
         if self.has_tls:
             flags += ["--cacert=ca.crt", "--cert=judge.crt", "--key=judge.key"]
-        elif self.has_users:
-            flags += ["--user=root:secret"]
         command = ["timeout", str(seconds + 2), TOOLS / "etcd35/etcdctl", *flags, *words]
-        done = subprocess.run(command, input=text, env={"PATH": PATH}, capture_output=True, text=True, check=False)
+        return subprocess.run(command, input=text, env={"PATH": PATH}, capture_output=True, text=True, check=False)
+
+    def serves(self, host):
+        """Whether it finishes a linearizable read, whatever its certificate. etcd checks the user after the quorum."""
+        done = self.run_etcdctl(host, ["get", "marker", *["--insecure-skip-tls-verify"] * self.has_tls], "", 2)
+        return done.returncode == 0 or "user name is empty" in done.stderr or "corrupt cluster" in done.stderr
+
+    def etcdctl(self, host, *words, text="", seconds=3):
+        """Its JSON, or None after a failure."""
+        login = ["--user=root:secret"] if self.has_users and not self.has_tls else []
+        done = self.run_etcdctl(host, [*login, *words], text, seconds)
         if done.returncode != 0:
             return None
         return {"text": done.stdout} | (json.loads(done.stdout) if done.stdout.startswith("{") else {})
