@@ -29,7 +29,7 @@ pub struct Reach {
     pub(crate) entries: Vec<String>,
     /// The hosts of a restore, which stand in if all others are gone.
     pub(crate) new_hosts: Vec<String>,
-    /// Those, and the members' hosts that ssh reaches without them.
+    /// Those, and the members' hosts.
     gateways: Mutex<Vec<Destination>>,
     /// Each address that a member advertises, with the host of that member.
     homes: Mutex<Vec<(SocketAddress, Destination)>>,
@@ -85,7 +85,7 @@ impl Reach {
 
     pub(crate) fn add_gateway(&self, host: &Destination) {
         let mut gateways = self.gateways.lock();
-        if host.via.is_none() && !gateways.is_empty() && !gateways.contains(host) {
+        if !gateways.is_empty() && !gateways.contains(host) {
             gateways.push(host.clone());
         }
     }

@@ -120,16 +120,45 @@ impl Master {
 
     /// Runs ssh until it ends.
     async fn run(self: Arc<Self>, may_ask: bool) {
-        let why = match self.spawn(may_ask).await {
-            Ok((ssh, open_within)) => self.follow(ssh, open_within, may_ask).await,
-            Err(error) => error,
+        let why = match self.open_via().await {
+            Ok(via) => self.connect(via.as_deref(), may_ask).await,
+            Err(why) => {
+                // ssh may reach it without the host that has failed.
+                let direct = self.connect(None, may_ask).await;
+                if self.is_up() {
+                    direct
+                } else {
+                    Error::Route(format!("the way to {} is down: {why}", self.destination))
+                }
+            }
         };
         // A socket that is left would be taken for the next connection.
         let _ = std::fs::remove_file(&self.socket);
         self.state.send_replace(State::Down(Some((why, Instant::now()))));
     }
 
-    async fn spawn(&self, may_ask: bool) -> Result<(Child, Duration), Error> {
+    async fn open_via(&self) -> Result<Option<Arc<Self>>, Error> {
+        let Some(host) = &self.destination.via else { return Ok(None) };
+        let via = Self::of(&Destination::named(host))?;
+        // It may have ended a moment ago.
+        if via.is_up()
+            && let Some(why) = Box::pin(via.trouble()).await
+        {
+            return Err(why);
+        }
+        via.open().await?;
+        Ok(Some(via))
+    }
+
+    /// Returns why the connection has failed or ended.
+    async fn connect(self: &Arc<Self>, via: Option<&Self>, may_ask: bool) -> Error {
+        match self.spawn(via, may_ask).await {
+            Ok((ssh, open_within)) => self.follow(ssh, open_within, may_ask).await,
+            Err(error) => error,
+        }
+    }
+
+    async fn spawn(&self, via: Option<&Self>, may_ask: bool) -> Result<(Child, Duration), Error> {
         let mut ssh = if may_ask { Command::new("ssh") } else { child::command("ssh")? };
         ssh.arg("-NT").arg("-S").arg(&self.socket).args(OPTIONS.map(|it| format!("-o{it}")));
         let (timeouts, open_within) =
@@ -140,15 +169,14 @@ impl Master {
             ssh.arg("-oBatchMode=yes").env("SSH_ASKPASS", "false");
             ssh.env("SSH_ASKPASS_REQUIRE", "force");
         }
-        if let Some(via) = &self.destination.via {
-            let via = Self::of(&Destination::named(via))?;
-            via.open().await.map_err(|why| {
-                Error::Route(format!("the way to {} is down: {why}", self.destination))
-            })?;
+        if let Some(via) = via {
             let socket = via.socket.display();
             ssh.arg(format!(
                 "-oProxyCommand=ssh -F /dev/null -S {socket} -oProxyCommand=false -W '[%h]:%p' via"
             ));
+        } else if self.destination.via.is_some() {
+            // From here, the address may be that of another machine. Only its known key identifies the host.
+            ssh.arg("-oStrictHostKeyChecking=yes");
         }
         ssh.args(self.destination.arguments()).kill_on_drop(false);
         let ssh = ssh.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
