@@ -19,13 +19,13 @@ use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
-    Compare, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, PutRequest,
-    RangeRequest, RequestOp, TxnRequest,
+    Compare, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
+    PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-const KEY: &[u8] = b"/etcd-tui/lock";
+pub(super) const KEY: &[u8] = b"/etcd-tui/lock";
 const RESPONDS_WITHIN: Duration = Duration::from_secs(3);
 
 /// The tokens that this process holds.
@@ -232,7 +232,10 @@ impl Tenure {
             {
                 return Ok(Ok(KeyState::Held));
             }
-            if record.token != self.claim.token && !record.is_abandoned() {
+            if record.token != self.claim.token
+                && !record.is_abandoned()
+                && !has_expired(pool, found.lease).await
+            {
                 return Ok(Err(Holder {
                     name: text::printable(&record.holder),
                     is_finishing: false,
@@ -283,6 +286,15 @@ impl Tenure {
             let _ = futures::future::select_ok(calls).await;
         }
     }
+}
+
+/// Under the alarm CORRUPT, etcd revokes no lease, so the key outlives it.
+async fn has_expired(pool: &Pool, id: i64) -> bool {
+    let Ok(wire) = pool.any() else { return false };
+    let request = LeaseTimeToLiveRequest { id, keys: false };
+    pool.within(RESPONDS_WITHIN, LeaseClient::new(wire).lease_time_to_live(request))
+        .await
+        .is_ok_and(|lease| lease.ttl < 0)
 }
 
 /// A lease that has expired nevertheless is noticed before the next request.
