@@ -293,7 +293,7 @@ fn exit(error: &clap::Error) -> ! {
     {
         // Without standard error, the exit code is all that can be said.
         let _ = error.print();
-        std::process::exit(operations::checks::Verdict::Unknown.exit_code().into());
+        std::process::exit(operations::assessment::Severity::Unknown.exit_code().into());
     }
     error.exit()
 }

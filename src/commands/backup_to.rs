@@ -11,7 +11,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use backup_store::{Error, Event, Options, Origin, Recipient, Store, time_text};
 use clap::Args;
-use operations::checks::{Finding, Verdict};
+use operations::assessment::{Cause, Finding, Severity};
+use operations::inventory::Check;
 use operations::time::unix_ms;
 use protocol::identity::{ClusterIdentity, Reason, Sameness};
 
@@ -133,22 +134,27 @@ async fn origin_finding(
     origin: &Origin,
     (found, id): (Found, u64),
     is_confirmed: bool,
-) -> Option<(Verdict, String)> {
+) -> Option<(Severity, String)> {
     let present = ClusterIdentity { id: Some(id), ..found.known_as().identity };
     let sameness = origin.compare(&present, &found.endpoints, &found.credentials).await;
     match sameness {
         Sameness::Same if origin.identity.id != present.id => {
             let text =
                 "the cluster has got a new id since the last snapshot: check that the backup runs";
-            Some((Verdict::Warning, text.to_owned()))
+            Some((Severity::Warning, text.to_owned()))
         }
-        Sameness::CannotTell(Reason::Address) if is_confirmed => None,
+        // Monitoring has a context of its own, whose user may read no keys.
+        Sameness::CannotTell(Reason::Address)
+            if is_confirmed || origin.identity.shares_address_with(&present) =>
+        {
+            None
+        }
         Sameness::CannotTell(Reason::Address) => {
             let text =
                 format!("{}: add --same-cluster if it is this one", objection(origin, sameness)?);
-            Some((Verdict::Unknown, text))
+            Some((Severity::Unknown, text))
         }
-        _ => Some((Verdict::Warning, objection(origin, sameness)?)),
+        _ => Some((Severity::Warning, objection(origin, sameness)?)),
     }
 }
 
@@ -165,8 +171,8 @@ pub async fn finding(
             | Error::S3(_)
             | Error::Credentials(_)
             | Error::LaterFormat(_)),
-        ) => (Verdict::Unknown, error.to_string()),
-        Err(error) => (Verdict::Warning, error.to_string()),
+        ) => (Severity::Unknown, error.to_string()),
+        Err(error) => (Severity::Warning, error.to_string()),
         Ok(latest) => {
             let age = Duration::from_millis(unix_ms().saturating_sub(latest.unix_ms));
             let age_max = age_max.unwrap_or(if latest.is_continuous {
@@ -181,25 +187,25 @@ pub async fn finding(
             );
             if let Some(problem) = latest.problems.first() {
                 (
-                    Verdict::Warning,
+                    Severity::Warning,
                     format!("{problem}; `snapshot status` shows what is still covered"),
                 )
             } else if !latest.warnings.is_empty() && age <= age_max {
-                (Verdict::Warning, latest.warnings.join("; "))
+                (Severity::Warning, latest.warnings.join("; "))
             } else if let Some(cluster) = responding
                 && let Some(finding) = origin_finding(&latest.origin, cluster, is_confirmed).await
             {
                 finding
             } else if age > age_max {
-                (Verdict::Warning, format!("{state}: check that the backup runs"))
+                (Severity::Warning, format!("{state}: check that the backup runs"))
             } else {
-                (Verdict::Ok, state)
+                (Severity::Ok, state)
             }
         }
     };
-    Finding {
-        check: "backup",
-        status,
-        text: output::without_secrets(&format!("{}: {text}", place.display())),
+    let text = output::without_secrets(&format!("{}: {text}", place.display()));
+    if status == Severity::Ok {
+        return Check::Backup.fine(text);
     }
+    Check::Backup.problem(status, Cause::Backup, text, "look at the store with `snapshot status`, and at the output of the `backup` that writes it")
 }

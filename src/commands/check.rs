@@ -5,8 +5,10 @@ use std::process::ExitCode;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use futures::future::join_all;
-use operations::checks::{self, CHECKS, Finding, Survey, Verdict};
-use operations::diagnosis::Fault;
+use operations::assessment::{Assessment, Cause, Fault, Finding, Severity, assess};
+use operations::cluster::Cluster;
+use operations::inventory::{Check as Subject, Depth, Inventory};
+use operations::survey::survey;
 use playground::launch;
 use serde::Serialize;
 use text::order::Order as _;
@@ -46,9 +48,12 @@ pub struct Check {
 /// What `check` and `report` ask.
 #[derive(Debug, Args)]
 pub struct Scope {
-    /// Checks to leave out; hashes reads the whole database of each member, and hosts logs in to each host
-    #[arg(long, value_name = "CHECK,…", value_delimiter = ',', value_parser = PossibleValuesParser::new(&CHECKS[1..]))]
+    /// Checks to leave out; hosts logs in to each host
+    #[arg(long, value_name = "CHECK,…", value_delimiter = ',', value_parser = PossibleValuesParser::new(Subject::SKIPPABLE.map(Subject::name)))]
     pub skip: Vec<String>,
+    /// Hash all data of large databases too, which holds up writes
+    #[arg(long)]
+    pub hashes: bool,
     /// Where members serve /metrics, if not at their client URLs (their --listen-metrics-urls)
     #[arg(long, value_name = "URL,URL…", value_delimiter = ',')]
     pub metrics_urls: Vec<String>,
@@ -58,22 +63,28 @@ pub struct Scope {
 #[derive(Serialize)]
 pub struct Checked {
     pub cluster: String,
-    pub status: Verdict,
+    pub status: Severity,
     pub findings: Vec<Finding>,
     /// What to do now, and what is known to be left after that.
     next: Option<NextStep>,
     later: Vec<NextStep>,
     notes: Vec<String>,
+    #[serde(skip)]
+    pub headline: String,
 }
 
 impl Scope {
-    pub async fn examine(&self, mut found: Found) -> (Checked, Survey) {
-        let wants = |check: &str| !self.skip.iter().any(|it| it == check);
+    pub async fn examine(&self, mut found: Found) -> (Cluster, Inventory) {
+        let skipped = Vec::from_iter(
+            Subject::SKIPPABLE
+                .into_iter()
+                .filter(|check| self.skip.iter().any(|name| name == check.name())),
+        );
         found.credentials.metrics_urls.clone_from(&self.metrics_urls);
         if let Some(connection) = &mut found.connection {
             connection.credentials.metrics_urls.clone_from(&self.metrics_urls);
         }
-        let connection = found.connection.as_ref().filter(|_| wants("hosts"));
+        let connection = found.connection.as_ref().filter(|_| !skipped.contains(&Subject::Hosts));
         let remote = connection.and_then(|connection| connection.supervise(POLL_EVERY));
         // Also of a local cluster: what its supervisor has said is old when an election ends.
         let mut observer =
@@ -82,76 +93,68 @@ impl Scope {
             Some(remote) => remote.context.clone(),
             None => contexts::cluster_session(found.known_as(), observer.pool.clone()),
         };
-        if found.view.is_some() {
-            if let Ok(home) = state_dir::open()
-                && let Ok(control) = local_control::start(&home, &found.title, Vec::new()).await
-            {
-                observer.control_by(control.clone(), &found.title);
-                context.means.control = Some(control);
-            }
-        } else if remote.is_none() && !contexts::is_name(&found.title) {
-            // Nothing is remembered of bare URLs, which may be those of a tunnel.
-            context.means.state_directory = None;
+        if found.view.is_some()
+            && let Ok(home) = state_dir::open()
+            && let Ok(control) = local_control::start(&home, &found.title, Vec::new()).await
+        {
+            observer.control_by(control.clone(), &found.title);
+            context.means.control = Some(control);
         }
-        let is_saved = found.view.is_none() && contexts::is_name(&found.title);
-        let survey = checks::survey(observer, &context, remote.as_deref(), is_saved, wants).await;
-        if found.view.is_none() {
-            context.remember(
-                &survey.cluster,
-                is_saved && survey.examination.rivals.is_empty() && survey.doubt.is_none(),
-            );
-        }
-        let mut steps = next_step::all(&survey.faults, &found.naming).into_iter();
-        let checked = Checked::new(found.title, checks::findings(&survey, wants));
-        (
-            Checked {
-                next: steps.next(),
-                later: steps.collect(),
-                notes: survey.notes.clone(),
-                ..checked
-            },
-            survey,
-        )
+        let depth = if self.hashes { Depth::Scan } else { Depth::Full };
+        survey(observer, &context, remote.as_deref(), depth, skipped).await
     }
 }
 
+/// Of a cluster that could not be asked.
+fn unasked(error: &anyhow::Error) -> Assessment {
+    let fault = match error.downcast_ref::<RouteDown>() {
+        Some(_) => Fault::without_route(output::sentence(error)),
+        None => Cause::NotChecked.by_hand(
+            &[],
+            output::sentence(error),
+            "correct that, and check again",
+            None,
+        ),
+    };
+    let mut assessment = Assessment::default();
+    assessment.add(Subject::Quorum.with_fault(Severity::Unknown, fault));
+    assessment
+}
+
 impl Checked {
-    fn new(cluster: String, findings: Vec<Finding>) -> Self {
-        let status = findings.iter().map(|it| it.status).max().unwrap_or(Verdict::Unknown);
-        Self { cluster, status, findings, next: None, later: Vec::new(), notes: Vec::new() }
-    }
-
-    /// Of a cluster that could not be asked.
-    fn unknown(cluster: &str, error: &anyhow::Error) -> Self {
-        let finding =
-            Finding { check: CHECKS[0], status: Verdict::Unknown, text: output::sentence(error) };
-        let mut checked = Self::new(cluster.to_owned(), vec![finding]);
-        if let Some(down) = error.downcast_ref::<RouteDown>() {
-            checked.next = Some(NextStep::of(&Fault::without_route(down.to_string()), &[]));
+    /// `naming` are the flags that name the cluster.
+    pub fn new(cluster: String, assessment: Assessment, naming: &[String]) -> Self {
+        let mut steps = next_step::all(&assessment.faults, naming).into_iter();
+        Self {
+            cluster,
+            status: assessment.status(),
+            headline: assessment.headline().to_owned(),
+            findings: assessment.findings,
+            next: steps.next(),
+            later: steps.collect(),
+            notes: assessment.notes,
         }
-        checked
     }
 
-    /// The first of the worst findings.
-    pub fn summary(&self) -> &str {
-        self.findings.iter().find(|it| it.status == self.status).map_or("", |it| &it.text)
+    pub fn steps(&self) -> Vec<String> {
+        next_step::lines(&[self.next.as_slice(), &self.later].concat())
     }
 
     /// Monitoring shows the first line.
     fn text(&self) -> String {
         let row = |it: &Finding| {
-            vec![format!("  {}", it.status.label()), it.check.to_owned(), it.text.clone()]
+            vec![format!("  {}", it.severity.label()), it.check.name().to_owned(), it.text.clone()]
         };
         let rows: Vec<Vec<String>> = self.findings.iter().map(row).collect();
         let mut lines: Vec<String> =
             self.notes.iter().map(|note| format!("Note:  {note}.")).collect();
-        lines.extend(next_step::lines(&[self.next.as_slice(), &self.later].concat()));
+        lines.extend(self.steps());
         let advice: String = lines.iter().map(|line| format!("{line}\n")).collect();
         format!(
             "{} {}: {}\n{}{advice}",
             self.status.label(),
             self.cluster,
-            self.summary(),
+            self.headline,
             text::table(&rows)
         )
     }
@@ -164,27 +167,35 @@ pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
     meter.print("querying the members …");
     let check = async |(name, found): (String, anyhow::Result<Found>)| match found {
         Ok(found) => {
-            let (checked, survey) = arguments.scope.examine(found.clone()).await;
-            let id = survey.cluster.answers().next().map(|status| status.cluster_id);
-            (checked, id.map(|id| (found, id)))
+            let (cluster, inventory) = arguments.scope.examine(found.clone()).await;
+            let id = cluster.answers().next().map(|status| status.cluster_id);
+            (found.title.clone(), assess(&inventory), Some(found), id)
         }
-        Err(error) => (Checked::unknown(&name, &error), None),
+        Err(error) => (name, unasked(&error), None, None),
     };
     let mut checked = Vec::new();
-    for (mut one, responding) in join_all(clusters.into_iter().map(check)).await {
+    for (name, mut assessment, found, id) in join_all(clusters.into_iter().map(check)).await {
         if let Some(place) = &arguments.backup {
             let is_confirmed = arguments.target.route.same_cluster;
-            let finding =
-                super::backup_to::finding(place, arguments.backup_age, responding, is_confirmed)
-                    .await;
-            one.status = one.status.max(finding.status);
-            one.findings.push(finding);
+            assessment.add(
+                super::backup_to::finding(
+                    place,
+                    arguments.backup_age,
+                    found.clone().zip(id),
+                    is_confirmed,
+                )
+                .await,
+            );
         }
-        checked.push(one);
+        checked.push(Checked::new(
+            name,
+            assessment,
+            &found.map(|found| found.naming).unwrap_or_default(),
+        ));
     }
     drop(meter);
     checked.order_by_key(|it| std::cmp::Reverse(it.status));
-    let status = checked.first().map_or(Verdict::Unknown, |it| it.status);
+    let status = checked.first().map_or(Severity::Unknown, |it| it.status);
     let next = checked.first().and_then(|worst| worst.next.as_ref());
     match arguments.json {
         true => output::print_json(

@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args};
 use client::FailureKind;
 use client::key_range::KeyRange;
 use operations::edits::{Compared, Comparison, Difference, DifferentKey};
-use operations::session::{ClusterSession};
+use operations::session::ClusterSession;
 use serde_json::json;
 use tokio::sync::mpsc;
 

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a command reaches the same cluster in the same way as this process, and has no password.
 
-use operations::diagnosis::{Cause, Fault, Remedy, Repair};
+use operations::assessment::{Cause, Fault, Remedy, Repair};
 use serde::Serialize;
 use text::shell::quote;
 
@@ -21,19 +21,25 @@ pub struct NextStep {
     /// The command after a manual step, with placeholders in capitals.
     #[serde(skip_serializing_if = "Option::is_none")]
     then: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    sides: Vec<health::sides::Side>,
 }
 
 impl NextStep {
     /// `naming` are the flags that name the cluster.
     pub fn of(fault: &Fault, naming: &[String]) -> Self {
-        let Fault { cause, members, why, remedy } = fault.clone();
+        let Fault { cause, members, why, remedy, sides } = fault.clone();
         let words =
             |repair: Repair| [&repair.arguments()[..], naming, &["--write".to_owned()]].concat();
         let (command, manual, then) = match remedy {
             Remedy::Run(repair) => (Some(words(repair)), None, None),
+            Remedy::Manual(step, None) if cause == Cause::DataDiffers && !sides.is_empty() => {
+                let flags = Vec::from_iter(naming.iter().map(quote)).join(" ");
+                (None, Some(format!("{step}. Give each of these commands `{flags} --write`")), None)
+            }
             Remedy::Manual(step, then) => (None, Some(step), then.map(words)),
         };
-        Self { cause, members, why, command, manual, then }
+        Self { cause, members, why, command, manual, then, sides }
     }
 }
 

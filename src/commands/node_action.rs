@@ -2,8 +2,8 @@
 //! a local cluster, or on the members of a remote one.
 
 use clap::Args;
+use operations::assessment;
 use operations::cluster::quorum;
-use operations::diagnosis;
 use playground::PlaygroundError;
 use protocol::selector::Eligible;
 use std::process::ExitCode;
@@ -129,12 +129,12 @@ async fn remotely(action: protocol::NodeAction, members: &Members) -> anyhow::Re
     let done = remote.act(action, &nodes, &mut plan::Terminal::new(&found.title, flags)).await;
     let messages = match done.map_err(PlaygroundError::from) {
         Ok(messages) => messages,
-        Err(error) if members.json || !diagnosis::is_suspect(&remote.cluster()) => {
+        Err(error) if members.json || !remote.cluster().is_suspect() => {
             return Err(error.into());
         }
         Err(error) => {
             let status = crate::report(&error.into());
-            let faults = diagnosis::examine_and_diagnose(&remote.context, remote.cluster()).await;
+            let faults = assessment::quick_look(&remote.context, &remote.cluster()).await.faults;
             for line in next_step::lines(&next_step::all(&faults, &found.naming)) {
                 output::print_error(&line);
             }

@@ -5,11 +5,10 @@ use std::process::ExitCode;
 use clap::Args;
 use futures::future::BoxFuture;
 use operations::cluster::risk::{self, Risk};
-use operations::diagnosis;
-use operations::session::ClusterSession;
 use operations::observer::Observer;
 use operations::plan_run::{Operator, PlanRun, StepReport, StepState};
 use operations::plans::{Argument, Consent, Finding, NodePlan, PlanKind, Status};
+use operations::session::ClusterSession;
 
 use super::interrupt::{Interrupted, or_interrupted};
 use super::next_step;
@@ -233,7 +232,7 @@ pub async fn run(
         output::print_lines(&Vec::from_iter(
             plan.way_on().map(|it| text::capitalized(&format!("{it}."))),
         ))?;
-        if (is_refused || has(StepState::Failed)) && diagnosis::is_suspect(plan.cluster()) {
+        if (is_refused || has(StepState::Failed)) && plan.cluster().is_suspect() {
             output::print_lines(&next_step::lines(&next_step::all(
                 &plan.diagnose().await,
                 &found.naming,

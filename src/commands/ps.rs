@@ -5,9 +5,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use operations::assessment::{assess, quick_look};
 use operations::cluster::saved_plan::SavedPlan;
-use operations::diagnosis;
+use operations::inventory::Depth;
 use operations::session::ClusterSession;
+use operations::survey::survey;
 use playground::{Client, Engine, Home, launch};
 use protocol::{ClusterView, LinkFault, LinkView, NodeState, NodeView, Role};
 use serde::Serialize;
@@ -120,8 +122,7 @@ pub async fn run(home: &Home, arguments: &Ps) -> anyhow::Result<ExitCode> {
             (view, ClusterSession::plans_of_local(home.cluster(name).path(), name), None)
         }
         None => {
-            let (view, plans, steps) =
-                remote_view(&target.find(None).await?, !arguments.json).await?;
+            let (view, plans, steps) = remote_view(&target.find(None).await?).await?;
             (view, plans, Some(steps))
         }
     };
@@ -169,7 +170,7 @@ async fn local_advice(home: &Home, view: &ClusterView) -> Vec<String> {
     };
     let diagnosis = async {
         observer.survey().await;
-        diagnosis::examine_and_diagnose(&context, observer.cluster.clone()).await
+        quick_look(&context, &observer.cluster).await.faults
     };
     match tokio::time::timeout(LOCAL_DIAGNOSIS_WITHIN, diagnosis).await {
         Ok(faults) => next_step::lines(&next_step::all(&faults, &found.naming)),
@@ -177,35 +178,30 @@ async fn local_advice(home: &Home, view: &ClusterView) -> Vec<String> {
     }
 }
 
-/// The view, the unfinished plans, and with `advises` the next steps. Without a route, nothing is known about processes.
+/// The view, the unfinished plans and the next steps. Without a route, nothing is known about processes.
 async fn remote_view(
     found: &Found,
-    advises: bool,
 ) -> anyhow::Result<(ClusterView, Vec<SavedPlan>, Vec<NextStep>)> {
-    let (view, cluster, context);
+    let (mut view, cluster, inventory);
     if found.connection.as_ref().is_some_and(|it| it.fleet.is_some()) {
         let remote = found.controlled(POLL_EVERY).await?;
-        (cluster, context) = (remote.cluster(), remote.context.clone());
+        (cluster, inventory) =
+            survey(remote.observer(), &remote.context, Some(&remote), Depth::Quick, Vec::new())
+                .await;
         view = cluster.judged_view();
     } else {
-        let mut observer = found.observer();
-        observer.survey().await;
-        if let Some(failure) = observer.cluster.unreachable() {
+        let observer = found.observer();
+        let session = contexts::cluster_session(found.known_as(), observer.pool.clone());
+        (cluster, inventory) = survey(observer, &session, None, Depth::Quick, Vec::new()).await;
+        if let Some(failure) = cluster.unreachable() {
             anyhow::bail!("cannot reach {}: {failure}", found.title);
         }
-        (cluster, context) =
-            (observer.cluster, contexts::cluster_session(found.known_as(), observer.pool));
         view = cluster.view_of_members(&found.title);
     }
-    let plans = context.saved_plans();
-    if !advises || !diagnosis::is_suspect(&cluster) && plans.is_empty() {
-        return Ok((view, plans, Vec::new()));
-    }
-    Ok((
-        view,
-        plans,
-        next_step::all(&diagnosis::examine_and_diagnose(&context, cluster).await, &found.naming),
-    ))
+    let assessment = assess(&inventory);
+    view.health = assessment.health.state;
+    view.reason = assessment.health.reason;
+    Ok((view, cluster.saved_plans, next_step::all(&assessment.faults, &found.naming)))
 }
 
 /// The `--json` of a command that changes a cluster: the document of `ps`, and what was done.

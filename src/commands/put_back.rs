@@ -9,7 +9,7 @@ use backup_store::{At, Selection};
 use clap::Args;
 use client::key_range::KeyRange;
 use operations::edits::{EditRequest, EditSource, Extent};
-use operations::session::{ClusterSession};
+use operations::session::ClusterSession;
 use protocol::UsageError;
 
 use super::edits::{EXIT_CODES, EditFlags, Restoring, carry_out};
@@ -85,8 +85,10 @@ pub async fn run(arguments: &PutBack) -> anyhow::Result<ExitCode> {
                 .confirm_store(&format!("{}: {warning}", file.display()), &cluster.title)
                 .await?;
         }
-        let mut context =
-            ClusterSession { others: Some(cluster.as_other()), ..shown.edits(shown.pool().await?)? };
+        let mut context = ClusterSession {
+            others: Some(cluster.as_other()),
+            ..shown.edits(shown.pool().await?)?
+        };
         context.means.choices = choices;
         carry_out(context, &cluster.title, request, flags.permission.dry_run, flags.json, false)
             .await

@@ -11,8 +11,10 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use health::rules::RULES;
-use operations::checks::Survey;
+use operations::assessment::assess;
+use operations::cluster::Cluster;
 use operations::cluster::member_row::MemberRow;
+use operations::inventory::{Inventory, Metrics};
 use operations::time;
 use serde::Serialize;
 use text::markup;
@@ -130,61 +132,66 @@ fn with_heading(heading: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Ve
     std::iter::once(heading.iter().map(|it| (*it).to_owned()).collect()).chain(rows).collect()
 }
 
-fn certificates_table(survey: &Survey) -> Vec<Vec<String>> {
+fn certificates_table(inventory: &Inventory) -> Vec<Vec<String>> {
     let row = |it: &Certificate| {
         vec![
             it.role.as_str().to_owned(),
             it.place.clone(),
             or_unknown(it.subject.as_ref()),
             or_unknown(it.not_after.map(certificates::date)),
-            it.state(survey.now.unix_ms).1,
+            it.state(inventory.unix_ms).1,
         ]
     };
     with_heading(
         &["role", "where", "subject", "valid until", "state"],
-        survey.certificates.iter().map(row),
+        inventory.certificates.iter().map(row),
     )
 }
 
-fn metrics_table(survey: &Survey) -> Vec<Vec<String>> {
-    let read: Vec<_> = survey
+fn metrics_table(inventory: &Inventory) -> Vec<Vec<String>> {
+    let read: Vec<_> = inventory
         .metrics
         .iter()
-        .filter_map(|(name, it)| Some((name.as_str(), it.as_ref().ok()?)))
+        .filter_map(|(name, it)| Some((name.as_str(), it.known()?)))
         .collect();
     let heading: Vec<&str> =
         std::iter::once("metric").chain(read.iter().map(|(name, _)| *name)).collect();
+    let value = |metrics: &Metrics, metric| {
+        Some(metrics.values.iter().find(|measured| measured.metric == metric)?.value.clone())
+    };
     let measured =
-        RULES.iter().filter(|rule| read.iter().any(|(_, it)| it.value(rule.metric).is_some()));
+        RULES.iter().filter(|rule| read.iter().any(|(_, it)| value(it, rule.metric).is_some()));
     let rows = measured.map(|rule| {
-        let values = read.iter().map(|(_, it)| or_unknown(it.shown(rule)));
+        let values = read.iter().map(|(_, it)| or_unknown(value(it, rule.metric)));
         std::iter::once(rule.title.to_owned()).chain(values).collect()
     });
     with_heading(&heading, rows)
 }
 
 impl Page {
-    fn new(checked: Checked, survey: &Survey) -> Self {
-        let cluster = &survey.cluster;
+    fn new(checked: Checked, cluster: &Cluster, inventory: &Inventory) -> Self {
         let members: Vec<PageMember> = cluster.rows().into_iter().map(PageMember::of).collect();
-        let findings = checked
-            .findings
-            .iter()
-            .map(|it| vec![it.check.to_owned(), it.status.label().to_owned(), it.text.clone()]);
+        let findings = checked.findings.iter().map(|it| {
+            vec![it.check.name().to_owned(), it.severity.label().to_owned(), it.text.clone()]
+        });
         let mut tables = vec![
             ("Checks", with_heading(&["check", "status", "finding"], findings)),
+            (
+                "Next steps",
+                with_heading(&["advice"], checked.steps().into_iter().map(|line| vec![line])),
+            ),
             ("Members", with_heading(&MEMBER_COLUMNS, members.iter().map(PageMember::cells))),
-            ("Certificates", certificates_table(survey)),
-            ("Metrics, over two seconds", metrics_table(survey)),
+            ("Certificates", certificates_table(inventory)),
+            ("Metrics, over two seconds", metrics_table(inventory)),
         ];
         tables.retain(|(_, rows)| rows.len() > 1);
         Self {
-            time: time::date_and_minute(survey.now.unix_ms, 0),
+            time: time::date_and_minute(inventory.unix_ms, 0),
             cluster_id: cluster.answers().next().map(|it| text::member_id(it.cluster_id)),
             revision: cluster.revision(),
             checked,
             members,
-            certificates: survey.certificates.clone(),
+            certificates: inventory.certificates.clone(),
             tables,
         }
     }
@@ -194,7 +201,7 @@ impl Page {
         let (id, revision) = (or_unknown(self.cluster_id.as_ref()), or_unknown(self.revision));
         [
             format!("etcd cluster {}", self.checked.cluster),
-            format!("{}: {}", self.checked.status.label(), self.checked.summary()),
+            format!("{}: {}", self.checked.status.label(), self.checked.headline),
             format!("Cluster id {id}, revision {revision}, at {} UTC.", self.time),
         ]
     }
@@ -248,9 +255,14 @@ pub async fn run(arguments: &Report) -> anyhow::Result<ExitCode> {
     }
     let mut meter = Meter::default();
     meter.print("querying the members …");
-    let (checked, survey) = arguments.scope.examine(found).await;
+    let (cluster, mut inventory) = arguments.scope.examine(found.clone()).await;
+    inventory.forget_key_names();
     drop(meter);
-    let page = Page::new(checked, &survey);
+    let page = Page::new(
+        Checked::new(found.title, assess(&inventory), &found.naming),
+        &cluster,
+        &inventory,
+    );
     let is_html = file
         .and_then(|it| it.extension())
         .is_some_and(|it| it.eq_ignore_ascii_case("html") || it.eq_ignore_ascii_case("htm"));

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use operations::diagnosis::{Remedy, Repair};
+use operations::assessment::{Remedy, Repair};
 use operations::plans::{Argument, PlanKind};
 
 use super::plan::{self, PlanFlags};

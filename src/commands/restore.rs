@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::Args;
-use operations::session::UnpackBackup;
 use operations::plans::PlanKind;
+use operations::session::UnpackBackup;
 use playground::Home;
 use protocol::Request;
 

@@ -7,8 +7,8 @@
 
 use crate::contexts::RouteArguments;
 use crate::output::{self, Meter};
-use operations::session::{ClusterSession, KnownAs, OtherCluster, ReachOther};
 use operations::remote::Remote;
+use operations::session::{ClusterSession, KnownAs, OtherCluster, ReachOther};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -2,9 +2,9 @@
 
 use super::route::{Opened, Opening};
 use crate::{download, output, state_dir};
-use operations::session::{ClusterSession, KnownAs, Means, OtherCluster};
 use operations::journal::Journal;
 use operations::remote::Remote;
+use operations::session::{ClusterSession, KnownAs, Means, OtherCluster};
 use playground::PlaygroundError;
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,8 +6,7 @@ use std::time::Instant;
 use client::key_range::KeyRange;
 use client::{Credentials, Pool};
 use operations::edits::{
-    Content, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate, KeyEdit,
-    ShortEdit,
+    Content, EditOutcome, EditPreview, EditRequest, EditSource, EditUpdate, KeyEdit, ShortEdit,
 };
 use operations::journal::Journal;
 use operations::session::ClusterSession;

@@ -4,13 +4,14 @@
 //! once, with the table [`OF_ETCD`]. Errors of connections are told apart by their types.
 
 use net::go_tls_errors::{HandshakeFailure, handshake_failure};
+use serde::{Deserialize, Serialize};
 use std::error::Error;
 use std::io;
 use std::time::Duration;
 use tonic::{Code, Status};
 
 /// Why a call failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("{text}")]
 pub struct Failure {
     pub kind: FailureKind,
@@ -18,7 +19,7 @@ pub struct Failure {
     pub text: String,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FailureKind {
     /// The address is wrong.
     Address,

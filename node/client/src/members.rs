@@ -1,5 +1,7 @@
 //! What members say about themselves and about their cluster, and the calls that ask them.
 
+use serde::{Deserialize, Serialize};
+
 use crate::failure::suggest_https;
 use crate::pool::Rank;
 use crate::{Failure, FailureKind, Pool, Session, Wire};
@@ -15,7 +17,7 @@ use tokio::time::Instant;
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// A member's answer to Status.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberStatus {
     pub cluster_id: u64,
     pub member_id: u64,
@@ -68,7 +70,7 @@ impl MemberStatus {
 }
 
 /// An entry of the member list.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub id: u64,
     pub name: String,
@@ -77,7 +79,7 @@ pub struct Member {
     pub learner: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
     pub member: u64,
     /// `NOSPACE`, `CORRUPT`.

@@ -25,7 +25,7 @@ mod tests;
 
 pub use member_entry::{MemberEntry, MemberEntryKind, MemberRow, V2Request};
 pub use membership::Membership;
-pub use rank::{Ranked, TermStart, Tip, rank};
+pub use rank::{Ranked, TermStart, Tip, Trail, rank};
 pub use reader::{Reader, SegmentName};
 pub use record::{Entry, EntryKind, HardState, SnapshotMarker, frame};
 pub use remains::{Remnant, remains};

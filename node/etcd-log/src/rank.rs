@@ -1,6 +1,6 @@
 //! Compares the logs of one cluster as an election does: by the term of the last entry, then by its index.
 //!
-//! Invariant: two logs that hold an entry of the same index and term are equal up to it.
+//! Invariant: in one history, two logs that hold an entry of the same index and term are equal up to it.
 
 use std::cmp::Reverse;
 
@@ -11,6 +11,38 @@ pub struct TermStart {
     pub index: u64,
 }
 
+/// A checksum of each of some successive entries. Requests have unique ids, so two histories differ in them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Trail {
+    first_index: u64,
+    checksums: Vec<u32>,
+}
+
+impl Trail {
+    pub(crate) fn push(&mut self, entry: &crate::Entry) {
+        self.end_before(entry.index);
+        if self.end() != entry.index {
+            *self = Self { first_index: entry.index, checksums: Vec::new() };
+        }
+        self.checksums.push(crate::crc32c::crc32c_append(entry.term as u32, &entry.data));
+    }
+
+    pub(crate) fn end_before(&mut self, index: u64) {
+        self.checksums.truncate(index.saturating_sub(self.first_index) as usize);
+    }
+
+    fn end(&self) -> u64 {
+        self.first_index.saturating_add(self.checksums.len() as u64)
+    }
+
+    /// Whether they have the same entries; `None` if they have no index in common.
+    fn agrees_with(&self, other: &Self) -> Option<bool> {
+        let mut common = self.first_index.max(other.first_index)..self.end().min(other.end());
+        let at = |trail: &Self, index: u64| trail.checksums[(index - trail.first_index) as usize];
+        (!common.is_empty()).then(|| common.all(|index| at(self, index) == at(other, index)))
+    }
+}
+
 /// The end of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tip {
@@ -18,17 +50,27 @@ pub struct Tip {
     pub index: u64,
     /// Ascending; empty if only the last entry is known.
     pub terms: Vec<TermStart>,
+    /// Its last committed entries, if they were read.
+    pub committed: Trail,
 }
 
 impl Tip {
     pub fn new(term: u64, index: u64) -> Self {
-        Self { term, index, terms: Vec::new() }
+        Self { term, index, terms: Vec::new(), committed: Trail::default() }
     }
 
-    /// Whether it would win an election against a log that has committed entries beyond its end. Raft
-    /// excludes that, unless members have lost their data and bootstrapped again with their old ids.
+    /// Whether it would win an election against a log that has committed entries beyond its end, or has
+    /// committed other entries than that. Raft excludes both, unless members have lost their data and
+    /// bootstrapped again with their old ids.
     pub fn contradicts(&self, other: &Tip, commit_of_other: u64) -> bool {
         self.term > other.term && self.index < commit_of_other
+            || self.committed.agrees_with(&other.committed) == Some(false)
+    }
+
+    /// Whether entries of both were read, and are too far apart to show that they are of one history.
+    pub fn is_apart_from(&self, other: &Tip) -> bool {
+        [self, other].iter().all(|tip| !tip.committed.checksums.is_empty())
+            && self.committed.agrees_with(&other.committed).is_none()
     }
 
     /// Each known term with its last index, the newest first.

@@ -175,10 +175,18 @@ impl Reader {
                 }
             }
             record::STATE => self.log.hard_state = HardState::decode(record.data)?,
-            record::SNAPSHOT => keep(&mut self.log.snapshots, SnapshotMarker::decode(record.data)?),
+            record::SNAPSHOT => {
+                let marker = SnapshotMarker::decode(record.data)?;
+                // One from the leader replaces entries that may never have been committed.
+                if marker.index > self.log.hard_state.commit {
+                    self.log.trail = Default::default();
+                }
+                keep(&mut self.log.snapshots, marker);
+            }
             record::ENTRY => {
                 let entry = Entry::decode(record.data)?;
                 self.append(entry.index.checked_sub(1).ok_or(Refused::Malformed)?, entry.term);
+                self.log.trail.push(&entry);
                 on_entry(entry);
             }
             _ => return Err(Refused::Malformed),
@@ -212,11 +220,13 @@ impl Reader {
         let contradicted = term_there.is_some_and(|start| start.term != snapshot.term)
             && log.last_term < Some(snapshot.term);
         if !log.snapshots.is_empty() && snapshot.index > log.last_index || contradicted {
+            log.trail = Default::default();
             log.terms = vec![TermStart { term: snapshot.term, index: snapshot.index }];
             (log.last_index, log.last_term) = (snapshot.index, Some(snapshot.term));
         } else if log.snapshot().is_some() && snapshot.index == log.last_index {
             log.last_term.get_or_insert(snapshot.term);
         }
+        log.trail.end_before(log.hard_state.commit.saturating_add(1));
         let missing = match self.jump {
             Some((from, to)) if to - 1 > snapshot.index => Some((from.max(snapshot.index), to - 1)),
             _ if log.hard_state.commit > log.last_index => {

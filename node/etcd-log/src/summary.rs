@@ -74,6 +74,7 @@ pub struct Summary {
     pub end: Option<End>,
     /// The checksum of the last valid record.
     pub(crate) chain: u32,
+    pub(crate) trail: crate::Trail,
 }
 
 impl Summary {
@@ -90,7 +91,12 @@ impl Summary {
 
     /// The end of the log, for [`crate::rank`]. `None` if the last term is unknown.
     pub fn tip(&self) -> Option<Tip> {
-        Some(Tip { term: self.last_term?, index: self.last_index, terms: self.terms.clone() })
+        Some(Tip {
+            term: self.last_term?,
+            index: self.last_index,
+            terms: self.terms.clone(),
+            committed: self.trail.clone(),
+        })
     }
 
     /// The record that raises the commit index to the last index, for a copy of the log from which

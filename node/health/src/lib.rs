@@ -15,6 +15,7 @@
 
 pub mod rules;
 mod sentence;
+pub mod sides;
 #[cfg(test)]
 mod tests;
 
@@ -45,7 +46,7 @@ pub enum State {
     NoLeader,
     /// Too few voters are left: writes and linearizable reads fail.
     NoQuorum,
-    /// The members form two clusters, and clients may reach either.
+    /// The members form two clusters or have two versions of the data, and clients may reach either.
     Split,
     /// The state cannot be determined from here.
     #[default]
@@ -88,7 +89,6 @@ impl State {
             Self::WritesRefused => "writes refused",
             Self::NoLeader => "no leader",
             Self::NoQuorum => "no quorum",
-            Self::Split => "two clusters",
             Self::Unknown => "unknown from here",
             _ => self.as_str(),
         }
@@ -96,7 +96,7 @@ impl State {
 }
 
 /// What is known about one voter.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Debug, Eq, PartialEq, Serialize, Deserialize)]
 pub enum Seen {
     /// It answers, and has contact with the leader if there is one.
     Serves,
@@ -108,7 +108,7 @@ pub enum Seen {
 }
 
 /// A voter of the most recent member list.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Debug, Eq, PartialEq, Serialize, Deserialize)]
 pub struct Voter {
     /// Its name in sentences.
     pub name: String,
@@ -139,7 +139,7 @@ pub struct Facts {
 }
 
 /// The state of a cluster, and the reason in one sentence.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Debug, Default, Eq, PartialEq, Serialize, Deserialize)]
 pub struct Health {
     /// What clients can do.
     pub state: State,

@@ -11,9 +11,10 @@
 
 use Metric as M;
 use Unit as U;
+use serde::{Deserialize, Serialize};
 
 /// A metric, in the order in which a search for the reason of slow writes looks at them.
-#[derive(Clone, Copy, Debug, Eq, PartialEq, Ord, PartialOrd)]
+#[derive(Clone, Copy, Debug, Eq, PartialEq, Ord, PartialOrd, Serialize, Deserialize)]
 pub enum Metric {
     Write,
     DiskSync,
@@ -51,7 +52,7 @@ pub enum Unit {
 }
 
 /// How a value compares to its limits.
-#[derive(Clone, Copy, Debug, Eq, PartialEq, Ord, PartialOrd)]
+#[derive(Clone, Copy, Debug, Eq, PartialEq, Ord, PartialOrd, Serialize, Deserialize)]
 pub enum Level {
     Fine,
     High,

@@ -43,7 +43,9 @@ impl Facts {
                 more => format!("{more} more may fail"),
             },
         };
-        format!("{serving} of {total} voters {}, quorum is {needed}: {meaning}", serve(total))
+        // Without a quorum, none of them serves.
+        let verb = if state == State::NoQuorum { "remain" } else { serve(total) };
+        format!("{serving} of {total} voters {verb}, quorum is {needed}: {meaning}")
     }
 
     fn alarm(&self) -> String {
@@ -56,8 +58,7 @@ impl Facts {
                  disarm the alarm"
             ),
             "CORRUPT" => format!(
-                "the data of {member} differs from the others' (alarm CORRUPT): replace it, then \
-                 disarm the alarm"
+                "the data of {member} differs from the others' (alarm CORRUPT), so the cluster refuses writes"
             ),
             _ => format!("alarm {kind} on {member}: see its log"),
         }

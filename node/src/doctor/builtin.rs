@@ -97,7 +97,7 @@ pub fn private_copy(member: &Path, wal: &Path, room: Room<'_>) -> Result<DataDir
 fn note_log(log: &Recovered, report: &mut Report) {
     let terms = log.terms.iter().map(|&(index, term)| TermStart { term, index }).collect();
     let term = log.term_at(log.last_index).or((log.last_index == 0).then_some(0));
-    report.tip = term.map(|term| Tip { term, index: log.last_index, terms });
+    report.tip = term.map(|term| Tip { terms, ..Tip::new(term, log.last_index) });
     report.commit = Some(log.hard_state.commit);
 }
 

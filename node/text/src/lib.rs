@@ -261,6 +261,14 @@ pub fn keys(count: u64) -> String {
     count_with_commas(count, "key")
 }
 
+/// `a`, `a and b`, or `a, b and c`.
+pub fn listed(names: &[String]) -> String {
+    match names {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => names.concat(),
+    }
+}
+
 /// 26_345_472 → `25.1 MiB`.
 pub fn size(bytes: i64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];

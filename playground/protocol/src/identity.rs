@@ -128,11 +128,15 @@ impl ClusterIdentity {
         !self.name.is_empty() && !self.name.contains(':')
     }
 
+    pub fn is_saved_context(&self) -> bool {
+        self.has_own_name() && !self.has_random_token()
+    }
+
     fn has_address(&self) -> bool {
         !self.routes.is_empty() || !self.endpoints.is_empty()
     }
 
-    fn shares_address_with(&self, other: &Self) -> bool {
+    pub fn shares_address_with(&self, other: &Self) -> bool {
         if self.routes != other.routes && self.routes.is_disjoint(&other.routes) {
             return false;
         }

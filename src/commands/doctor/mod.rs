@@ -207,7 +207,7 @@ fn clusters(all: &[Examined]) -> Vec<Vec<usize>> {
     groups
 }
 
-/// Two directories whose logs have different histories, the shorter one first.
+/// Two directories whose logs have different histories.
 fn fork<'a>(cluster: &[&'a Examined]) -> Option<(&'a Examined, &'a Examined)> {
     for shorter in cluster.iter().filter(|one| one.report.cluster_id.is_some()) {
         for longer in cluster {
@@ -220,6 +220,23 @@ fn fork<'a>(cluster: &[&'a Examined]) -> Option<(&'a Examined, &'a Examined)> {
         }
     }
     None
+}
+
+/// What the database of each directory has.
+fn sides(cluster: &[&Examined]) -> Vec<health::sides::Side> {
+    let reading = |one: &&Examined| {
+        let file = ["member/snap/db", "snap/db"]
+            .iter()
+            .find_map(|name| std::fs::File::open(Path::new(&one.path).join(name)).ok());
+        let table = file.and_then(|file| hosts::keys_of_database(file).ok());
+        health::sides::Reading {
+            members: vec![one.path.clone()],
+            revision: one.report.revision,
+            table,
+            is_in_step: false,
+        }
+    };
+    health::sides::compare(&Vec::from_iter(cluster.iter().map(reading)))
 }
 
 /// Ranks the directories of one cluster by their logs.

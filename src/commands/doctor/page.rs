@@ -96,10 +96,12 @@ fn problems(one: &Examined) -> String {
 /// Which directory is best, and what the others lack.
 fn verdict(cluster: &[&Examined]) -> String {
     let ranked: Vec<_> = cluster.iter().filter_map(|it| Some((it, it.lacks?))).collect();
-    if let Some((shorter, longer)) = super::fork(cluster) {
+    if let Some((one, other)) = super::fork(cluster) {
         return format!(
-            "The logs have different histories, so none is best. {} has committed entries that {} lacks, whose member may have lost its data and bootstrapped again.\n",
-            longer.path, shorter.path
+            "The logs of {} and {} have different histories, so none is best. A member may have lost its data and bootstrapped again.\n{}",
+            one.path,
+            other.path,
+            String::from_iter(super::sides(cluster).iter().map(|side| format!("{side}.\n")))
         );
     }
     let newest =

@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use client::key_range::KeyRange;
 use client::kubernetes::is_of_kubernetes;
 use operations::edits::{EditPreview, EditRequest, EditSource};
-use operations::session::{ClusterSession, header};
 use operations::keys;
+use operations::session::{ClusterSession, header};
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest};
 
 use super::arguments::{Change, Del, Put};

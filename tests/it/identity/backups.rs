@@ -41,3 +41,13 @@ fn a_cluster_is_recognised_by_its_keys_at_any_address() {
         assert!(!said.contains("another cluster"), "{said}");
     }
 }
+
+#[test]
+fn a_second_context_at_the_same_address_checks_the_backup_without_comparing_keys() {
+    let twins = Twins::start();
+    twins.ok("backup prod --to store");
+    twins.ok("del / --prefix --context prod --write --force");
+    compact(&twins.prod);
+    twins.ok(&format!("context add monitor {}", twins.prod.client_url()));
+    twins.says(0, "check monitor --backup store --skip metrics", "its latest state");
+}

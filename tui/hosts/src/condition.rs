@@ -5,6 +5,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use net::tls::Certificate;
+use serde::{Deserialize, Serialize};
 use text::shell::quote;
 
 use crate::shell::Shell;
@@ -13,7 +14,7 @@ use crate::{Error, Exit, Site};
 /// etcd allocates a log segment of 64 MB at each start, and whenever the last one is full.
 const SEGMENT_KIB: u64 = 62_500;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
     /// The host's clock, in seconds since 1970.
     pub now: i64,
@@ -23,18 +24,20 @@ pub struct Condition {
     /// Of the program that its next start runs.
     pub version: Option<String>,
     pub exit: Option<Exit>,
+    /// From its database. Like `exit`, it is read only of a member that does not serve.
+    pub applied_index: Option<u64>,
     /// Whether a fault was injected into one of its links, in a local cluster.
     pub has_link_fault: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disk {
     pub path: String,
     /// `None` if it is mounted read-only.
     pub free_kib: Option<u64>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FileRole {
     Server,
     Peer,
@@ -46,7 +49,7 @@ pub enum FileRole {
     PeerAuthority,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateFile {
     pub role: FileRole,
     /// On the host.
@@ -65,6 +68,16 @@ impl FileRole {
 }
 
 impl Condition {
+    /// Whether its data is not an earlier state of a cluster with this commit index: it has applied more, or etcd
+    /// has refused to start it because of its hash.
+    pub fn has_other_data(&self, committed: u64) -> bool {
+        self.applied_index > Some(committed)
+            || self
+                .exit
+                .as_ref()
+                .is_some_and(|exit| exit.sign == Some(etcd_facts::exit::Sign::Inconsistent))
+    }
+
     /// A disk on which the member cannot start, or will soon stop.
     pub fn full_disk(&self) -> Option<&Disk> {
         self.disks.iter().find(|disk| disk.free_kib.is_none_or(|free| free < SEGMENT_KIB))
@@ -141,7 +154,7 @@ pub async fn read(shell: &Shell, site: &Site) -> Result<Condition, Error> {
     }
     match site.manager().as_deref().and_then(|manager| manager.image()) {
         Some(image) => {
-condition.version = etcd_facts::Version::of_image(image).map(String::from);
+            condition.version = etcd_facts::Version::of_image(image).map(String::from);
         }
         None if site.is_awaited && launch.mounts.is_none() => {
             lines.push(format!("timeout 20 env -i {} --version", quote(&launch.program)));

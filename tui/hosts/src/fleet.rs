@@ -5,6 +5,7 @@
 use crate::commands::is_secret;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -36,6 +37,9 @@ pub trait Control: Send + Sync {
 
     /// Takes the member list.
     fn expect(self: Arc<Self>, members: Vec<Member>);
+
+    /// While the cluster is doubted, its members are not remembered.
+    fn set_doubted(&self, _is_doubted: bool) {}
 
     /// Inspects all hosts now, at the same time.
     fn inspect(self: Arc<Self>) -> BoxFuture<'static, Vec<Site>>;
@@ -80,6 +84,7 @@ pub struct Fleet {
     pub context: std::sync::OnceLock<UpdateContext>,
     pub(crate) settings: ControlSettings,
     memory: Option<Memory>,
+    is_doubted: AtomicBool,
     sites: watch::Sender<Vec<Site>>,
     /// For each site that is being watched, when its latest look began.
     looked: Mutex<HashMap<String, Instant>>,
@@ -108,6 +113,7 @@ impl Fleet {
             context,
             settings,
             memory,
+            is_doubted: AtomicBool::new(false),
             sites,
             looked,
             look_now,
@@ -181,16 +187,20 @@ impl Fleet {
         self.sites.send_if_modified(|sites| {
             let before = sites.clone();
             change(sites);
-            let stored = |sites: &[Site]| {
-                serde_json::to_value(sites.iter().map(to_remember).collect::<Vec<_>>()).ok()
-            };
-            if let Some(memory) = self.memory.as_ref().filter(|_| stored(sites) != stored(&before))
-            {
-                // Without it, less is known next time. That must not stop a rescue now.
-                let _ = memory.save(&stored(sites));
+            if stored(sites) != stored(&before) {
+                self.save(sites);
             }
             *sites != before
         });
+    }
+
+    fn save(&self, sites: &[Site]) {
+        if let Some(memory) = &self.memory
+            && !self.is_doubted.load(Ordering::Relaxed)
+        {
+            // Without it, less is known next time. That must not stop a rescue now.
+            let _ = memory.save(&stored(sites));
+        }
     }
 
     /// Looks at the host of each member from now on, as long as the fleet is used.
@@ -331,6 +341,10 @@ impl Fleet {
     }
 }
 
+fn stored(sites: &[Site]) -> Option<serde_json::Value> {
+    serde_json::to_value(Vec::from_iter(sites.iter().map(to_remember))).ok()
+}
+
 /// Only a plain process has no other place for its secrets.
 fn to_remember(site: &Site) -> Site {
     let mut site = site.clone();
@@ -364,6 +378,10 @@ pub(crate) fn take(site: &mut Site, found: Result<Found, Error>) {
             site.member.client_urls = found.launch.urls("advertise-client-urls");
         }
     }
+    if site.member.name == text::member_id(site.member.id) {
+        site.member.name = found.launch.name();
+        site.member.client_urls = found.launch.urls("advertise-client-urls");
+    }
     let Candidate { runs, launch, process, data, addresses, pod } = found;
     *site = Site {
         ssh,
@@ -386,6 +404,12 @@ impl Control for Fleet {
     fn expect(self: Arc<Self>, members: Vec<Member>) {
         self.take_members(members);
         self.watch();
+    }
+
+    fn set_doubted(&self, is_doubted: bool) {
+        if self.is_doubted.swap(is_doubted, Ordering::Relaxed) && !is_doubted {
+            self.save(&self.sites.borrow());
+        }
     }
 
     fn add_host(self: Arc<Self>, host: String) -> BoxFuture<'static, Result<NewHost, Error>> {

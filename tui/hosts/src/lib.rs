@@ -14,6 +14,7 @@
 
 mod access;
 mod addresses;
+pub mod as_seen;
 mod assignment;
 mod child;
 mod claim;
@@ -63,7 +64,7 @@ pub use perform::{is_done, refusal, run};
 pub use reach::{Reach, Way, own_route};
 pub use site::{ControlKind, ControlSettings, Ids, Member, Process, Runs, Site};
 pub use snapshot::revision_of_snapshot;
-pub use stored::members_of_snapshot;
+pub use stored::{keys_of_database, members_of_snapshot};
 pub use task::{LogEnd, Need, Outcome, PodTask, Ran, StartKind, StoredMembers, Task};
 pub use timeout::{SLOW_AFTER, host_timeout, raise_timeout};
 

@@ -7,7 +7,9 @@ use protocol::NodeAction;
 use crate::commands::{self, checks, copied_wal, script};
 use crate::managers::ServiceManager;
 use crate::shell::Shell;
-use crate::stored::{examine, examine_ours, read_log, read_members, read_our_log, summary};
+use crate::stored::{
+    applied_index, examine, examine_ours, read_keys, read_log, read_members, read_our_log, summary,
+};
 use crate::{
     Claim, Control as _, Error, Fleet, Ids, Need, Outcome, PodTask, Ran, Site, Task, condition,
     kube, snapshot, trial, without_scripts,
@@ -34,7 +36,9 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
             }
             let mut condition = condition::read(&Shell::of(&site)?, &site).await?;
             if *with_log {
-                condition.exit = fleet.exit(&site).await;
+                let shell = Shell::of(&site)?;
+                (condition.exit, condition.applied_index) =
+                    tokio::join!(fleet.exit(&site), applied_index(&shell, &site));
             }
             return Ok(Outcome::Condition(condition));
         }
@@ -190,8 +194,10 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
         Task::Check(_) | Task::ReadMembers | Task::ReadCondition { .. } => None,
         Task::InstallCertificate { .. } => site.renewal_refusal(),
         Task::Forget => Some(format!("{name} is not a node of a local cluster")),
-        Task::ReadLog | Task::Examine if site.data.is_none() => Some("its data is gone".to_owned()),
-        Task::ReadLog | Task::Examine => not_its_own(),
+        Task::ReadLog | Task::ReadKeys | Task::Examine if site.data.is_none() => {
+            Some("its data is gone".to_owned())
+        }
+        Task::ReadLog | Task::ReadKeys | Task::Examine => not_its_own(),
         Task::Prepare { .. } => site.rebuild_refusal().or_else(not_its_own),
         Task::Copy { .. } => site.rebuild_refusal().or_else(runs).or_else(not_its_own),
         // The script knows whether the data in place is the new one already.
@@ -217,6 +223,7 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
         }
         (Task::CheckProgram(program), _) => return check_program(&shell, site, program).await,
         (Task::ReadMembers, _) => return read_members(&shell, site).await.map(Outcome::Members),
+        (Task::ReadKeys, _) => return read_keys(&shell, site).await.map(Outcome::Keys),
         (Task::ReadLog, _) if is_ours => return read_our_log(&shell, site).await,
         (Task::ReadLog, _) => return read_log(&shell, site).await,
         (Task::ReadCondition { .. }, _) => {

@@ -30,7 +30,7 @@ pub struct Ids {
     pub is_ours: bool,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
     /// A pod has none that is of use here.
     pub pid: Option<u32>,

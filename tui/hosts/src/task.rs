@@ -42,6 +42,8 @@ pub enum Task {
     Upgrade(String),
     /// Reads where its log ends.
     ReadLog,
+    /// Which keys its database has.
+    ReadKeys,
     /// Reads the member list from its data.
     ReadMembers,
     /// Reads its free space and its certificates, and `with_log` why it has exited.
@@ -130,6 +132,7 @@ impl Task {
             Self::Verify { .. }
                 | Self::CheckProgram(_)
                 | Self::ReadLog
+                | Self::ReadKeys
                 | Self::ReadMembers
                 | Self::ReadCondition { .. }
                 | Self::Check(_)
@@ -153,6 +156,7 @@ impl Task {
             Self::Check(_) => format!("check the host of {name}"),
             Self::Examine => format!("examine the database of {name}"),
             Self::Forget => format!("remove the node {name}"),
+            Self::ReadKeys => format!("read the keys of {name}"),
             Self::ReadLog => format!("read the log of {name}"),
             Self::ReadMembers => format!("read the member list from the data of {name}"),
             Self::ReadCondition { .. } => format!("read the disks and certificates of {name}"),
@@ -192,6 +196,7 @@ pub enum Outcome {
     /// A disruption budget does not allow the eviction now.
     OverBudget,
     Log(LogEnd),
+    Keys(health::sides::KeyTable),
     Members(StoredMembers),
     Condition(Condition),
     Program {

@@ -8,7 +8,7 @@ use client::members::Member;
 use client::{Failure, FailureKind, Pool};
 use futures::future::join_all;
 use jiff::Timestamp;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 use std::net::IpAddr;
 use text::order::Order as _;
 
@@ -16,7 +16,7 @@ const DAY_S: i64 = 24 * 60 * 60;
 /// A certificate with this much time left, or less, is a warning.
 pub const WARN_WITHIN_S: i64 = 30 * DAY_S;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CertificateRole {
     /// Presented at a client URL.
@@ -41,7 +41,7 @@ impl CertificateRole {
 }
 
 /// One certificate. It has either subject and dates, or the reason why it was not read.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
     pub role: CertificateRole,
     /// The URL or the file at which it was found.
@@ -51,9 +51,9 @@ pub struct Certificate {
     pub member: Option<String>,
     pub subject: Option<String>,
     /// Seconds since 1970; serialized as in RFC 3339.
-    #[serde(serialize_with = "rfc_3339")]
+    #[serde(serialize_with = "rfc_3339", deserialize_with = "from_rfc_3339")]
     pub not_before: Option<i64>,
-    #[serde(serialize_with = "rfc_3339")]
+    #[serde(serialize_with = "rfc_3339", deserialize_with = "from_rfc_3339")]
     pub not_after: Option<i64>,
     /// Why it could not be read.
     pub unread: Option<String>,
@@ -61,6 +61,12 @@ pub struct Certificate {
 
 fn rfc_3339<S: Serializer>(seconds: &Option<i64>, to: S) -> Result<S::Ok, S::Error> {
     seconds.map(|seconds| timestamp(seconds).to_string()).serialize(to)
+}
+
+fn from_rfc_3339<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<i64>, D::Error> {
+    let seconds =
+        Option::<String>::deserialize(from)?.map(|text| text.parse().map(Timestamp::as_second));
+    seconds.transpose().map_err(serde::de::Error::custom)
 }
 
 /// X.509 writes "never" as the last second of 9999, which is a day after jiff's last one.

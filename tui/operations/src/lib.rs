@@ -3,14 +3,14 @@
 //!
 //! Invariant: progress and results are plain data, and every call goes through the crate `client`.
 
+pub mod assessment;
 pub mod certificates;
-pub mod checks;
 pub mod cluster;
 pub mod connection_test;
-pub mod diagnosis;
 pub mod edits;
 pub mod exchange;
 pub mod history;
+pub mod inventory;
 pub mod journal;
 pub mod keys;
 pub mod level;
@@ -23,6 +23,7 @@ pub mod readings;
 pub mod remote;
 pub mod session;
 pub mod space;
+pub mod survey;
 pub mod time;
 
 pub use hosts::{Control, Site};

@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, PollResult, Polling, on_host};
 use crate::poll;
+use crate::session::ClusterSession;
 use crate::time::{Clock, Now};
 use client::members::Member;
 use client::{Credentials, Failure, FailureKind, Pool};
@@ -23,6 +24,8 @@ pub struct Observer {
     pub gone: Option<String>,
     /// Whether a cluster that takes the place of the observed one is observed in turn.
     pub follows_any: bool,
+    /// The session whose memory must not get the members of a doubted cluster.
+    pub guards: Option<ClusterSession>,
     /// What runs the members, and the name of the cluster.
     control: Option<(Arc<dyn Control>, String)>,
     /// The members that it was last told.
@@ -67,6 +70,7 @@ impl Observer {
             cluster,
             gone: None,
             follows_any: false,
+            guards: None,
             control: None,
             told: Vec::new(),
             clock: Clock::default(),
@@ -86,6 +90,7 @@ impl Observer {
             cluster,
             gone: None,
             follows_any: false,
+            guards: None,
             control: None,
             told,
             clock,
@@ -105,7 +110,14 @@ impl Observer {
         // Observers share the control. Sending an unchanged list again could replace a newer one.
         if !self.cluster.members.is_empty() && self.told != self.cluster.members {
             self.told.clone_from(&self.cluster.members);
+            let is_doubted = self.guards.as_ref().map(|session| session.doubts(&self.cluster));
+            if is_doubted == Some(true) {
+                control.set_doubted(true);
+            }
             control.clone().expect(self.told.iter().map(on_host).collect());
+            if is_doubted == Some(false) {
+                control.set_doubted(false);
+            }
         }
         self.cluster.sites = control.sites();
         let view = self.cluster.view_of_hosts(title);

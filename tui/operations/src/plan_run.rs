@@ -2,17 +2,17 @@
 //!
 //! Invariant: it decides nothing, and carries out the orders in their order.
 
+use crate::assessment::{self, Fault};
 use crate::cluster::risk::Risk;
 use crate::cluster::saved_plan::Choices;
 use crate::cluster::{Cluster, Polling};
-use crate::diagnosis::{self, Fault};
-use crate::session::ClusterSession;
 use crate::maintenance::Answer;
 use crate::observer::Observer;
 use crate::plans::{
     Argument, Check, Consent, Driver, Finding, Mode, Order, PlanError, PlanKind, Situation, State,
     Status, WayOn,
 };
+use crate::session::ClusterSession;
 use client::Failure;
 use futures::future::BoxFuture;
 use serde::Serialize;
@@ -171,7 +171,7 @@ impl PlanRun {
 
     /// The faults of the cluster as it is now.
     pub async fn diagnose(&self) -> Vec<Fault> {
-        diagnosis::examine_and_diagnose(&self.context, self.cluster().clone()).await
+        assessment::quick_look(&self.context, self.cluster()).await.faults
     }
 
     /// What the plan knows of the cluster now.

@@ -45,7 +45,7 @@ enum Question {
     V2Keys,
 }
 
-/// How far the cluster has come. Only a restore takes it back.
+/// How far a member has come. Only a restore takes it back.
 #[derive(Clone, Copy, Debug, Default)]
 struct Progress {
     revision: i64,
@@ -71,7 +71,8 @@ struct Poller {
     wants_v2_keys: bool,
     /// The errors in the last status of each endpoint. They change with the alarms.
     errors: HashMap<String, Vec<String>>,
-    progress: Progress,
+    /// By member: one that has skipped writes stays behind the others.
+    progress: HashMap<u64, Progress>,
 }
 
 /// Polls until the receiver is gone.
@@ -136,7 +137,7 @@ impl Poller {
             wants_alarms: true,
             wants_v2_keys: true,
             errors: HashMap::new(),
-            progress: Progress::default(),
+            progress: HashMap::new(),
         }
     }
 
@@ -194,8 +195,9 @@ impl Poller {
                 }]
             });
         }
+        let before = self.progress.get(&from).copied().unwrap_or_default();
         if status.leader != 0 && !status.learner {
-            let suspect = self.progress.is_ahead_of(status).then_some((from, self.progress));
+            let suspect = before.is_ahead_of(status).then_some((from, before));
             self.ask(Question::Read(url.clone()), read(self.pool.clone(), url, suspect));
             if std::mem::take(&mut self.wants_alarms) {
                 let pool = self.pool.clone();
@@ -204,8 +206,13 @@ impl Poller {
                 });
             }
         }
-        self.progress.revision = self.progress.revision.max(status.revision);
-        self.progress.index = self.progress.index.max(status.commit_index);
+        self.progress.insert(
+            from,
+            Progress {
+                revision: before.revision.max(status.revision),
+                index: before.index.max(status.commit_index),
+            },
+        );
     }
 
     fn end_round(&mut self) -> Vec<PollResult> {

@@ -21,11 +21,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::Cluster;
-use crate::session::ClusterSession;
 use crate::maintenance::member_list::Search;
 use crate::observer::Observer;
 use crate::plan_run::{Operator, PlanRun};
 use crate::plans::{Argument, Consent, PlanError, PlanKind, READY_WITHIN_MS};
+use crate::session::ClusterSession;
 use crate::time::Clock;
 
 /// How long the first look at the members may take.
@@ -114,6 +114,7 @@ impl Remote {
         let mut observer =
             Observer::start(endpoints.clone(), context.pool.credentials().clone(), every);
         observer.follows_any = true;
+        observer.guards = Some(context.clone());
         observer.control_by(fleet.clone(), &context.cluster);
         context.pool = observer.pool.clone();
         context.means.control = Some(fleet.clone());
@@ -426,6 +427,7 @@ impl Remote {
         }
         let mut observer =
             Observer::start(self.endpoints.clone(), self.credentials().clone(), PLAN_POLL_EVERY);
+        observer.guards = Some(self.context.clone());
         observer.control_by(self.fleet.clone(), &self.context.cluster);
         PlanRun::open(observer, self.context.clone(), kind, argument, is_anew).await
     }

@@ -106,8 +106,9 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
     let (kind, state) = match &session.file {
         Some(file) => saved(file, session.utc_offset_s),
         None => {
-            let (tone, glyph) = health_style(cluster.health().state);
-            (kind, (tone, format!("{glyph} {}", cluster.health_label())))
+            let (health, label) = model.screens.cluster.health(&model.shared);
+            let (tone, glyph) = health_style(health.state);
+            (kind, (tone, format!("{glyph} {label}")))
         }
     };
     let is_coloured = session.color.is_some();

@@ -29,8 +29,9 @@ use clusters::{Clusters, reply};
 use futures::TryFutureExt as _;
 use operations::cluster::PollResult;
 use operations::edits::{PlannedEdit, ShortEdit};
-use operations::session::{ClusterSession, KnownAs, Means, ReachOther};
+use operations::inventory::{Depth, gather};
 use operations::journal::Journal;
+use operations::session::{ClusterSession, KnownAs, Means, ReachOther};
 use operations::space::{self, SpaceRequest};
 use operations::{certificates, connection_test, history, poll};
 use reads::with_rights;
@@ -299,6 +300,12 @@ impl Executor {
             }
             Effect::Maintain(id, request) => {
                 self.request(id, self.edits.clone().maintain(request).map_ok(Reply::Maintenance));
+            }
+            Effect::Gather(id, polled) => {
+                let session = self.edits.clone();
+                self.request(id, async move {
+                    Ok(Reply::Inventory(Box::new(gather(&session, *polled, Depth::Quick).await)))
+                });
             }
             Effect::SavePlan(plan) => {
                 if let Err(cause) = self.edits.save_plan(*plan) {

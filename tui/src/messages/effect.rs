@@ -152,6 +152,8 @@ pub enum Effect {
     CompleteFile(String),
     /// A request of a plan's step.
     Maintain(RequestId, Maintenance),
+    /// Complete this inventory with a quick look.
+    Gather(RequestId, Box<operations::inventory::Inventory>),
     /// Keep the progress of a plan, before its next request.
     SavePlan(Box<operations::cluster::saved_plan::SavedPlan>),
     /// Remember for later sessions that the user has done this.
@@ -277,6 +279,7 @@ impl Effect {
             | Self::Lease { .. }
             | Self::ReadMetrics(..)
             | Self::ReadCertificates { .. }
+            | Self::Gather(..)
             | Self::Leases(_, LeaseRequest::List | LeaseRequest::Examine(_))
             | Self::Watch { .. }
             | Self::Unwatch

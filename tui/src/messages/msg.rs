@@ -198,6 +198,7 @@ pub enum Reply {
     /// A change of the cluster that concerns no keys was carried out.
     Maintained,
     Maintenance(Answer),
+    Inventory(Box<operations::inventory::Inventory>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

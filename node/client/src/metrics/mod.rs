@@ -68,6 +68,13 @@ fn take_number(page: &mut MetricsPage, sample: &Sample<'_>) {
             return page.snapshots_to.extend(to.filter(|_| sample.value > 0.0 && has_room));
         }
         "etcd_debugging_auth_revision" => &mut page.auth_revision,
+        "etcd_debugging_mvcc_compact_revision" => &mut page.compact_revision,
+        "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds_count" => {
+            &mut page.compactions_begun
+        }
+        "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count" => {
+            &mut page.compactions_ended
+        }
         "etcd_server_is_leader" => &mut page.leads,
         "etcd_server_proposals_committed_total" => &mut page.committed,
         "etcd_server_proposals_applied_total" => &mut page.applied,
@@ -95,7 +102,10 @@ fn take_requests(page: &mut MetricsPage, sample: &Sample<'_>) {
     if has_room && sample.value.is_finite() {
         let requests = page.requests.entry(method).or_default();
         requests.all += sample.value;
-        if FAILURES.contains(&&*label("grpc_code")) {
+        // etcd counts a stream that its client cancels as Unavailable: see `LeaseKeepAlive` in v3rpc/lease.go.
+        let may_be_cancelled =
+            label("grpc_type") == "bidi_stream" && label("grpc_code") == "Unavailable";
+        if FAILURES.contains(&&*label("grpc_code")) && !may_be_cancelled {
             requests.failed += sample.value;
         }
     }

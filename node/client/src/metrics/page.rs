@@ -19,6 +19,10 @@ pub struct MetricsPage {
     pub snapshots_to: Vec<u64>,
     /// By service and method.
     pub requests: BTreeMap<String, Requests>,
+    pub compact_revision: Option<f64>,
+    /// These two count since the start of the process.
+    pub compactions_begun: Option<f64>,
+    pub compactions_ended: Option<f64>,
     pub committed: Option<f64>,
     pub applied: Option<f64>,
     pub pending: Option<f64>,

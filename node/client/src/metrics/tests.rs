@@ -113,3 +113,16 @@ fn a_snapshot_that_has_arrived_is_not_under_way() {
     );
     assert_eq!(page.snapshots_to, [0xb2]);
 }
+
+#[test]
+fn a_stream_that_its_client_cancels_has_not_failed() {
+    for (kind, failed) in [("bidi_stream", 0.0), ("unary", 9.0)] {
+        let labels = format!(
+            r#"grpc_code="Unavailable",grpc_method="M",grpc_service="S",grpc_type="{kind}""#
+        );
+        assert_eq!(
+            parse(&format!("grpc_server_handled_total{{{labels}}} 9\n")).requests["S/M"].failed,
+            failed
+        );
+    }
+}

@@ -14,6 +14,20 @@ pub struct Certificate {
     pub validity: Validity,
 }
 
+impl serde::Serialize for Certificate {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.to_pem())
+    }
+}
+
+impl<'de> serde::Deserialize<'de> for Certificate {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::all_in(String::deserialize(deserializer)?.as_bytes())
+            .pop()
+            .ok_or_else(|| serde::de::Error::custom("this is no certificate"))
+    }
+}
+
 impl Certificate {
     /// The certificates of a PEM file, up to the first one that cannot be read.
     pub fn all_in(pem: &[u8]) -> Vec<Self> {

@@ -64,6 +64,7 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
         Task::Verify { .. }
         | Task::CheckProgram(_)
         | Task::ReadLog
+        | Task::ReadKeys
         | Task::ReadMembers
         | Task::ReadCondition { .. }
         | Task::Check(_)

@@ -223,7 +223,8 @@ impl Host {
             let has_name = !is_on_loopback && it.ids().is_none() && it.launch.name() == member.name;
             let runs = it.process.is_some();
             // A copy of its data on another host has another name, or the address of the original.
-            let has_moved_here = it.launch.name() == member.name
+            let has_moved_here = (it.launch.name() == member.name
+                || member.name == text::member_id(member.id))
                 && urls
                     .iter()
                     .filter_map(|url| host_of(url))

@@ -5,13 +5,14 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::manifests::{DATA_MOVED, ORIGINAL_IMAGE, STOPPED, TEMPORARY_PREFIX};
 use super::{Hazard, Pod, list, string};
 use crate::{Exit, Ids};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PodPhase {
     #[default]
     Absent,
@@ -32,7 +33,7 @@ pub enum PodPhase {
 }
 
 /// A member's pod, as last seen.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodState {
     pub name: String,
     pub phase: PodPhase,

@@ -2,6 +2,7 @@
 //!
 //! Invariant: the member's files are not changed, and none of them is written to this machine's disk.
 
+mod keys;
 mod members;
 mod remote_file;
 
@@ -13,6 +14,7 @@ use text::shell::quote;
 use crate::commands::checks;
 use crate::shell::Shell;
 use crate::{Error, LogEnd, Outcome, Site};
+pub use keys::{applied_index, keys_of_database, read_keys};
 pub use members::{members_of_snapshot, read_members};
 
 pub async fn examine(shell: &Shell, site: &Site) -> Result<Outcome, Error> {

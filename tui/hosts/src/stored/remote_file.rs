@@ -32,6 +32,22 @@ impl RemoteFile {
         Ok(Self { shell: shell.clone(), quoted_path, size, position: 0, blocks: HashMap::new() })
     }
 
+    pub async fn whole(self, bytes_max: u64) -> Result<Vec<u8>, Error> {
+        const PART_BYTES: u64 = 16 << 20;
+        if self.size > bytes_max {
+            return Err(super::failed(io::Error::from(io::ErrorKind::FileTooLarge)));
+        }
+        let mut content = Vec::new();
+        for part in 0..self.size.div_ceil(PART_BYTES) {
+            content.extend(
+                self.shell
+                    .run(&format!("dd if={} bs={PART_BYTES} skip={part} count=1", self.quoted_path))
+                    .await?,
+            );
+        }
+        Ok(content)
+    }
+
     fn block(&mut self, number: u64) -> io::Result<&[u8]> {
         if !self.blocks.contains_key(&number) {
             if self.blocks.len() == BLOCKS_MAX {

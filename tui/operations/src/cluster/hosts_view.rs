@@ -135,10 +135,26 @@ impl Cluster {
         }
     }
 
+    /// A URL that only this member advertises, and at which it responds. At any other, a load balancer may give
+    /// each connection another member.
+    fn own_endpoint(&self, id: u64) -> Option<String> {
+        let own = self.endpoints.iter().find(|endpoint| {
+            let advertisers =
+                self.members.iter().filter(|member| member.client_urls.contains(&endpoint.url));
+            endpoint.answers()
+                && endpoint.status.as_ref().is_some_and(|status| status.member_id == id)
+                && advertisers.map(|member| member.id).eq([id])
+        });
+        own.map(|endpoint| endpoint.url.clone())
+    }
+
     /// The members and former members to ask for evidence. Nothing is known of them yet.
     pub fn witnesses(&self) -> Evidence {
         let rows = self.rows();
-        let endpoint_of = |id| rows.iter().find(|row| row.id == Some(id))?.endpoint.clone();
+        let endpoint_of = |id| {
+            self.own_endpoint(id)
+                .or_else(|| rows.iter().find(|row| row.id == Some(id))?.endpoint.clone())
+        };
         Evidence {
             witnesses: member_list::witnesses(&self.members, &self.sites, endpoint_of),
             source: if self.members.is_empty() {

@@ -339,6 +339,18 @@ impl Cluster {
         self.refusal().or(first.failure.as_ref())
     }
 
+    /// Whether the polls give a reason to look closer.
+    pub fn is_suspect(&self) -> bool {
+        let mut pods = self.sites.iter().filter_map(|site| site.pod.as_ref());
+        self.health().state != State::Healthy
+            || self.endpoints.iter().any(|endpoint| {
+                endpoint.answers() && (endpoint.leaderless.is_some() || endpoint.failed_reads > 0)
+            })
+            || self.members.iter().any(|member| member.learner)
+            || pods.any(|pod| !pod.is_ready || pod.deleted_claim().is_some())
+            || self.sites.iter().any(|site| site.is_listed && site.is_configured_elsewhere())
+    }
+
     /// Whether only learners answer. They serve no linearizable reads.
     pub fn has_only_learners(&self) -> bool {
         self.answers().next().is_some() && self.answers().all(|status| status.learner)

@@ -36,6 +36,8 @@ pub enum RiskKind {
     DeadAddress(Vec<String>),
     /// The members' data differs without a majority, and that of these members is kept.
     KeepsDataOf(Vec<String>),
+    /// These members are removed, and no other one is proven to have their keys.
+    GivesUpDataOf(Vec<String>),
     /// The new host with this site has the data of this member, which is moved aside.
     ClearsHost(String, hosts::Ids),
     /// The cluster that a backup was taken from may serve beside the restored one.

@@ -7,10 +7,11 @@ use std::fmt;
 
 use client::FailureKind;
 use hosts::{Site, host_of};
+use serde::{Deserialize, Serialize};
 
 use super::{Cluster, EndpointState};
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Split {
     /// The members of the cluster that the settings of the pods bootstrap, if one of the two is that.
     pub bootstrapped: Vec<String>,

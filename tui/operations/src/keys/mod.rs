@@ -14,7 +14,7 @@ pub use unrecorded::{delete_unrecorded, plan_deletion, put_unrecorded};
 pub use watch::watch;
 
 use crate::edits::{Content, EditRequest, KeyEdit, ShortEdit};
-use crate::session::{ClusterSession};
+use crate::session::ClusterSession;
 use client::keys::kv;
 use client::pages::Pages;
 use client::{Credentials, Failure, FailureKind, Pool, members};

@@ -8,11 +8,12 @@
 
 use client::members::{Alarm, Member, MemberStatus};
 use hosts::Site;
+use serde::{Deserialize, Serialize};
 
 use super::member_list::{ListSource, Search};
 
 /// How a linearizable read without a login has ended. The most telling outcome is the greatest.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Contact {
     /// No connection was opened.
     #[default]
@@ -27,7 +28,7 @@ pub enum Contact {
     Serves,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Witness {
     /// The name of its site, if it has one.
     pub name: String,
@@ -35,6 +36,7 @@ pub struct Witness {
     pub is_listed: bool,
     /// Its client URL in this session.
     pub endpoint: Option<String>,
+    #[serde(with = "hosts::as_seen")]
     pub site: Option<Site>,
     pub contact: Contact,
     /// For a member without a site: whether its address does not even refuse a connection.
@@ -46,7 +48,7 @@ pub struct Witness {
     pub has_moved: bool,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     pub witnesses: Vec<Witness>,
     pub source: ListSource,
@@ -56,6 +58,18 @@ pub struct Evidence {
     pub alarms: Option<Vec<Alarm>>,
     /// The highest revision that earlier sessions have seen.
     pub remembered_revision: i64,
+    /// Why this may not be the cluster that is remembered.
+    pub doubt: Option<String>,
+    /// They are sought for an inventory, and before a recovery.
+    pub rivals: Vec<Rival>,
+}
+
+/// A present or former member that serves a second cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rival {
+    pub name: String,
+    pub url: String,
+    pub status: Option<MemberStatus>,
 }
 
 impl Witness {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{Evidence, Witness};
 
 /// Where the listed members of some evidence come from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ListSource {
     /// From flags, from an earlier session, or from data that is damaged or outdated.
     #[default]
@@ -23,7 +23,7 @@ pub enum ListSource {
 }
 
 /// How far an inspection goes for the member list, if no serving member has given it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Search {
     #[default]
     None,

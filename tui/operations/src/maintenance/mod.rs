@@ -1,7 +1,7 @@
 //! Carries out maintenance requests.
 
+pub mod copies;
 mod evidence;
-mod examination;
 pub mod lock;
 pub mod member_list;
 mod membership;
@@ -9,11 +9,10 @@ mod own_certificate;
 pub mod probe;
 mod request;
 
-pub use evidence::{Contact, Evidence, Witness};
-pub use examination::{Examination, Rival};
+pub use evidence::{Contact, Evidence, Rival, Witness};
 pub use request::{Answer, Maintenance, MemberChange};
 
-use client::keys::PROBE_KEY;
+use client::keys::{PROBE_KEY, kv};
 use client::members::{self, Alarm};
 use client::pool::Rank;
 use client::{Failure, FailureKind, Pool, within};
@@ -68,7 +67,6 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
             own_certificate::install(&path, &pem, &work).map_err(local)?;
         }
         Maintenance::Act(..)
-        | Maintenance::Examine(_)
         | Maintenance::AddHost(_)
         | Maintenance::ReadBackup { .. }
         | Maintenance::UpdateContext { .. }
@@ -89,6 +87,9 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
             let (hash, compacted) = hash(pool, &endpoint, revision).await?;
             return Ok(Answer::Hash { hash, compacted });
         }
+        Maintenance::CompareKeys(replicas) => {
+            return Ok(Answer::Sides(copies::sides(pool, &replicas).await));
+        }
         Maintenance::Compact { revision } => compact(pool, revision).await?,
         Maintenance::Defragment { endpoint } => {
             let mut client = MaintenanceClient::new(pool.channel(&endpoint)?);
@@ -101,8 +102,7 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         Maintenance::Members(change) => membership::change(pool, change).await?,
         Maintenance::TestRead { endpoint } => test_read(pool, &endpoint, 0).await?,
         Maintenance::TestWrite { endpoint } => {
-            let mut client = KvClient::new(pool.channel(&endpoint)?);
-            pool.within(ANSWER_WITHIN, client.txn(test_write())).await?;
+            pool.within(ANSWER_WITHIN, kv(pool.channel(&endpoint)?).txn(test_write())).await?;
         }
     }
     Ok(Answer::Done)

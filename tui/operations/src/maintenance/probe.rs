@@ -129,7 +129,7 @@ async fn ask(pool: &Pool, witness: &Witness, all: &Evidence) -> Probed {
         (_, usual) => usual.unwrap_or_default(),
     };
     match (&witness.endpoint, status) {
-        // Status needs a login from etcd 3.6 on, and a login needs a quorum.
+        // Status needs a login in recent versions of etcd, and a login needs a quorum.
         (Some(url), None) if contact >= Contact::Learner => {
             (contact, members::status(pool, url).await.1.ok())
         }

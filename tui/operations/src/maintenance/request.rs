@@ -9,8 +9,9 @@ use client::members::{Alarm, MemberStatus};
 use hosts::{Holder, NewHost, Outcome, Task};
 use protocol::NodeAction;
 
+use super::Evidence;
+use super::copies::Replica;
 use super::lock::{Coverage, LockRequest};
-use super::{Evidence, Examination};
 
 /// The answer to a [`Maintenance`] request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +24,8 @@ pub enum Answer {
     Alarms(Vec<Alarm>),
     Host(Outcome),
     Evidence(Evidence),
-    Examination(Box<Examination>),
+    /// Empty if the replicas are not proven to differ.
+    Sides(Vec<health::sides::Side>),
     NewHost(NewHost),
     /// A backup as a snapshot file, its revision, and the members of the cluster that it was taken from.
     SnapshotFile {
@@ -98,8 +100,8 @@ pub enum Maintenance {
     Act(Vec<String>, NodeAction),
     /// Inspect the hosts of these witnesses, and ask the members.
     Inspect(Evidence),
-    /// The same, with all else that a diagnosis needs.
-    Examine(Evidence),
+    /// Find out whether these differ, and how.
+    CompareKeys(Vec<Replica>),
     /// Find the etcd that the user has prepared on this host.
     AddHost(String),
     ReadBackup {
@@ -208,7 +210,7 @@ impl Maintenance {
             | Self::StartTime { .. }
             | Self::Snapshot { .. }
             | Self::Inspect(_)
-            | Self::Examine(_)
+            | Self::CompareKeys(_)
             | Self::AddHost(_)
             | Self::ReadBackup { .. }
             | Self::UpdateContext { .. }
@@ -268,7 +270,8 @@ impl Maintenance {
             Self::OwnCertificate | Self::InstallOwnCertificate { .. } => {
                 "# renew the client certificate".to_owned()
             }
-            Self::Inspect(_) | Self::Examine(_) => "etcdctl endpoint health --cluster".to_owned(),
+            Self::CompareKeys(_) => "etcdctl get '' --prefix --consistency=s".to_owned(),
+            Self::Inspect(_) => "etcdctl endpoint health --cluster".to_owned(),
             Self::RemoveUtilityPods => {
                 "kubectl delete pods --selector=etcd-tui/utility-of".to_owned()
             }

@@ -7,12 +7,14 @@
 use std::mem::{Discriminant, discriminant};
 
 use client::Failure;
-use hosts::{Need, Outcome, Task};
+use health::sides::Side;
+use hosts::{Condition, Need, Outcome, Task};
 use serde::Serialize;
 
 use super::rules::{Intent, Judgement, Objection, Rule, copies};
 use super::space::hashes::{MemberHash, Sameness, sameness};
 use crate::cluster::risk::{Risk, RiskKind};
+use crate::maintenance::copies::Replica;
 use crate::maintenance::{Answer, Evidence, Maintenance, Witness};
 
 /// A compaction between the requests makes the hashes incomparable.
@@ -62,6 +64,9 @@ enum Test {
         members: Vec<(Voter, String)>,
         revision: i64,
     },
+    Keys(Vec<Replica>),
+    /// The data of this member, which does not serve.
+    Stored(String),
     Saving,
 }
 
@@ -78,6 +83,9 @@ pub struct Preflight {
     /// The voters that were asked, each with its hash if that can be compared.
     hashes: Vec<(Voter, Option<u32>)>,
     hash_attempts: u32,
+    /// `None` until the keys were compared.
+    sides: Option<Vec<Side>>,
+    stored: Vec<(String, Condition)>,
     saving: Option<Result<(), Failure>>,
 }
 
@@ -94,6 +102,24 @@ impl Preflight {
         self.due.clear();
         if copies_present_data(intents, evidence) {
             self.schedule_hashes(evidence, findings);
+        }
+        let removes = intents.iter().any(|intent| matches!(intent, Intent::Remove(_)));
+        if self.due.is_empty()
+            && self.sides.is_none()
+            && (removes || copies_present_data(intents, evidence))
+        {
+            self.schedule_keys(evidence);
+        }
+        for member in
+            leaving(intents, evidence).filter(|member| member.is_voter() && !member.serves())
+        {
+            let has_data = member
+                .host()
+                .and_then(|site| site.data)
+                .is_some_and(|ids| !ids.is_ours && ids.member == member.member.id);
+            if has_data && self.stored.iter().all(|(name, _)| *name != member.name) {
+                self.due.push(Test::Stored(member.name.clone()));
+            }
         }
         for (index, intent) in intents.iter().enumerate() {
             let needs =
@@ -112,6 +138,24 @@ impl Preflight {
     pub fn schedule_saving(&mut self) {
         if self.saving.is_none() {
             self.due.push(Test::Saving);
+        }
+    }
+
+    /// Equal hashes at the lowest revision say nothing about the later ones.
+    fn schedule_keys(&mut self, evidence: &Evidence) {
+        let mut replicas = evidence.replicas();
+        for replica in &mut replicas {
+            replica.hash = self
+                .hashes
+                .iter()
+                .find(|(voter, _)| voter.id == replica.id)
+                .and_then(|(_, hash)| *hash);
+        }
+        let hashes = Vec::from_iter(replicas.iter().filter_map(|replica| replica.hash));
+        if replicas.windows(2).any(|pair| pair[0].revision != pair[1].revision)
+            || hashes.windows(2).any(|pair| pair[0] != pair[1])
+        {
+            self.due.push(Test::Keys(replicas));
         }
     }
 
@@ -154,6 +198,14 @@ impl Preflight {
                     "comparing the members' hashes".to_owned(),
                 )
             }
+            Test::Keys(replicas) => (
+                Maintenance::CompareKeys(replicas.clone()),
+                "comparing the members' keys".to_owned(),
+            ),
+            Test::Stored(name) => (
+                Maintenance::Host(name.clone(), Task::ReadCondition { with_log: true }),
+                format!("reading the data of {name}"),
+            ),
             Test::Saving => (Maintenance::TestSaving, "saving the plan".to_owned()),
         })
     }
@@ -166,6 +218,14 @@ impl Preflight {
     ) -> Result<(), Objection> {
         let test = if self.due.is_empty() { None } else { Some(self.due.remove(0)) };
         match (test, answer) {
+            (Some(Test::Keys(_)), Ok(Answer::Sides(sides))) => self.sides = Some(sides),
+            (Some(Test::Stored(name)), Ok(Answer::Host(Outcome::Condition(condition)))) => {
+                self.stored.push((name, condition))
+            }
+            (Some(Test::Stored(name)), _) => {
+                findings.warn(format!("the data of {name} is untested: it cannot be read"));
+                self.stored.push((name, Condition::default()));
+            }
             (Some(Test::Saving), answer) => self.saving = Some(answer.map(drop)),
             (Some(Test::Hashes { members, revision }), Ok(Answer::All(answers))) => {
                 self.take_hashes(members, answers, revision, findings);
@@ -218,6 +278,7 @@ impl Preflight {
             (Sameness::Same | Sameness::Different, Ok((hash, _))) => Some(hash),
         };
         self.hash_attempts = 0;
+        self.sides = None;
         self.hashes = members
             .into_iter()
             .map(|(voter, _)| voter)
@@ -227,7 +288,22 @@ impl Preflight {
 
     /// What follows from the results. The leader may have changed since the hashes were compared.
     pub fn judge(&self, intents: &[&Intent], evidence: &Evidence) -> Judgement {
-        let mut risks = Vec::new();
+        let sides = &mut self.sides.clone().unwrap_or_default();
+        if evidence.doubt.is_some() {
+            health::sides::distrust(sides);
+        }
+        let leaving = Vec::from_iter(leaving(intents, evidence).map(|member| member.name.clone()));
+        let mut risks = copies::discard(sides, &leaving);
+        let committed = evidence
+            .voters()
+            .filter(|voter| voter.serves())
+            .filter_map(|voter| Some(voter.status.as_ref()?.commit_index))
+            .max();
+        for (name, condition) in &self.stored {
+            if leaving.contains(name) && condition.has_other_data(committed.unwrap_or(u64::MAX)) {
+                risks.push(copies::discard_unread(name));
+            }
+        }
         if copies_present_data(intents, evidence) {
             if evidence.has_quorum()
                 && evidence.members.is_none()
@@ -238,9 +314,10 @@ impl Preflight {
             let is_removed = |id: u64| intents.contains(&&Intent::Remove(id));
             let leader = evidence.statuses().max_by_key(|status| (status.term, status.leader));
             let copy = |(voter, hash): &(Voter, Option<u32>)| {
+                let side = sides.iter().position(|side| side.members.contains(&voter.name));
                 Some(copies::Copy {
                     name: voter.name.clone(),
-                    hash: (*hash)?,
+                    hash: if sides.is_empty() { (*hash)? } else { side? as u32 },
                     leads: leader.is_some_and(|status| status.leader == voter.id),
                     is_leaving: is_removed(voter.id) || evidence.member(voter.id).is_none(),
                 })
@@ -250,13 +327,18 @@ impl Preflight {
                 |id| evidence.is_corrupt(id) && (is_removed(id) || evidence.member(id).is_none());
             let open = self.hashes.iter().filter(|(voter, _)| !is_condemned(voter.id));
             let dead = evidence.listed().map(|listed| listed.member.id).find(|id| is_removed(*id));
-            risks = copies::judge(&Vec::from_iter(open.filter_map(copy)), dead)?;
+            let judged = copies::judge(&Vec::from_iter(open.filter_map(copy)), dead);
+            risks.extend(judged.map_err(|objection| copies::without_blame(objection, sides))?);
         }
         if let Some(Err(failure)) = &self.saving {
             risks.push(Risk { kind: RiskKind::NotSaved, text: failure.text.clone() });
         }
         Ok(risks)
     }
+}
+
+fn leaving<'a>(intents: &[&Intent], evidence: &'a Evidence) -> impl Iterator<Item = &'a Witness> {
+    evidence.listed().filter(|member| intents.contains(&&Intent::Remove(member.member.id)))
 }
 
 /// A restore replaces the data before any is copied, perhaps because the members differ.

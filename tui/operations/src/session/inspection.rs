@@ -11,6 +11,7 @@ use futures::future::{join, join_all};
 use hosts::{Control, Outcome, StoredMembers, Task};
 
 use super::ClusterSession;
+use crate::cluster::remembered::Sighting;
 use crate::maintenance::member_list::{Search, on_host};
 use crate::maintenance::{Evidence, Witness, probe};
 
@@ -19,7 +20,20 @@ const SEARCH_ROUNDS_MAX: usize = 4;
 
 impl ClusterSession {
     pub(crate) async fn inspect(&self, mut evidence: Evidence) -> Evidence {
-        evidence.remembered_revision = self.remembered().revision;
+        // Read first: a revision that is remembered later would make the cluster look rolled back.
+        let remembered = self.remembered();
+        evidence.remembered_revision = remembered.revision;
+        evidence = self.search(evidence).await;
+        evidence.doubt = Sighting::of_evidence(&evidence)
+            .and_then(|seen| remembered.doubt(&seen))
+            .filter(|_| self.expects_same_cluster());
+        if matches!(evidence.search, Search::Everywhere { .. }) {
+            evidence.rivals = self.rivals(&evidence).await;
+        }
+        evidence
+    }
+
+    async fn search(&self, mut evidence: Evidence) -> Evidence {
         let Some(control) = &self.means.control else {
             return probe::gather(&self.pool, evidence).await;
         };
@@ -35,12 +49,24 @@ impl ClusterSession {
                 Some(members) => Some(members),
                 None => evidence.take_stored(&stored),
             };
-            let Some(members) = found else {
+            let Some(mut members) = found else {
                 if began.elapsed() > probe::FRESH_FOR {
                     evidence = self.gather(control, evidence).await;
                 }
                 break;
             };
+            // Damaged or old data may lack the name of a voter that has started. With a name, its host is sought.
+            if evidence.quorum().is_none() {
+                let is_unnamed = |member: &&mut Member| {
+                    member.name.is_empty()
+                        && !member.learner
+                        && evidence.at(&member.peer_urls).is_none()
+                };
+                members
+                    .iter_mut()
+                    .filter(is_unnamed)
+                    .for_each(|member| member.name = text::member_id(member.id));
+            }
             control.clone().expect(members.iter().map(on_host).collect());
             evidence.relist(&members, &control.sites());
             evidence = self.gather(control, evidence).await;

@@ -29,9 +29,6 @@ impl ClusterSession {
             Maintenance::Inspect(evidence) => {
                 return Ok(Answer::Evidence(self.inspect(evidence).await));
             }
-            Maintenance::Examine(evidence) => {
-                return Ok(Answer::Examination(Box::new(self.examine(evidence).await)));
-            }
             Maintenance::ReadBackup { backup, at } => return self.read_backup(backup, at).await,
             Maintenance::AddHost(host) => return self.add_host(host).await.map(Answer::NewHost),
             Maintenance::UpdateContext { accepts_size } => {

@@ -7,13 +7,11 @@ use std::sync::Arc;
 
 use client::{Failure, FailureKind, Wire};
 use futures::future::BoxFuture;
-use hosts::{Control, Memory, Outcome, Ran, Task};
+use hosts::{Control, Outcome, Ran, Task};
 use protocol::ClusterView;
 use protocol::identity::ClusterIdentity;
 
 use super::{ClusterSession, EditOutcome};
-use crate::cluster::Cluster;
-use crate::cluster::remembered::Remembered;
 use crate::journal::JournalEntry;
 use crate::maintenance::Answer;
 use crate::maintenance::lock::Lock;
@@ -79,6 +77,10 @@ impl ClusterSession {
         let control = self.means.control.clone();
         let control =
             control.ok_or_else(|| Failure::local("the hosts of the members are not known"))?;
+        // The user has let a plan change this cluster, and that plan needs its hosts to resume.
+        if task.writes() && !matches!(task, Task::Act(_)) {
+            control.set_doubted(false);
+        }
         let site = control.sites().into_iter().find(|site| site.name == name).unwrap_or_default();
         let cluster = Some(self.pool.cluster_id()).filter(|id| *id != 0);
         let cluster = cluster.or(site.data.map(|ids| ids.cluster)).unwrap_or(0);
@@ -113,9 +115,9 @@ impl ClusterSession {
     }
 
     pub(super) fn update_context(&self, accepts_size: bool) -> Result<bool, Failure> {
-        if let Some(memory) = self.memory("identities").filter(|_| accepts_size) {
+        if accepts_size {
             // Otherwise `check` goes on suggesting more members.
-            let _ = memory.save(&Remembered { voters: 0, ..self.remembered() });
+            self.change_memory(|remembered| remembered.voters = 0);
         }
         self.means
             .control
@@ -153,48 +155,5 @@ impl ClusterSession {
         tokio::task::spawn_blocking(read)
             .await
             .map_err(|error| Failure::local(error.to_string()))?
-    }
-
-    /// A local cluster has its own directory, which is deleted with it.
-    pub(super) fn memory(&self, what: &str) -> Option<Memory> {
-        if let Some(own) = self.means.control.as_ref().and_then(|control| control.directory()) {
-            return Some(Memory::new(&own, what, &self.cluster));
-        }
-        let name = self.means.known_as.memory_name.as_ref().unwrap_or(&self.cluster);
-        Some(Memory::new(self.means.state_directory.as_ref()?, what, name))
-    }
-
-    /// What earlier sessions have seen of this cluster. Release 0.2.0 remembered only the hosts.
-    pub fn remembered(&self) -> Remembered {
-        let own: Option<Remembered> = self.memory("identities").and_then(|it| it.load().ok()?);
-        own.unwrap_or_else(|| {
-            let sites: Vec<hosts::Site> =
-                self.memory("hosts").and_then(|it| it.load().ok()).unwrap_or_default();
-            let members = sites
-                .into_iter()
-                .filter(|it| it.is_listed && it.member.id != 0)
-                .map(|it| it.member)
-                .collect();
-            Remembered { members, ..Remembered::default() }
-        })
-    }
-
-    /// Lets the next cluster that is seen take the place of the remembered one.
-    pub fn forget(&self) {
-        if self.remembered() != Remembered::default() {
-            drop(self.memory("identities").map(|it| it.save(&Remembered::default())));
-        }
-    }
-
-    /// Adds what is seen now. With `is_accepted` it replaces what was remembered, also of another cluster.
-    pub fn remember(&self, cluster: &Cluster, is_accepted: bool) {
-        let after = self.remembered().with(cluster, is_accepted);
-        if let Some(memory) = self
-            .memory("identities")
-            .filter(|it| it.load::<Remembered>().is_ok_and(|stored| stored != after))
-        {
-            // Without it, less is known next time. That must not stop a rescue now.
-            let _ = memory.save(&after);
-        }
     }
 }

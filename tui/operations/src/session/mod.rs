@@ -3,10 +3,11 @@
 //!
 //! Invariant: it carries out requests and records them, and decides nothing.
 
-mod examine;
 mod inspection;
 mod maintenance;
 mod means;
+mod memory;
+mod rivals;
 mod saved_plans;
 
 use std::sync::Arc;
@@ -70,7 +71,6 @@ impl ClusterSession {
             ..JournalEntry::default()
         }
     }
-
 }
 
 /// A new entry for a change of the cluster as it is now.
@@ -89,10 +89,11 @@ pub async fn header(pool: &Pool) -> Result<ResponseHeader, Failure> {
     let header = match pool.within(ANSWER_WITHIN, client.status(StatusRequest {})).await {
         // Some versions of etcd show their status to root only.
         Err(failure) if failure.kind == client::FailureKind::Denied => {
-            pool.within(ANSWER_WITHIN, client::keys::kv(pool.any()?).txn(TxnRequest::default())).await?.header
+            pool.within(ANSWER_WITHIN, client::keys::kv(pool.any()?).txn(TxnRequest::default()))
+                .await?
+                .header
         }
         status => status?.header,
     };
     Ok(header.unwrap_or_default())
 }
-

@@ -55,6 +55,14 @@ pub struct ClusterScreen {
 }
 
 impl ClusterScreen {
+    /// The health of the last assessment that has found a fault, or else that of the polls, with its label.
+    pub fn health(&self, shared: &Shared) -> (health::Health, &'static str) {
+        match &self.next_step.health {
+            Some(health) => (health.clone(), health.state.label()),
+            None => (shared.cluster.health(), shared.cluster.health_label()),
+        }
+    }
+
     fn current_member(&self) -> Option<MemberRow> {
         self.members.current().map(|line| line.row.clone())
     }

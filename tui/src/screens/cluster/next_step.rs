@@ -2,8 +2,8 @@
 //!
 //! Invariant: a diagnosis is dropped as soon as the health changes, and no plan starts by itself.
 
-use operations::diagnosis::{self, Case, Fault, Remedy, Repair};
-use operations::maintenance::{Answer, Maintenance};
+use operations::assessment::{Fault, Remedy, Repair, assess};
+use operations::inventory::Inventory;
 
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Outbox};
@@ -19,6 +19,8 @@ const HEALTHY_EVERY: u64 = 60;
 #[derive(Debug, Default)]
 pub struct NextStep {
     fault: Option<Fault>,
+    /// While there is a fault, it takes the place of the health that the polls show.
+    pub health: Option<health::Health>,
     /// The health, the serving voters and the members that the fault is about.
     state: Option<(health::State, usize, usize)>,
     asked: Option<RequestId>,
@@ -33,14 +35,23 @@ impl NextStep {
         let is_attended = shared.drills.running.is_some()
             || cluster.view.operation.is_some()
             || cluster.view.autopilot.is_some();
-        if self.state != state || !is_shown || is_attended || cluster.supervisor_gone {
+        if self.state != state
+            || !is_shown && self.health.is_none()
+            || is_attended
+            || cluster.supervisor_gone
+        {
             *self =
                 Self { state, due_in_round: cluster.rounds + SETTLES_WITHIN, ..Self::default() };
         }
-        let is_useful = shared.session.has_hosts || diagnosis::is_suspect(cluster);
+        let is_useful = !shared.session.local && cluster.members.len() > 1
+            || shared.session.has_hosts
+            || cluster.is_suspect();
         if is_useful && self.asked.is_none() && cluster.rounds >= self.due_in_round {
             let id = *self.asked.insert(out.next_id());
-            out.send(Effect::Maintain(id, Maintenance::Examine(diagnosis::wanted(cluster))));
+            out.send(Effect::Gather(
+                id,
+                Box::new(Inventory::of_polls(cluster, shared.now.unix_ms)),
+            ));
         }
     }
 
@@ -49,15 +60,14 @@ impl NextStep {
         if self.asked.take_if(|asked| asked == id).is_none() {
             return Some(msg);
         }
-        self.fault = match outcome {
-            Ok(Reply::Maintenance(Answer::Examination(found))) => {
-                diagnosis::diagnose(Case::new(&shared.cluster, found, shared.now.unix_ms))
-                    .into_iter()
-                    .next()
-            }
+        let assessment = match outcome {
+            Ok(Reply::Inventory(inventory)) => Some(assess(inventory)),
             _ => None,
         };
-        let is_impaired = self.fault.is_some() || diagnosis::is_suspect(&shared.cluster);
+        self.fault = assessment.as_ref().and_then(|assessment| assessment.faults.first().cloned());
+        self.health =
+            assessment.map(|assessment| assessment.health).filter(|_| self.fault.is_some());
+        let is_impaired = self.fault.is_some() || shared.cluster.is_suspect();
         self.due_in_round =
             shared.cluster.rounds + if is_impaired { IMPAIRED_EVERY } else { HEALTHY_EVERY };
         None
@@ -65,9 +75,12 @@ impl NextStep {
 
     /// The cause, cut to two lines of this width, and the step.
     pub fn lines(&self, width: usize) -> Vec<(Tone, String)> {
-        let Some(Fault { why, remedy, .. }) = &self.fault else { return Vec::new() };
+        let Some(Fault { why, remedy, sides, .. }) = &self.fault else { return Vec::new() };
         let step = match remedy {
             Remedy::Run(repair) => how_to_open(repair),
+            Remedy::Manual(..) if !sides.is_empty() => {
+                "run `check` in a shell: it shows each side, and how to keep it".to_owned()
+            }
             Remedy::Manual(step, Some(repair)) => format!("{step}; then {}", how_to_open(repair)),
             Remedy::Manual(step, None) => step.clone(),
         };
@@ -99,14 +112,15 @@ fn how_to_open(repair: &Repair) -> String {
 #[cfg(test)]
 mod tests {
     use client::members::Alarm;
-    use operations::maintenance::{Contact, Examination};
+    use operations::inventory::Depth;
+    use operations::maintenance::Contact;
 
     use super::*;
     use crate::testing::{Scene, id, refused};
 
     fn examination(effect: &Effect) -> Option<RequestId> {
         match effect {
-            Effect::Maintain(id, Maintenance::Examine(_)) => Some(*id),
+            Effect::Gather(id, _) => Some(*id),
             _ => None,
         }
     }
@@ -127,10 +141,9 @@ mod tests {
             let mut evidence = scene.model.shared.cluster.witnesses();
             evidence.witnesses[..2].iter_mut().for_each(|member| member.contact = Contact::Serves);
             evidence.alarms = Some(vec![Alarm { member: id(1), kind: "NOSPACE".into() }]);
-            let found = Box::new(Examination { evidence, ..Examination::default() });
-            let text = scene
-                .answer(examination, Ok(Reply::Maintenance(Answer::Examination(found))))
-                .text();
+            let found =
+                Box::new(Inventory { evidence, depth: Depth::Quick, ..Inventory::default() });
+            let text = scene.answer(examination, Ok(Reply::Inventory(found))).text();
             assert!(text.contains("press n to open the plan of `free-space"), "{text}");
             assert_eq!(scene.press(&["n"]).screen(), "Plan");
             let writes = |effect: &Effect| matches!(effect, Effect::Maintain(_, request) if request.writes());

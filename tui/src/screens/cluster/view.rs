@@ -9,10 +9,8 @@ use crate::widgets::table::Tabular;
 use crate::widgets::theme::Tone;
 use client::FailureKind;
 use health::State;
-use health::rules::QUOTA_HIGH;
-use operations::certificates::urgent;
-
-use operations::cluster::EndpointState;
+use operations::assessment::{Cause, Severity, assess};
+use operations::inventory::{Check, Inventory};
 
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
@@ -124,9 +122,9 @@ pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
 
 /// The health sentence and all other problems, wrapped to `width`.
 fn health_lines(screen: &ClusterScreen, shared: &Shared, width: usize) -> Vec<Vec<Piece>> {
-    let health = shared.cluster.health();
+    let (health, label) = screen.health(shared);
     let (tone, glyph) = health_style(health.state);
-    let label = format!("{glyph} {}  ", shared.cluster.health_label());
+    let label = format!("{glyph} {label}  ");
     let mut lines = Vec::new();
     let room = width.saturating_sub(label.width()).max(10);
     for (index, part) in text::wrap(&health.reason, room).into_iter().enumerate() {
@@ -164,34 +162,7 @@ fn problems(shared: &Shared, is_diagnosed: bool) -> Vec<(Tone, String)> {
         };
         found.push((Tone::Dim, again.to_owned()));
     }
-    let is_foreign = |it: &&EndpointState| {
-        cluster.given.contains(&it.url)
-            && it.failure.as_ref().is_some_and(|it| it.kind == FailureKind::OtherCluster)
-    };
-    for endpoint in cluster.endpoints.iter().filter(is_foreign).filter(|_| !unreachable) {
-        let text = format!("{} belongs to another cluster, and is not used", endpoint.url);
-        found.push((Tone::Bad, text));
-    }
-    for alarm in &cluster.alarms {
-        // The health sentence says what it means and what to do about it.
-        let name = cluster.member_name(alarm.member);
-        let advice = if alarm.kind == "NOSPACE" { ": press A to free space" } else { "" };
-        found.push((Tone::Bad, format!("alarm {} on {name}{advice}", alarm.kind)));
-    }
-    let full = cluster.answers().filter_map(|it| Some((it.quota_percent()?, it.member_id))).max();
-    if let Some((percent, member)) = full.filter(|(percent, _)| *percent >= QUOTA_HIGH)
-        && cluster.alarms.is_empty()
-    {
-        let name = cluster.member_name(member);
-        let text = format!("{name} uses {percent} % of its quota: press A to free space");
-        found.push((Tone::Warn, text));
-    }
-    if let [first, others @ ..] = &urgent(&cluster.certificates, shared.now.unix_ms)[..] {
-        let (level, sentence) = first.judge(shared.now.unix_ms);
-        let more =
-            if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
-        found.push((level.into(), format!("{sentence}: press C to see it{more}")));
-    }
+    found.extend(findings(shared));
     if shared.offers_recovery() && !cluster.is_recovering() && !is_diagnosed {
         found.push((
             Tone::Accent,
@@ -214,6 +185,31 @@ fn problems(shared: &Shared, is_diagnosed: bool) -> Vec<(Tone, String)> {
     let autopilot = cluster.view.autopilot.iter().filter(|_| !cluster.supervisor_gone);
     found.extend(autopilot.map(|status| (Tone::Accent, format!("autopilot: {status}"))));
     found
+}
+
+/// The worst finding of each check that the polls alone can make, with the key that leads on.
+fn findings(shared: &Shared) -> Vec<(Tone, String)> {
+    let all = assess(&Inventory::of_polls(&shared.cluster, shared.now.unix_ms)).findings;
+    let mut lines = Vec::new();
+    let space = if shared.cluster.alarms.is_empty() { Check::Quota } else { Check::Alarms };
+    for check in [Check::Members, space, Check::Certificates] {
+        let problems = Vec::from_iter(
+            all.iter()
+                .filter(|finding| finding.check == check && finding.severity >= Severity::Warning),
+        );
+        let [first, others @ ..] = &problems[..] else { continue };
+        let subject = if check == Check::Alarms { "alarm " } else { "" };
+        let key = match first.cause() {
+            Some(Cause::NoSpace) => ": press A to free space",
+            Some(Cause::CertificateExpired | Cause::CertificateExpiring) => ": press C to see it",
+            _ => "",
+        };
+        let more =
+            if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
+        let tone = if first.severity == Severity::Critical { Tone::Bad } else { Tone::Warn };
+        lines.push((tone, format!("{subject}{}{more}{key}", first.text)));
+    }
+    lines
 }
 
 /// The progress of the load, and its result after the last fault.

@@ -216,7 +216,9 @@ impl Screen for ConnectionScreen {
     fn hints(&self, _shared: &Shared) -> Vec<Action> {
         match self.editing() {
             Some(_) => vec![Action::Save, Action::NextField, Action::Cancel],
-            None => vec![Action::Open, Action::ClusterSession, Action::TestConnection, Action::Back],
+            None => {
+                vec![Action::Open, Action::ClusterSession, Action::TestConnection, Action::Back]
+            }
         }
     }
 

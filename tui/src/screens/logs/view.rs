@@ -5,8 +5,8 @@ use crate::cluster::shared::Shared;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
-use operations::time::local_time;
 use etcd_facts::log_line::LogLine;
+use operations::time::local_time;
 use unicode_segmentation::UnicodeSegmentation;
 use unicode_width::UnicodeWidthStr;
 

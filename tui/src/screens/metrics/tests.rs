@@ -31,6 +31,9 @@ fn page(node: usize, seconds: u64, slow: Option<(u64, f64)>) -> MetricsPage {
     let round_trips =
         round_trips.map(|peer| (format!("{:x}", id(peer)), histogram(&[(done, 0.001)])));
     MetricsPage {
+        compact_revision: None,
+        compactions_begun: None,
+        compactions_ended: None,
         auth_revision: None,
         member: Some(id(node)),
         leads: Some(if node == 1 { 1.0 } else { 0.0 }),

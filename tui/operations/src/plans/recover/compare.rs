@@ -4,6 +4,9 @@
 //!
 //! Invariant: it changes nothing.
 
+use std::collections::HashMap;
+
+use health::sides::{self, KeyTable, Side, describe};
 use hosts::{Member, Need, Outcome, Site, Task};
 
 use super::logs::Logs;
@@ -31,6 +34,8 @@ struct Found {
     are_hashes_compared: bool,
     hashes: Option<String>,
     logs: Logs,
+    /// Of one member of each history, if there are several.
+    keys: HashMap<String, KeyTable>,
     /// The tasks that have no outcome yet; `None` until the logs are read.
     tasks: Option<Vec<(String, Task)>>,
     /// The members whose data must not be used, each with the cause.
@@ -88,10 +93,8 @@ enum NoSource {
     Unfit { name: String, findings: Vec<String> },
     #[error("no voter has intact data: choose a snapshot with --snapshot ({})", findings.join("; "))]
     NoData { findings: Vec<String> },
-    #[error(
-        "the logs of {longer} and {shorter} have different histories, probably because {shorter} has lost its data and bootstrapped again: to keep the longer history, add --from {longer}"
-    )]
-    Fork { shorter: String, longer: String },
+    #[error("the survivors have different histories, as after a start without data: {}. Choose the data to keep with {}", describe(.0), Vec::from_iter(.0.iter().map(|side| format!("--from {}", side.members[0]))).join(" or "))]
+    Fork(Vec<Side>),
 }
 
 impl Found {
@@ -122,6 +125,7 @@ impl Found {
                 )));
             }
         }
+        survivors::rule_out_rivals(&evidence, recovery)?;
         (recovery.members, recovery.quorum) = (members_of(&evidence, recovery), evidence.quorum());
         recovery.cluster = evidence.cluster_id().unwrap_or(0);
         proves_loss(&evidence, recovery).map_err(|it| {
@@ -158,6 +162,11 @@ impl Found {
             {
                 tasks.push(Task::Examine);
             }
+            if recovery.snapshot.is_none()
+                && self.logs.histories().iter().any(|members| members[0] == site.name)
+            {
+                tasks.push(Task::ReadKeys);
+            }
             let may_found = site.data.is_some() || recovery.snapshot.is_some();
             tasks
                 .extend(may_found.then(|| {
@@ -173,6 +182,7 @@ impl Found {
             let event = std::mem::replace(&mut event, Event::Started);
             match (on_host::ask(context, event, &name, task.clone(), &task.title(&name)), task) {
                 (Ok(Outcome::Sound { revision }), _) => self.revision = self.revision.max(revision),
+                (Ok(Outcome::Keys(table)), _) => drop(self.keys.insert(name, table)),
                 (Ok(Outcome::Damaged(why)), _) => {
                     self.unsound.push((name, format!("its database is damaged ({why})")))
                 }
@@ -207,7 +217,7 @@ impl Found {
             };
             match &it.log {
                 Err(why) => format!("{name}: {why}"),
-                Ok(log) if self.logs.fork().is_some() => {
+                Ok(log) if self.logs.is_forked() => {
                     format!("{name}: its log ends at index {}{flaw}", log.tip.index)
                 }
                 Ok(log) if lacks > 0 => format!(
@@ -231,12 +241,19 @@ impl Found {
         findings
     }
 
+    fn sides(&self) -> Vec<Side> {
+        let reading = |members: Vec<&str>| sides::Reading {
+            table: self.keys.get(members[0]).cloned(),
+            members: members.into_iter().map(String::from).collect(),
+            ..Default::default()
+        };
+        sides::compare(&Vec::from_iter(self.logs.histories().into_iter().map(reading)))
+    }
+
     /// The source, and the entries that it lacks. Among equals, a running member is proven to start.
     fn choose(&self, recovery: &Recovery) -> Result<(String, u64), NoSource> {
-        if let (Some((shorter, longer)), None, None) =
-            (self.logs.fork(), &recovery.wanted, &recovery.snapshot)
-        {
-            return Err(NoSource::Fork { shorter: shorter.to_owned(), longer: longer.to_owned() });
+        if self.logs.is_forked() && recovery.wanted.is_none() && recovery.snapshot.is_none() {
+            return Err(NoSource::Fork(self.sides()));
         }
         let witness = |name: &str| self.evidence.as_ref().and_then(|all| all.named(name));
         let drawbacks = |name: &str| {
@@ -296,8 +313,13 @@ impl Found {
                     file.display()
                 )
             }
-            (None, ..) if self.logs.fork().is_some() => format!(
-                "the survivors have different histories: all writes that {source} does not have will be lost"
+            (None, ..) if self.logs.is_forked() => format!(
+                "the survivors have different histories: all writes that {source} does not have will be lost ({})",
+                describe(&self.sides())
+            ),
+            (None, ..) if let apart @ [_, ..] = &self.logs.apart_from(source)[..] => format!(
+                "the log of {} is too far from that of {source} to show that they have one history: all writes that {source} does not have will be lost",
+                text::listed(apart)
             ),
             (None, 1.., _) => format!(
                 "the data of {source} is used: at least {} that another survivor has will be lost",
@@ -323,6 +345,7 @@ impl Found {
         recovery.log_ends = Some(self.logs.marks());
         let chosen = self.choose(recovery).map_err(|error| Next::Failed(error.to_string()))?;
         let mut losses = vec![self.lost_writes(recovery, &chosen, recovery.quorum.is_some())];
+        losses.splice(..0, recovery.foreign_origin());
         let (source, lacks) = chosen;
         if let (Some(why), None) = (cause(&self.unexamined, &source), &recovery.snapshot) {
             losses.push(format!("whether the database of {source} is intact is unknown ({why})"));

@@ -110,15 +110,48 @@ impl Logs {
         etcd_log::rank(&tips).iter().map(|it| (names[it.copy], it.lacks)).collect()
     }
 
-    /// The member that would win an election, and one that has committed entries beyond the end of its log.
-    pub fn fork(&self) -> Option<(&str, &str)> {
+    /// The members of each history, the one with the longest log first; empty if there is only one.
+    pub fn histories(&self) -> Vec<Vec<&str>> {
         // Without a checksum, only the committed part of the log may be known.
-        let whole = self.ends().filter(|(_, log)| log.checksum.is_some());
-        let (winner, newest) = whole.max_by_key(|(_, log)| (log.tip.term, log.tip.index))?;
-        let is_beyond = |log: &LogEnd| newest.tip.contradicts(&log.tip, log.commit);
-        let (longer, _) =
-            self.ends().filter(|(_, log)| is_beyond(log)).max_by_key(|(_, log)| log.commit)?;
-        Some((winner, longer))
+        let newest = self
+            .ends()
+            .filter(|(_, log)| log.checksum.is_some())
+            .map(|(_, log)| (log.tip.term, log.tip.index))
+            .max();
+        let contradicts = |one: &LogEnd, other: &LogEnd| {
+            one.checksum.is_some()
+                && Some((one.tip.term, one.tip.index)) == newest
+                && one.tip.contradicts(&other.tip, other.commit)
+                || one.tip.contradicts(&other.tip, 0)
+        };
+        let mut ends = Vec::from_iter(self.ends());
+        ends.sort_by_key(|(_, log)| std::cmp::Reverse(log.tip.index));
+        let mut groups: Vec<Vec<(&str, &LogEnd)>> = Vec::new();
+        for (name, log) in ends {
+            match groups.iter_mut().find(|group| {
+                group.iter().all(|(_, other)| !contradicts(log, other) && !contradicts(other, log))
+            }) {
+                Some(group) => group.push((name, log)),
+                None => groups.push(vec![(name, log)]),
+            }
+        }
+        if groups.len() < 2 {
+            return Vec::new();
+        }
+        groups.iter().map(|group| group.iter().map(|(name, _)| *name).collect()).collect()
+    }
+
+    pub fn is_forked(&self) -> bool {
+        !self.histories().is_empty()
+    }
+
+    /// The members whose logs do not show whether they have the history of this one.
+    pub fn apart_from(&self, name: &str) -> Vec<String> {
+        let Some((_, own)) = self.ends().find(|(own, _)| *own == name) else { return Vec::new() };
+        self.ends()
+            .filter(|(_, log)| log.tip.is_apart_from(&own.tip))
+            .map(|(name, _)| name.to_owned())
+            .collect()
     }
 
     pub fn marks(&self) -> Vec<(String, LogMark)> {

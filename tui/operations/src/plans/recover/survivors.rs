@@ -8,6 +8,24 @@ use crate::maintenance::{Answer, Evidence, Maintenance, Witness};
 use crate::plans::space::hashes::{MemberHash, Sameness, sameness};
 use crate::plans::step::{Context, Event, Next};
 
+/// Fails if members serve that this plan would not stop.
+pub fn rule_out_rivals(evidence: &Evidence, recovery: &Recovery) -> Result<(), Next> {
+    let is_stopped = |name: &String| {
+        recovery.is_new_host(name)
+            || evidence.listed().any(|member| member.name == *name && member.runs())
+    };
+    let names = Vec::from_iter(
+        evidence.rivals.iter().map(|rival| rival.name.clone()).filter(|name| !is_stopped(name)),
+    );
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(Next::Failed(format!(
+        "a cluster with {} serves, and would go on beside the new one: `check` shows its data, and what to do",
+        text::listed(&names)
+    )))
+}
+
 /// Fails if starting the members with unseen data could bring the quorum back. The flags of a plain
 /// process are known only if this machine has seen it run.
 pub fn rule_out_unseen_data(evidence: &Evidence, recovery: &Recovery) -> Result<(), Next> {
@@ -56,6 +74,13 @@ pub fn compare_hashes(
     let doing = "comparing the survivors' hashes".to_owned();
     let answers = match event {
         Event::Answered(Ok(Answer::All(answers))) => answers,
+        Event::Answered(Ok(Answer::Sides(sides))) => {
+            let names = Vec::from_iter(asked.iter().map(|(name, ..)| name.as_str())).join(" and ");
+            return Err(Next::Failed(format!(
+                "the data of {names} differs ({}): compare their keys with `etcdctl get --consistency=s`, and choose the right one with --from MEMBER",
+                health::sides::describe(&sides)
+            )));
+        }
         Event::Polled if context.awaiting => return Err(Next::Wait(doing)),
         _ => {
             let requests = asked.iter().map(|(_, endpoint, _)| Maintenance::HashKv {
@@ -80,8 +105,15 @@ pub fn compare_hashes(
         (Sameness::Different, _) if recovery.wanted.is_some() => {
             Ok(Some(text::capitalized(&differs)))
         }
-        (Sameness::Different, _) => Err(Next::Failed(format!(
-            "{differs}: compare their keys with `etcdctl get --consistency=s`, and choose the right one with --from MEMBER"
-        ))),
+        (Sameness::Different, _) => {
+            let mut replicas = evidence.replicas();
+            for replica in &mut replicas {
+                replica.hash = hashes
+                    .iter()
+                    .find(|own| own.name == replica.name)
+                    .and_then(|own| Some(own.hash.as_ref().ok()?.0));
+            }
+            Err(Next::Ask(Maintenance::CompareKeys(replicas), doing))
+        }
     }
 }

@@ -7,8 +7,8 @@ use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::on_host;
 use crate::plans::rules::versions::upgrade_obstacle;
-use etcd_facts::{Behaviour, Version};
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
+use etcd_facts::{Behaviour, Version};
 
 /// Why the members cannot go to this version. `is_resumed` if this plan may have stopped one.
 fn misfit(
@@ -31,9 +31,11 @@ fn misfit(
         .into_iter()
         .filter(|row| seen.cluster.members.iter().any(|it| Some(it.id) == row.id));
     members.find_map(|row| match row.status.and_then(|status| Version::parse(&status.version)) {
-        Some(old) => {
-            Some(format!("{} runs {old}: {}", row.name, upgrade_obstacle(old, new, has_authentication)?))
-        }
+        Some(old) => Some(format!(
+            "{} runs {old}: {}",
+            row.name,
+            upgrade_obstacle(old, new, has_authentication)?
+        )),
         None if is_resumed || is_rollback => None,
         None => Some(format!("the version of {} is not known: it does not respond", row.name)),
     })
@@ -161,7 +163,11 @@ impl Step for CheckProgram {
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         // Only the guide from 3.4 has a condition on authentication.
-        let matters = context.seen.cluster.answers().any(|status| status.lacks(Behaviour::UpgradesWithAuthentication));
+        let matters = context
+            .seen
+            .cluster
+            .answers()
+            .any(|status| status.lacks(Behaviour::UpgradesWithAuthentication));
         let asking = "is authentication enabled?".to_owned();
         match (event, self.has_authentication) {
             (Event::Started, _) => {

@@ -2,19 +2,58 @@
 //! corruption checks are off by default.
 //!
 //! Invariant: data that differs from that of most voters is never copied, and no intact copy is removed
-//! while such data stays.
+//! while such data stays. The last copy of a key is given up only with consent.
 
-use super::{Judgement, Rule};
+use health::sides::{Side, complete, describe};
+
+use super::{Judgement, Objection, Rule};
 use crate::cluster::risk::{Risk, RiskKind};
 
 /// A serving voter, as it was when the hashes were compared.
 #[derive(Clone, Debug)]
 pub struct Copy {
     pub name: String,
+    /// Equal for equal data.
     pub hash: u32,
     pub leads: bool,
     /// Whether this plan removes it, or has removed it.
     pub is_leaving: bool,
+}
+
+/// A removal of members whose keys no remaining member is proven to have.
+pub fn discard(sides: &[Side], leaving: &[String]) -> Vec<Risk> {
+    let is_lost = |side: &&Side| {
+        side.members.iter().chain(&side.contained_in).all(|name| leaving.contains(name))
+    };
+    let risk = |side: &Side| Risk {
+        kind: RiskKind::GivesUpDataOf(side.members.clone()),
+        text: format!(
+            "this gives up the data of {}, which may have the only copy of its keys: {}",
+            text::listed(&side.members),
+            describe(sides)
+        ),
+    };
+    sides.iter().filter(is_lost).map(risk).collect()
+}
+
+/// The same for a member that does not serve.
+pub fn discard_unread(name: &str) -> Risk {
+    let text = format!(
+        "the data of {name} is not an earlier state of this cluster, so it may have the only copy of its keys: `check` shows both sides"
+    );
+    Risk { kind: RiskKind::GivesUpDataOf(vec![name.to_owned()]), text }
+}
+
+/// A refusal must not advise replacing a minority that may have the right data.
+pub fn without_blame(objection: Objection, sides: &[Side]) -> Objection {
+    let has_majority = sides.iter().any(|side| side.is_majority_of(sides));
+    if !has_majority || complete(sides).is_some_and(|side| side.is_majority_of(sides)) {
+        return objection;
+    }
+    Rule::Preflight.refuses(format!(
+        "the members have different data ({}): `check` shows how to keep either",
+        describe(sides)
+    ))
 }
 
 /// `dead` is the id of a member without a hash that the plan is to remove.

@@ -5,8 +5,8 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use etcd_facts::{Behaviour, Version};
 use client::members::Member;
+use etcd_facts::{Behaviour, Version};
 use hosts::{Need, NewHost, PodTask, Process, StartKind, Task};
 use protocol::NodeAction;
 
@@ -304,16 +304,11 @@ impl Intent {
             Self::Act(names, NodeAction::Restart) => (evidence.named(names.first()?)?, Need::Start),
             Self::Upgrade { name, program, version } => {
                 let witness = evidence.named(name)?;
-                let drops_v2 = witness.version()
-                    .zip(Version::parse(version))
-                    .is_some_and(|(old, new)| !old.has(Behaviour::HasNoV2Api) && new.has(Behaviour::HasNoV2Api));
-                (
-                    witness,
-                    Need::Upgrade {
-                        program: program.clone(),
-                        drops_v2,
-                    },
-                )
+                let drops_v2 =
+                    witness.version().zip(Version::parse(version)).is_some_and(|(old, new)| {
+                        !old.has(Behaviour::HasNoV2Api) && new.has(Behaviour::HasNoV2Api)
+                    });
+                (witness, Need::Upgrade { program: program.clone(), drops_v2 })
             }
             // The size is known only after the compaction.
             Self::Defragment(id) if is_next => {

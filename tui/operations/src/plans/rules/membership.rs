@@ -68,6 +68,12 @@ pub fn remove(evidence: &Evidence, id: u64) -> Judgement {
         let other = &corrupt.name;
         return Err(Rule::Preflight.refuses(format!("{other} has the alarm CORRUPT, and {name} has an intact copy of the data: replace {other} first")));
     }
+    if let Some(doubt) = evidence.doubt.as_ref().filter(|_| !target.serves()) {
+        let text = format!(
+            "this may not be the cluster that was here before ({doubt}), so {name} may have the last copy of the old data"
+        );
+        return Ok(vec![Risk { kind: RiskKind::GivesUpDataOf(vec![name.clone()]), text }]);
+    }
     let text = format!("{name} is healthy, and once it is removed it cannot rejoin with its data");
     Ok(Vec::from_iter(
         (target.contact >= Contact::Learner)
@@ -163,7 +169,8 @@ pub fn add(evidence: &Evidence, urls: &[String], follows_healthy: bool) -> Judge
     }
     let total = evidence.voters().count();
     let versions: Vec<Version> = evidence.voters().filter_map(Witness::version).collect();
-    let is_lenient = !versions.is_empty() && versions.iter().all(|version| version.has(Behaviour::AddsBesideAbsentVoter));
+    let is_lenient = !versions.is_empty()
+        && versions.iter().all(|version| version.has(Behaviour::AddsBesideAbsentVoter));
     let needed = if is_lenient { quorum(total + 1).min(total) } else { total };
     let is_strict =
         flag(evidence, &["strict-reconfig-check"], "true").is_none_or(|it| it != "false");

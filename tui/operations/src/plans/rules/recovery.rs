@@ -55,6 +55,25 @@ impl Recovery {
         self.members.iter().filter(|(name, member)| member.id != 0 || !self.is_new_host(name))
     }
 
+    /// Says so if the backup has no member and no address in common with the cluster that it replaces.
+    pub fn foreign_origin(&self) -> Option<String> {
+        let origin = &self.restoration.as_ref()?.origin;
+        let is_known = |other: &hosts::Member| {
+            self.old_members()
+                .any(|(_, own)| own.id == other.id || own.peer_urls == other.peer_urls)
+        };
+        if origin.is_empty() || self.old_members().next().is_none() || origin.iter().any(is_known) {
+            return None;
+        }
+        let members = Vec::from_iter(origin.iter().map(|member| {
+            text::printable(&format!("{} at {}", member.name, member.peer_urls.join(",")))
+        }));
+        Some(format!(
+            "the backup is of another cluster, unless all members have moved since: it was taken of {}",
+            text::listed(&members)
+        ))
+    }
+
     pub fn votes(&self, name: &str) -> bool {
         self.members.iter().any(|(own, member)| own == name && !member.is_learner)
     }

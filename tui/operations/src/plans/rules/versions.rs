@@ -12,11 +12,18 @@ pub fn upgrade_obstacle(old: Version, new: Version, has_authentication: bool) ->
     } else if new.series() == old.series() {
         None
     } else if let Some(minimum) = old.minimum_for_upgrade().filter(|minimum| old < *minimum) {
-        Some(format!("upgrade to {minimum} or a later patch first, as etcd's guide for {next} requires"))
+        Some(format!(
+            "upgrade to {minimum} or a later patch first, as etcd's guide for {next} requires"
+        ))
     } else if new.series() > next.series() {
         Some(format!("upgrade to {next} first"))
-    } else if has_authentication && !old.is_too_old() && !old.has(Behaviour::UpgradesWithAuthentication) {
-        Some(format!("etcd's guide excludes a rolling upgrade to {next} with authentication: restore a snapshot into a new cluster"))
+    } else if has_authentication
+        && !old.is_too_old()
+        && !old.has(Behaviour::UpgradesWithAuthentication)
+    {
+        Some(format!(
+            "etcd's guide excludes a rolling upgrade to {next} with authentication: restore a snapshot into a new cluster"
+        ))
     } else {
         None
     }
@@ -41,7 +48,11 @@ mod tests {
             ("3.6.11", "3.7.4", false, None),
             ("3.7.4", "3.6", false, Some("older")),
         ] {
-            let found = upgrade_obstacle(Version::parse(old).unwrap(),Version::parse(new).unwrap(), has_authentication);
+            let found = upgrade_obstacle(
+                Version::parse(old).unwrap(),
+                Version::parse(new).unwrap(),
+                has_authentication,
+            );
             assert_eq!(found.is_some(), obstacle.is_some(), "{old} {new}: {found:?}");
             assert!(
                 found.unwrap_or_default().contains(obstacle.unwrap_or_default()),

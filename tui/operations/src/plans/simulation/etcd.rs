@@ -289,7 +289,9 @@ impl Etcd {
         let require = |holds: bool, otherwise| holds.then_some(()).ok_or(otherwise);
         match change {
             MemberChange::AddLearner { peer_urls, .. } => {
-                let is_lenient = etcd_facts::Version::parse(&self.hosts[at].version).unwrap().has(etcd_facts::Behaviour::AddsBesideAbsentVoter);
+                let is_lenient = etcd_facts::Version::parse(&self.hosts[at].version)
+                    .unwrap()
+                    .has(etcd_facts::Behaviour::AddsBesideAbsentVoter);
                 require(
                     settled == voters || is_lenient && settled > voters.div_ceil(2),
                     FailureKind::Unhealthy,

@@ -314,6 +314,8 @@ impl Session {
                 };
                 return at(&endpoint).map(hash).map_err(failure);
             }
+            // The model has one history, in which only hashes differ.
+            Maintenance::CompareKeys(_) => return Ok(Answer::Sides(Vec::new())),
             Maintenance::TestWrite { endpoint } => {
                 at(&endpoint).and_then(|at| world.etcd.test_write(at))
             }

@@ -289,6 +289,8 @@ impl World {
             }
             Task::Examine if data.is_damaged => return Ok(Outcome::Damaged("bad page".into())),
             Task::Examine => return Ok(Outcome::Sound { revision: data.log.revision }),
+            Task::ReadKeys => return Ok(Outcome::Untested("the model has no keys".into())),
+            Task::ReadCondition { .. } => return Ok(Outcome::Condition(Default::default())),
             Task::ReadLog => {
                 return Ok(Outcome::Log(LogEnd {
                     tip: etcd_log::Tip::new(data.log.tip.0, data.log.tip.1),
@@ -298,7 +300,6 @@ impl World {
             }
             Task::Verify { .. }
             | Task::ReadMembers
-            | Task::ReadCondition { .. }
             | Task::InstallCertificate { .. }
             | Task::Forget
             | Task::Pod(_)

@@ -1,0 +1,294 @@
+//! The faults of single members, and the order of changes that etcd accepts. Pure.
+//!
+//! Invariant: a member is added only when no other voter is down and no other learner exists.
+
+use std::slice::from_ref;
+
+use client::members::MemberStatus;
+use hosts::{Runs, Site, Task};
+use protocol::NodeAction;
+use text::listed;
+
+use super::fault::Subject;
+use super::state::{self, State};
+use super::{Cause, Fault, Repair, histories, pods, unfinished};
+use crate::inventory::Inventory;
+use crate::maintenance::Witness;
+
+pub const NEEDS_HOSTS: &str = "to see why, run `check` with --ssh HOST or --kube CONTEXT";
+const PREPARE_HOST: &str = "install and configure etcd on a new host, with its certificates";
+
+/// The members that only need a start.
+pub fn stopped(inventory: &Inventory) -> Vec<Fault> {
+    let (mut faults, mut starts) = (Vec::new(), Vec::new());
+    for (member, state) in state::all(inventory) {
+        let Some(site) = member.host().filter(|_| !inventory.evidence.is_corrupt(member.member.id))
+        else {
+            continue;
+        };
+        let (cause, action) = match (&state, &site.runs) {
+            (State::Paused, _) => (Cause::Paused, NodeAction::Resume),
+            // The kubelet may be waiting minutes for its next attempt.
+            (State::Stopped, Some(Runs::StaticPod { .. })) => (Cause::Stopped, NodeAction::Restart),
+            (State::Stopped, _) => (Cause::Stopped, NodeAction::Start),
+            _ => continue,
+        };
+        let (names, why) = (from_ref(&member.name), state.describe(member));
+        match site.refusal(action) {
+            Some(refusal) => faults.push(cause.by_hand(names, why, &refusal, None)),
+            None if action == NodeAction::Start => starts.push(member.name.clone()),
+            None => faults.push(cause.repaired_by(names, why, Repair::Act(action, names.to_vec()))),
+        }
+    }
+    if !starts.is_empty() {
+        let why =
+            format!("{} {} stopped", listed(&starts), if starts.len() == 1 { "is" } else { "are" });
+        faults.insert(
+            0,
+            Cause::Stopped.repaired_by(
+                &starts,
+                why,
+                Repair::Act(NodeAction::Start, starts.clone()),
+            ),
+        );
+    }
+    faults
+}
+
+/// It comes first, because no plan can verify such a member.
+pub fn refusing_tokens(inventory: &Inventory) -> Option<Fault> {
+    let member = inventory.evidence.named(inventory.refusing_tokens.first()?)?;
+    // A restart must wait for the voters that are down.
+    if !inventory.evidence.voters().all(Witness::serves) {
+        return None;
+    }
+    let (names, why) = (
+        from_ref(&member.name),
+        format!("{} refuses the logins that the others accept", member.name),
+    );
+    if !member.status.as_ref().is_some_and(MemberStatus::needs_restart_for_tokens) {
+        return Some(Cause::RefusesTokens.by_hand(
+            names,
+            why,
+            "give it the auth-token setting of the others, and restart it",
+            None,
+        ));
+    }
+    let why = format!("{why}, as this version of etcd does between its join and its next start");
+    Some(Cause::RefusesTokens.repaired_by(
+        names,
+        why,
+        Repair::Act(NodeAction::Restart, names.to_vec()),
+    ))
+}
+
+pub fn moved(inventory: &Inventory) -> Vec<Fault> {
+    let moved = state::all(inventory)
+        .into_iter()
+        .filter(|(member, state)| member.has_moved && !state.is_lost());
+    let fault = |(member, _): (&Witness, State)| {
+        let why = State::Moved.describe(member);
+        Cause::AddressChanged.repaired_by(from_ref(&member.name), why, Repair::Readdress)
+    };
+    moved.map(fault).collect()
+}
+
+/// The fault of a member that has its data, and that no command brings back.
+pub fn obstacle(inventory: &Inventory, member: &Witness, state: &State) -> Fault {
+    let (names, why) = (from_ref(&member.name), state.describe(member));
+    let step = match (state, member.site.as_ref().map(Site::known)) {
+        (State::DoesNotStart(_), _) => {
+            let step = "correct what that line names, on its host; `logs` shows more. If its data is at fault, `replace` it, or `recover` if there is no quorum";
+            return Cause::DoesNotStart.by_hand(names, why, step, Some(Repair::Act(NodeAction::Start, names.to_vec())));
+        }
+        (State::PodFails(_), _) if let Some(pod) = member.pod() => return pods::failure(inventory, member, pod, why),
+        (State::CutOff, _) => {
+            return Cause::Network.by_hand(names, why, "repair the network or the firewall between these hosts", None);
+        }
+        (State::LinkFault, _) => return Cause::Network.by_hand(names, why, "remove them with `heal`", None),
+        _ if inventory.is_local() => "the cause is unknown: it may still be starting or have an injected fault, and `logs` shows its log".to_owned(),
+        (_, None) => NEEDS_HOSTS.to_owned(),
+        (_, Some(Err(obstacle))) => format!(
+            "the cause is unknown, because its host cannot be examined ({obstacle}). If etcd is gone there, install it again, and use `replace --on HOST`"
+        ),
+        (_, Some(Ok(_))) if member.status.is_some() => {
+            "the cause is unknown: look at its disk, its processors and its links to the other members, and read its log with `logs`".to_owned()
+        }
+        (_, Some(Ok(_))) => {
+            "the cause is unknown: it may still be starting, so check again in a minute, and then read its log with `logs`".to_owned()
+        }
+    };
+    Cause::Unknown.by_hand(names, why, &step, None)
+}
+
+pub fn removal(member: &Witness) -> Repair {
+    Repair::Resize { hosts: Vec::new(), leaving: vec![Subject::of(member)] }
+}
+
+/// The fault of a member that needs new data on its own host.
+fn replacement(inventory: &Inventory, member: &Witness, cause: Cause, why: String) -> Fault {
+    let (names, in_place) = (from_ref(&member.name), Repair::Replace(Subject::of(member)));
+    let Some(site) = member.host() else { return cause.repaired_by(names, why, in_place) };
+    if let Some(refusal) = site.rebuild_refusal() {
+        return cause.by_hand(names, why, &format!("replace it by hand ({refusal})"), None);
+    }
+    let ids: Vec<u64> = inventory.evidence.listed().map(|other| other.member.id).collect();
+    let verification = Task::Verify { cluster: inventory.evidence.cluster_id().unwrap_or(0) };
+    if hosts::refusal(site, &verification, &ids).is_none() {
+        return cause.repaired_by(names, why, in_place);
+    }
+    // Only this plan asks about the data of another cluster.
+    cause.repaired_by(
+        names,
+        why,
+        Repair::Resize { hosts: vec![site.host()], leaving: vec![Subject::of(member)] },
+    )
+}
+
+/// With `must_leave`, it has to make way for the repair of another member.
+fn loss(inventory: &Inventory, member: &Witness, state: &State, must_leave: bool) -> Fault {
+    let (names, mut why) = (from_ref(&member.name), state.describe(member));
+    let cause = match state {
+        State::HostDown(_) => Cause::HostDown,
+        State::NeverStarted => Cause::FailedJoin,
+        State::Damaged(_) => Cause::DataDamaged,
+        _ => Cause::DataLost,
+    };
+    if must_leave {
+        why += "; it has to leave first, because etcd accepts no new member beside it";
+    }
+    match state {
+        State::HostDown(_)
+            if let Some(fault) = pods::silent_node(inventory, member, why.clone()) =>
+        {
+            fault
+        }
+        State::HostDown(_) if must_leave || member.member.learner => cause.by_hand(
+            names,
+            why,
+            "bring that host back, or make sure that it is gone for good",
+            Some(removal(member)),
+        ),
+        State::HostDown(_) => {
+            let step = format!(
+                "bring that host back. If it has a new address, name it with --ssh or `context add --same-cluster`. If it is gone, {PREPARE_HOST}"
+            );
+            let repair = Repair::Resize {
+                hosts: vec!["HOST".to_owned()],
+                leaving: vec![Subject::of(member)],
+            };
+            cause.by_hand(names, why, &step, Some(repair))
+        }
+        _ if must_leave || member.host().is_none() => {
+            cause.repaired_by(names, why, removal(member))
+        }
+        _ => replacement(inventory, member, cause, why),
+    }
+}
+
+/// The faults that need a change of the members, and those that stand in its way.
+pub fn to_change(inventory: &Inventory) -> Vec<Fault> {
+    let (open, wrong) = (unfinished::change(inventory), histories::outvoted(inventory));
+    let is_in_plan =
+        |member: &Witness| open.as_ref().is_some_and(|plan| plan.members.contains(&member.name));
+    let mut states = state::all(inventory);
+    states.retain(|(member, _)| !is_in_plan(member));
+    let (mut faults, mut lost, mut diverged) = (Vec::new(), Vec::new(), Vec::new());
+    for (member, state) in &states {
+        match state {
+            _ if state.is_lost() => lost.push((*member, state)),
+            _ if wrong.contains(&member.name) => diverged.push(*member),
+            State::DoesNotStart(_)
+            | State::PodFails(_)
+            | State::CutOff
+            | State::LinkFault
+            | State::Unknown => faults.push(obstacle(inventory, member, state)),
+            State::Serves if member.member.learner => {
+                let why = format!(
+                    "{} is a learner, which does not vote and keeps other members from joining",
+                    member.name
+                );
+                let subject = Subject::of(member);
+                faults.push(Cause::Learner.repaired_by(
+                    from_ref(&member.name),
+                    why,
+                    Repair::Promote(subject),
+                ));
+            }
+            _ => {}
+        }
+    }
+    // The last one is replaced, so it is one that can get new data on its own host, if there is any.
+    lost.sort_by_key(|(member, state)| {
+        (member.is_voter(), **state != State::NeverStarted, member.host().is_some())
+    });
+    for (at, (member, state)) in lost.iter().enumerate() {
+        let has_others = at + 1 < lost.len() || open.is_some() || !diverged.is_empty();
+        faults.push(loss(inventory, member, state, has_others && !inventory.is_local()));
+    }
+    faults.extend(open);
+    for member in diverged {
+        let why = match inventory.sides() {
+            [] => format!(
+                "etcd has found that the data of {} differs from that of the other members",
+                member.name
+            ),
+            sides => format!(
+                "the data of {} differs from that of the other members, which share its history: {}",
+                member.name,
+                health::sides::describe(sides)
+            ),
+        };
+        faults.push(Fault {
+            sides: inventory.sides().to_vec(),
+            ..replacement(inventory, member, Cause::DataDiffers, why)
+        });
+    }
+    faults
+}
+
+/// For a cluster whose members all serve.
+pub fn too_few(inventory: &Inventory) -> Option<Fault> {
+    if let Some(member) = pods::without_member(inventory) {
+        let why = format!("the pod of {} runs no member of the cluster", member.name);
+        return Some(match member.pod() {
+            Some(pod) if matches!(pod.phase, hosts::PodPhase::Unscheduled(_)) => {
+                pods::failure(inventory, member, pod, why)
+            }
+            _ => replacement(inventory, member, Cause::TooFewVoters, why),
+        });
+    }
+    let (now, before) = (inventory.evidence.voters().count(), inventory.voters_before);
+    if now == 0 || inventory.is_local() || now >= before && now != 2 {
+        return None;
+    }
+    let why = if now < before {
+        format!(
+            "the cluster has {}, and had {before} (if that is intended, `context add` accepts it)",
+            text::count(now, "voter")
+        )
+    } else {
+        "the cluster has 2 voters, so the failure of either stops it".to_owned()
+    };
+    let mut former = inventory
+        .evidence
+        .witnesses
+        .iter()
+        .filter(|other| !other.is_listed && other.member.id != 0);
+    if let Some(member) =
+        former.find(|other| other.host().is_some_and(|site| site.rebuild_refusal().is_none()))
+    {
+        let why = format!("{why}; the host of the former member {} responds", member.name);
+        return Some(replacement(inventory, member, Cause::TooFewVoters, why));
+    }
+    if inventory.evidence.listed().any(|member| member.pod().is_some()) {
+        return Some(Cause::TooFewVoters.by_hand(
+            &[],
+            why,
+            "raise the number of replicas in its chart, and `check` again",
+            None,
+        ));
+    }
+    let repair = Repair::Resize { hosts: vec!["HOST".to_owned()], leaving: Vec::new() };
+    Some(Cause::TooFewVoters.by_hand(&[], why, PREPARE_HOST, Some(repair)))
+}
