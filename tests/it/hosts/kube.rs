@@ -234,5 +234,5 @@ fn a_pod_that_is_ahead_of_its_leader_shows_a_second_cluster_with_the_same_ids() 
             said => Err(said),
         });
     }
-    shop.says("check", "one of n1 at revision 500");
+    shop.says("check", "n1 has an unknown number of keys at revision 500");
 }

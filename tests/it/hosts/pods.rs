@@ -240,9 +240,18 @@ impl StatefulSet {
         for pod in ["etcd-1", "etcd-2"] {
             self.crash(pod, "rm -r ./*");
         }
-        let command = self.advice("--context prod", "two clusters");
+        // The writer has reached both, so the choice is the operator's.
+        within(BOOT, "two clusters", || {
+            let output = self.lab.command("check --context prod").output().unwrap();
+            let said = String::from_utf8_lossy(&output.stdout).into_owned();
+            if said.contains("two clusters") && said.contains("etcd-1 and etcd-2 have") {
+                Ok(())
+            } else {
+                Err(said)
+            }
+        });
         self.says(1, "restart etcd-0 --force", "two clusters");
-        self.says(0, &format!("{command} --force"), "etcd-2 is stopped");
+        self.says(0, "wipe etcd-1,etcd-2 --force", "etcd-2 is stopped");
         let mut since = self.seen.lock().unwrap().acknowledged.split_off(before);
         since.retain(|(_, pod)| pod == "etcd-0");
         self.seen.lock().unwrap().acknowledged.extend(since);

@@ -120,7 +120,7 @@ fn a_member_without_data_is_not_started_and_check_sees_a_second_cluster() {
     staging.cluster.restart(0);
     eventually("a leader", || Ok(staging.cluster.client(1).put("there", "")?));
     for (status, said) in [check(&staging.machine), check(&staging.machine)] {
-        assert!(status == 2 && said.contains("two clusters serve"), "{said}");
+        assert!(status == 2 && said.contains("two clusters: n1 has 0 keys"), "{said}");
     }
 }
 
