@@ -76,7 +76,16 @@ const SIGNS: [(Sign, &[&str]); 13] = [
     (Sign::Removed, &["must be removed", "has been permanently removed"]),
     (Sign::DiskFull, &["no space left", "disk quota exceeded"]),
     (Sign::FileTooLarge, &["file too large"]),
-    (Sign::NoAccess, &["permission denied", "read-only file", "already locked"]),
+    (
+        Sign::NoAccess,
+        &[
+            "permission denied",
+            "read-only file",
+            "already locked",
+            "input/output error",
+            "too many open files",
+        ],
+    ),
     (Sign::AlreadyBootstrapped, &["has already been bootstrapped"]),
     (Sign::LogTooShort, &["is out of range [lastindex", LEADER_LACKS_LOG]),
     (Sign::OtherCluster, &["cluster id mismatch"]),
@@ -121,7 +130,8 @@ const STARTS: [&str; 4] = [
 
 impl Sign {
     pub fn of(line: &str) -> Option<Self> {
-        let line = line.to_lowercase();
+        // The name of a segment before an error of the system is not etcd's prefix `wal: `.
+        let line = line.to_lowercase().replace(".wal: ", ": ");
         SIGNS
             .iter()
             .find(|(_, texts)| texts.iter().any(|text| line.contains(text)))
@@ -252,6 +262,11 @@ mod tests {
             kind(&["1 C | etcdserver: open 0.wal: permission denied"]),
             Some(ExitKind::Fatal)
         );
+        assert_eq!(
+            kind(&[&panic("cannot write to 1.wal: stale file handle")]),
+            Some(ExitKind::Fatal)
+        );
+        assert_eq!(kind(&["1 C | wal: input/output error"]), Some(ExitKind::Fatal));
         assert_eq!(kind(&["1 C | wal: no space left on device"]), Some(ExitKind::NoSpace));
         assert_eq!(kind(&["panic: need non-empty snapshot"]), Some(ExitKind::LostData));
         assert_eq!(kind(&[repeated, "ready to serve client requests"]), None);
