@@ -150,7 +150,7 @@ class Operator:
         elif step["cause"] == "other-data":
             for host in self.world.hosts:
                 host.start()
-        elif "--same-cluster" in step["manual"] and any(host.alias not in self.entries for host in (hosts if step["members"] else self.world.hosts)):
+        elif "--same-cluster" in step["manual"] and any(host.alias not in self.entries for host in (hosts if step["cause"] == "host-down" else self.world.hosts)):
             return self.name_hosts(self.world.hosts, "--same-cluster")
         elif step["cause"] == "no-route":
             self.has_context, self.entries = False, [self.prepare_host() for _ in range(self.count)]
