@@ -106,7 +106,7 @@ def longest_write(operator, command):
 def looks(program):
     """What looking at the cluster costs a client, as the median of three runs."""
     world, operator = large_cluster(program)
-    world.must(world.hosts[0], "compact", "--physical", str(MIB))
+    assert world.etcdctl(world.hosts[0], "compact", "--physical", str(MIB), seconds=WAIT_S)
     shell("sync")
     commands = {"nothing": ["sleep", "5"], "the UI": ["script", "-qc", f"stty rows 24 cols 80; timeout --foreground 10 {program} connect prod", "/dev/null"]}
     commands |= {words: [program, *words.split(), "prod"] for words in ["check", "report", "check --hashes"]}
