@@ -1,4 +1,4 @@
-//! The two promises of `docs/upgrades.md`: scripts keep working, and stored data opens.
+//! The two promises of `docs/releases.md`: scripts keep working, and stored data opens.
 //!
 //! `releases/` has what each release wrote, and `interface/` what scripts may rely on. The command
 //! line is compared with its list by `src/interface_tests.rs`, which also sees hidden flags.
