@@ -17,6 +17,10 @@ fn add_fields(path: &str, value: &Value, found: &mut BTreeSet<String>) {
     match value {
         // Its keys are the texts of errors.
         Value::Object(_) if path.ends_with(".errors") => {}
+        // A busy machine makes a healthy cluster slow, which has a step too. So steps are listed once, wherever they are.
+        Value::Object(_) if path.ends_with(".next") || path.ends_with(".later[]") => {
+            add_fields("a next or later step: ", value, found);
+        }
         Value::Object(fields) => {
             for (name, value) in fields {
                 let path = format!("{path}.{name}");
@@ -87,6 +91,9 @@ fn no_json_field_is_lost() {
     ] {
         add(line, "--cluster c --json");
     }
+    // These have a step with a command, and a manual one.
+    add("check", "c --json");
+    add("check", "missing --json");
     add("snapshot save", &format!("{file} --cluster c --json"));
     add("backup --to", &format!("{file}.store --cluster c --json"));
     add("snapshot status --json", &format!("{file}.store"));
@@ -96,6 +103,11 @@ fn no_json_field_is_lost() {
     }
     let data = |node| format!("{}/nodes/{node}/data", machine.directory("c").display());
     add("doctor", &format!("{} {} --json", data("n1"), data("n2")));
+    let side = health::sides::Side {
+        prefixes: vec![health::sides::Prefix { prefix: "a/".into(), keys: 1 }],
+        ..Default::default()
+    };
+    add_fields("a next or later step: ", &serde_json::json!({ "sides": [side] }), &mut found);
     // These reports have outages and an application, which a short drill would lack.
     for release in releases() {
         let report = serde_json::from_value(read_json(&release.join("report.json")));
