@@ -63,9 +63,7 @@ impl ClusterSession {
 
     /// Whether the members of this cluster must not take the place of the remembered ones.
     pub(crate) fn doubts(&self, cluster: &Cluster) -> bool {
-        self.saved_plans().is_empty()
-            && Sighting::of_polls(cluster)
-                .is_some_and(|seen| self.remembered().doubt(&seen).is_some())
+        Sighting::of_polls(cluster).is_some_and(|seen| self.remembered().doubt(&seen).is_some())
             && self.expects_same_cluster()
     }
 }
