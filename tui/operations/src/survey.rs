@@ -31,6 +31,7 @@ pub async fn survey(
         if !await_hosts(remote, &cluster).await {
             session.means.control = None;
         }
+        search_moved_hosts(remote).await;
         cluster = remote.cluster();
     }
     cluster.saved_plans = session.saved_plans();
@@ -75,4 +76,20 @@ async fn await_hosts(remote: &Remote, polled: &Cluster) -> bool {
     }
     remote.survey().await;
     true
+}
+
+/// A member that responds while its known host does not may have announced a new address.
+async fn search_moved_hosts(remote: &Remote) {
+    let cluster = remote.cluster();
+    let has_moved = |site: &&Site| {
+        site.is_listed
+            && site.is_unreachable
+            && site.runs.is_some()
+            && cluster.target(site.member.id).healthy
+    };
+    let searches = Vec::from_iter(
+        cluster.sites.iter().filter(has_moved).map(|site| remote.fleet.look(&site.name, true)),
+    );
+    // The sites keep the outcome.
+    let _ = tokio::time::timeout(HOSTS_WITHIN, futures::future::join_all(searches)).await;
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use client::keys::{PROBE_KEY, kv};
 use client::pages::Pages;
-use client::{Credentials, Pool, members};
+use client::{Credentials, FailureKind, Pool, Session, members};
 use futures::future::join_all;
 use health::sides::{KeyTable, Reading, Stamp, digest};
 use proto::etcdserverpb::RangeRequest;
@@ -73,8 +73,14 @@ async fn present_revision(pool: &Pool, replica: &Replica) -> Option<i64> {
         return None;
     }
     let read = RangeRequest { key: PROBE_KEY.into(), count_only: true, ..Default::default() };
-    match pool.within(RESPONDS_WITHIN, kv(pool.channel(&replica.endpoint).ok()?).range(read)).await
-    {
+    let wire = pool.channel(&replica.endpoint).ok()?;
+    let mut outcome = pool.within(RESPONDS_WITHIN, kv(wire.clone()).range(read.clone())).await;
+    // A member that has started empty has no users, and etcd 3.4 then refuses every token.
+    if outcome.as_ref().is_err_and(|failure| failure.kind == FailureKind::TokenRefused) {
+        outcome =
+            pool.within(RESPONDS_WITHIN, kv(wire.within(Session::new(None))).range(read)).await;
+    }
+    match outcome {
         Ok(response) => response
             .header
             .filter(|header| header.member_id == replica.id)
@@ -144,8 +150,13 @@ fn divide(replicas: &[Replica], earlier: &[Option<i64>], later: &[Option<i64>]) 
 
 /// The keys of the member at this URL, in small pages that need no quorum. `None` unless all can be read.
 pub async fn read_keys(credentials: Credentials, url: &str, revision: i64) -> Option<KeyTable> {
-    let pool = Pool::new(credentials);
+    let mut pool = Pool::new(credentials.clone());
     pool.set_endpoints(&[url.to_owned()]);
+    if credentials.session.has_login() && super::probe::has_authentication(&pool).await == Ok(false)
+    {
+        pool = Pool::new(Credentials { session: Session::new(None), ..credentials });
+        pool.set_endpoints(&[url.to_owned()]);
+    }
     let all = RangeRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
