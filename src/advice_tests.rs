@@ -42,7 +42,8 @@ fn leaves_the_cluster_open(command: &Command, matches: &ArgMatches) -> bool {
 fn every_recommended_command_works_and_names_its_cluster() {
     // These create the default cluster.
     let first = [advice::first_up(), advice::first_learn(), advice::up_with_proxy()];
-    let commands = advice::all();
+    let mut commands = advice::all();
+    commands.extend([true, false].map(|is_local| advice::request("recover", "prod", is_local)));
     assert!(commands.len() > 20, "{commands:?}");
     for text in commands {
         let line = text.trim_matches('`');

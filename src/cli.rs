@@ -213,7 +213,7 @@ const GROUPS: &[(&str, &[&str])] = &[
 const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}{after-help}\n";
 
 const FIRST_STEPS: &[(&str, &str)] = &[
-    ("etcd-tui", "choose a cluster, or start one"),
+    ("etcd-tui", "open the terminal UI, with all your clusters"),
     ("etcd-tui up", "start a cluster of 3 nodes and open the terminal UI"),
     ("etcd-tui learn", "learn what etcd does when members fail"),
     ("etcd-tui connect", "open the terminal UI on an etcd that runs already"),
@@ -326,7 +326,7 @@ fn short_help(command: &Definition) -> String {
 
 /// All commands by group, one line each.
 fn long_help(command: &Definition) -> String {
-    let mut text = String::new();
+    let mut text = "Without a command, etcd-tui opens the terminal UI.\n\n".to_owned();
     for (title, names) in GROUPS {
         text.push_str(&heading(command, title));
         let width = names.iter().map(|name| name.len()).max().unwrap_or(0).max(12);

@@ -11,6 +11,7 @@
 
 #[cfg(test)]
 mod advice_tests;
+mod background;
 mod cli;
 mod client_arguments;
 mod command_line;

@@ -51,11 +51,15 @@ pub fn without_secrets(text: &str) -> String {
     text.split_inclusive(char::is_whitespace).map(mask).collect()
 }
 
-/// Prints a line to standard error.
+/// Prints a line to standard error. While the terminal UI runs, it becomes one of its events.
 pub fn print_error(line: &str) {
+    let line = without_secrets(&visible(line));
+    if tui::stderr::divert(&line) {
+        return;
+    }
     tui::release_terminal();
     // One write, so that the lines of several processes do not mix.
-    let line = without_secrets(&visible(line)) + "\n";
+    let line = line + "\n";
     eprint!("{line}");
 }
 
@@ -89,7 +93,7 @@ pub struct Meter {
 
 impl Meter {
     pub fn print(&mut self, line: &str) {
-        if io::stderr().is_terminal() {
+        if io::stderr().is_terminal() && !tui::stderr::is_diverted() {
             tui::release_terminal();
             // Only the last row of a line that wraps could be replaced.
             eprint!("\r\x1b[K{}", text::fit(&visible(line), width(&io::stderr()) - 1));
@@ -148,7 +152,7 @@ pub async fn confirms(risk: &str, name: &str) -> bool {
 
 /// Whether a question can be asked.
 pub fn can_ask() -> bool {
-    io::stdin().is_terminal() && io::stderr().is_terminal()
+    io::stdin().is_terminal() && io::stderr().is_terminal() && !tui::stderr::is_diverted()
 }
 
 /// Asks on the terminal, and returns the line that was typed; `None` without a terminal.

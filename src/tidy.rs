@@ -371,7 +371,9 @@ fn crates_depend_downwards_only() {
             if WORKSPACE_CRATES.contains(&name) && !allowed.contains(&name) {
                 findings.push(format!("{manifest}/Cargo.toml: must not depend on {name}"));
             }
-            if ROOT_ONLY.contains(&name) {
+            // Requests have one parser, which the terminal UI uses too.
+            let parses_requests = name == "clap" && manifest == &"tui/operations";
+            if ROOT_ONLY.contains(&name) && !parses_requests {
                 findings.push(format!("{manifest}/Cargo.toml: {name} belongs to the root crate"));
             }
         }

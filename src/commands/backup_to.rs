@@ -13,6 +13,7 @@ use backup_store::{Error, Event, Options, Origin, Recipient, Store, time_text};
 use clap::Args;
 use operations::assessment::{Cause, Finding, Severity};
 use operations::inventory::Check;
+use operations::session::OtherCluster;
 use operations::time::unix_ms;
 use protocol::identity::{ClusterIdentity, Reason, Sameness};
 
@@ -110,6 +111,25 @@ pub async fn run(
     }
 }
 
+/// Adds one snapshot to a store, and prunes nothing.
+pub async fn snapshot(cluster: OtherCluster, place: PathBuf) -> anyhow::Result<()> {
+    let options = Options {
+        place,
+        recipients: Vec::new(),
+        follow: false,
+        keep: None,
+        snapshot_every: SNAPSHOT_AGE_MAX,
+        cluster: cluster.known_as.identity,
+        metrics: None,
+        force: false,
+        endpoints: cluster.endpoints,
+        credentials: cluster.credentials,
+        report: Arc::new(|event| output::print_error(&event.to_string())),
+    };
+    backup_store::back_up(options, Box::pin(std::future::pending())).await?;
+    Ok(())
+}
+
 /// What speaks against a store. One of release 0.3.0 with the right id is trusted, as it was then.
 fn objection(origin: &Origin, sameness: Sameness) -> Option<String> {
     let cluster = &origin.identity;
@@ -125,9 +145,11 @@ fn objection(origin: &Origin, sameness: Sameness) -> Option<String> {
 }
 
 /// What the user should know before data of a store is put into a cluster.
-pub async fn origin_warning(origin: &Origin, found: &Found) -> Option<String> {
-    let present = found.known_as().identity;
-    objection(origin, origin.compare(&present, &found.endpoints, &found.credentials).await)
+pub async fn origin_warning(origin: &Origin, cluster: OtherCluster) -> Option<String> {
+    objection(
+        origin,
+        origin.compare(&cluster.known_as.identity, &cluster.endpoints, &cluster.credentials).await,
+    )
 }
 
 async fn origin_finding(
@@ -165,7 +187,19 @@ pub async fn finding(
     responding: Option<(Found, u64)>,
     is_confirmed: bool,
 ) -> Finding {
-    let (status, text) = match Store::open(place, None).and_then(|it| it.latest()) {
+    let latest = Store::open(place, None).and_then(|store| store.latest());
+    judge(place, latest, age_max, responding, is_confirmed).await
+}
+
+/// The same for a store that has been read.
+pub async fn judge(
+    place: &Path,
+    latest: Result<backup_store::Latest, Error>,
+    age_max: Option<Duration>,
+    responding: Option<(Found, u64)>,
+    is_confirmed: bool,
+) -> Finding {
+    let (status, text) = match latest {
         Err(
             error @ (Error::Io { .. }
             | Error::S3(_)

@@ -46,7 +46,7 @@ pub struct Check {
 }
 
 /// What `check` and `report` ask.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct Scope {
     /// Checks to leave out; hosts logs in to each host
     #[arg(long, value_name = "CHECK,…", value_delimiter = ',', value_parser = PossibleValuesParser::new(Subject::SKIPPABLE.map(Subject::name)))]
@@ -106,9 +106,13 @@ impl Scope {
 }
 
 /// Of a cluster that could not be asked.
-fn unasked(error: &anyhow::Error) -> Assessment {
+fn unasked(name: &str, error: &anyhow::Error) -> Assessment {
     let fault = match error.downcast_ref::<RouteDown>() {
-        Some(_) => Fault::without_route(output::sentence(error)),
+        Some(_) => {
+            let context =
+                Contexts::open().and_then(|contexts| contexts.load(name)).unwrap_or_default();
+            Fault::without_route(output::sentence(error), context.backup_store())
+        }
         None => Cause::NotChecked.by_hand(
             &[],
             output::sentence(error),
@@ -171,7 +175,7 @@ pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
             let id = cluster.answers().next().map(|status| status.cluster_id);
             (found.title.clone(), assess(&inventory), Some(found), id)
         }
-        Err(error) => (name, unasked(&error), None, None),
+        Err(error) => (name.clone(), unasked(&name, &error), None, None),
     };
     let mut checked = Vec::new();
     for (name, mut assessment, found, id) in join_all(clusters.into_iter().map(check)).await {

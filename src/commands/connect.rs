@@ -1,13 +1,16 @@
 //! `connect`: opens the terminal UI on any etcd cluster: a saved context, or one whose URLs are given.
 
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::Args;
 use client::User;
+use operations::request::PlanRequest;
 use playground::PlaygroundError;
 
 use super::arguments::Frame;
 use super::context::ContextOptions;
+use super::open_cluster::OpenCluster;
 use super::target::{self, Fallback, Named, Target};
 use super::{home, open};
 use crate::client_arguments;
@@ -44,18 +47,44 @@ pub async fn run(arguments: Connect) -> anyhow::Result<ExitCode> {
     let metrics_urls = arguments.metrics_urls.clone();
     let mut connection = connection(arguments).await?;
     connection.credentials.metrics_urls = metrics_urls;
-    home::follow(open(connection, frame.as_ref()).await?).await
+    home::follow(open(connection, frame.as_ref(), None).await?).await
 }
 
 /// Opens the terminal UI, or prints one frame.
 pub async fn open(
     connection: Connection,
     frame: Option<&tui_bridge::Frame>,
+    mut first_request: Option<PlanRequest>,
 ) -> anyhow::Result<UiExit> {
+    let home = state_dir::open()?;
     let title = connection.title.clone();
-    open::with_files(&state_dir::open()?, &title, Some(connection.clone()), async |open_snapshot| {
-        tui_bridge::open_remote(connection.clone(), frame, open_snapshot).await
-    })
+    let cluster = OpenCluster::new(connection);
+    let mut first_screen = None;
+    let mut notice = None;
+    open::with_files(
+        &home,
+        &title,
+        || Some(cluster.connection()),
+        async |open_snapshot| {
+            let session = tui::Session {
+                open_snapshot: Some(open_snapshot),
+                open_cluster: Some(Arc::new(cluster.clone())),
+                first_request: first_request.take(),
+                first_screen: first_screen.take(),
+                notice: notice.take(),
+                ..tui::Session::default()
+            };
+            let left = tui_bridge::open_remote(cluster.connection(), frame, session).await?;
+            let UiExit::ShowTime { at, next } = left else { return Ok(left) };
+            first_screen = Some("Backups");
+            Ok(open::store_of(&home, cluster.connection(), &at, next).await.unwrap_or_else(
+                |error| {
+                    notice = Some(crate::output::sentence(&error));
+                    UiExit::CloseFile
+                },
+            ))
+        },
+    )
     .await
 }
 

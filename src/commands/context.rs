@@ -70,6 +70,9 @@ pub struct ContextOptions {
     /// Colour of the name in the header: red, yellow, green, cyan, blue or magenta
     #[arg(long)]
     pub color: Option<ContextColor>,
+    /// Its backup store, for the terminal UI and for advice
+    #[arg(long, value_name = "DIR|s3://…", value_parser = contexts::store_place)]
+    pub backup_store: Option<std::path::PathBuf>,
 }
 
 impl ContextOptions {
@@ -91,7 +94,7 @@ impl ContextOptions {
 
     pub fn apply(&self, context: SavedContext, write: bool) -> SavedContext {
         let (password_from, color) = (self.password_from.clone(), self.color);
-        SavedContext { password_from, color, write, ..context }
+        SavedContext { password_from, color, write, backup: self.backup_store.clone(), ..context }
     }
 }
 
@@ -238,7 +241,7 @@ fn list(contexts: &Contexts, as_json: bool) -> anyhow::Result<()> {
     if as_json {
         let entry = |name: &String| match contexts.load(name) {
             Ok(it) => {
-                json!({ "name": name, "endpoints": it.endpoints, "route": it.route_title(), "user": it.user, "write": it.write })
+                json!({ "name": name, "endpoints": it.endpoints, "route": it.route_title(), "user": it.user, "write": it.write, "backup": it.backup })
             }
             Err(error) => json!({ "name": name, "error": output::sentence(&error) }),
         };

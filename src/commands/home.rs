@@ -6,8 +6,10 @@
 
 use std::process::ExitCode;
 
+use operations::request::{PlanRequest, Restoration};
 use tui::Place;
 
+use super::target::Target;
 use super::{connect, interrupt::or_interrupted, learn, open, up};
 use crate::contexts::Connection;
 use crate::tui_bridge::{self, UiExit};
@@ -43,15 +45,26 @@ async fn visit(place: &Place, notice: Option<String>) -> anyhow::Result<UiExit> 
     match place {
         Place::Home => {
             let mut notice = notice;
-            open::with_files(&state_dir::open()?, "all clusters", None, async |open_snapshot| {
-                tui_bridge::open_home(notice.take(), open_snapshot).await
-            })
+            open::with_files(
+                &state_dir::open()?,
+                "all clusters",
+                || None,
+                async |open_snapshot| tui_bridge::open_home(notice.take(), open_snapshot).await,
+            )
             .await
         }
         Place::Context(name) => {
             let stays = || format!("{name} was not opened");
             let connection = or_interrupted(Connection::of_context(name), stays).await?;
-            connect::open(connection, None).await
+            connect::open(connection, None, None).await
+        }
+        Place::NewHosts { context, hosts } => {
+            let given = Target::of_names(None, None);
+            let opening = Connection::with_new_hosts(context, &given.client, &given.route, hosts);
+            let connection =
+                or_interrupted(opening, || format!("{context} was not opened")).await?;
+            let restoration = Restoration { on: hosts.clone(), ..Restoration::default() };
+            connect::open(connection, None, Some(PlanRequest::Restore(restoration))).await
         }
         Place::Local(name) => up::visit(&state_dir::open()?, name, None).await,
         Place::New { name, nodes } => up::visit(&state_dir::open()?, name, Some(*nodes)).await,

@@ -2,15 +2,11 @@
 //!
 //! A change takes a while, so the events of a local cluster are printed to standard error meanwhile.
 
-use operations::cluster::member_row::MemberRow;
-use operations::cluster::saved_plan::{Choices, Replacement};
 use operations::plans::{NodePlan, PlanKind};
-use operations::remote::Remote;
+use operations::request::{PlanRequest, Successor};
 use playground::PlaygroundError;
 use protocol::selector::Eligible;
-use protocol::{NodeState, NodeView, Role};
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use clap::Args;
 use playground::Home;
@@ -20,9 +16,9 @@ use protocol::{ClusterView, Request};
 use super::interrupt::or_interrupted;
 use super::node_action::Members;
 use super::plan::{self, PlanFlags};
-use super::rescue::GOES_ON;
+use super::request::{self, GOES_ON};
 use super::supervisor;
-use super::target::{Found, POLL_EVERY, usage};
+use super::target::usage;
 use crate::output;
 
 pub const NO_HOSTS: &str =
@@ -30,15 +26,17 @@ pub const NO_HOSTS: &str =
 
 #[derive(Debug, Args)]
 pub struct Replace {
-    /// Put the new member on this host, where etcd is installed and configured
-    #[arg(long, value_name = "[USER@]HOST", value_delimiter = ',')]
-    on: Vec<String>,
+    #[command(flatten)]
+    successor: Successor,
     #[command(flatten)]
     members: Members,
 }
 
-pub async fn replace(home: &Home, Replace { on, members }: Replace) -> anyhow::Result<ExitCode> {
-    if !on.is_empty() && members.target.local_name(None)?.is_some() {
+pub async fn replace(
+    home: &Home,
+    Replace { successor, members }: Replace,
+) -> anyhow::Result<ExitCode> {
+    if !successor.on.is_empty() && members.target.local_name(None)?.is_some() {
         return Err(usage(NO_HOSTS.to_owned()));
     }
     let local = match members.json && members.permission.dry_run {
@@ -57,7 +55,7 @@ pub async fn replace(home: &Home, Replace { on, members }: Replace) -> anyhow::R
             )
             .await
         }
-        None => replace_remotely(&members, on).await,
+        None => replace_remotely(&members, successor).await,
     }
 }
 
@@ -80,103 +78,18 @@ async fn rehearse_locally(members: &Members, cluster: &str) -> anyhow::Result<Ex
     Ok(ExitCode::SUCCESS)
 }
 
-/// Members of a remote cluster, and what controls their hosts.
-pub struct Selection {
-    remote: Option<Arc<Remote>>,
-    pub ids: Vec<u64>,
-}
-
-/// Finds members by a selector, or by their ids: one that has never started has no name.
-pub async fn select(found: &Found, selector: &str) -> anyhow::Result<Selection> {
-    let mut observer = found.observer();
-    let remote = found.supervisor(POLL_EVERY).await;
-    match &remote {
-        // It may be one that a recovery has left out.
-        Some(remote) => {
-            remote.search_members().await;
-            remote.await_members(&selector.split(',').map(str::to_owned).collect::<Vec<_>>()).await
-        }
-        None => observer.survey().await,
-    }
-    let cluster =
-        remote.as_ref().map_or_else(|| observer.cluster.clone(), |remote| remote.cluster());
-    if let Some(failure) = cluster.unreachable() {
-        anyhow::bail!("cannot reach {}: {failure}", found.title);
-    }
-    let of_row = |row: MemberRow| {
-        let node = NodeView::new(&row.name, NodeState::Running, row.role);
-        NodeView { member_id: row.id, host: Some(Default::default()), ..node }
-    };
-    let mut view = ClusterView {
-        cluster: found.title.clone(),
-        nodes: cluster.rows().into_iter().map(of_row).collect(),
-        ..Default::default()
-    };
-    // An interrupted replacement may have removed the member that it is about.
-    for saved in found.edits(observer.pool.clone())?.saved_plans() {
-        let leaving = match saved.choices {
-            Choices::Replace(Replacement { name, old, .. }) => vec![(name, old)],
-            Choices::Resize(resizing) => resizing.leaving,
-            _ => continue,
-        };
-        for (name, old) in leaving {
-            if view.node(&name).is_none() {
-                let node = NodeView::new(&name, NodeState::Removed, Role::Unknown);
-                view.nodes.push(NodeView {
-                    member_id: Some(old.id),
-                    host: Some(Default::default()),
-                    ..node
-                });
-            }
-        }
-    }
-    let by_id = |word: &str| {
-        view.nodes.iter().filter_map(|node| node.member_id).find(|id| format!("{id:x}") == word)
-    };
-    if let Some(ids) = selector.split(',').map(by_id).collect() {
-        return Ok(Selection { remote, ids });
-    }
-    let names = Selector::parse_for(selector, &view.nodes)?.resolve(&view, Eligible::Any);
-    let id = |name: &String| view.node(name).and_then(|node| node.member_id).unwrap_or(0);
-    Ok(Selection { remote, ids: names.map_err(PlaygroundError::from)?.iter().map(id).collect() })
-}
-
-impl Selection {
-    /// Runs these plans, until one does not succeed.
-    pub async fn run(
-        &self,
-        found: &Found,
-        kinds: Vec<PlanKind>,
-        flags: PlanFlags,
-    ) -> anyhow::Result<ExitCode> {
-        for kind in kinds {
-            let plan = match &self.remote {
-                Some(remote) => remote.plan(&kind, None, false).await?,
-                None => plan::open(found, &kind, None, false).await?,
-            };
-            let status = plan::run(plan, found, flags, GOES_ON).await?;
-            if status != ExitCode::SUCCESS {
-                return Ok(status);
-            }
-        }
-        Ok(ExitCode::SUCCESS)
-    }
-}
-
 /// Without new hosts, the user starts a member whose own host is not reached.
-async fn replace_remotely(members: &Members, hosts: Vec<String>) -> anyhow::Result<ExitCode> {
+async fn replace_remotely(members: &Members, successor: Successor) -> anyhow::Result<ExitCode> {
     let found = members.target.find(None).await?;
     found.permits(members.permission)?;
-    let selection = select(&found, &members.selector).await?;
-    let leaving = selection.ids.clone();
-    let kinds = match hosts.len() {
-        0 => leaving.into_iter().map(PlanKind::Replace).collect(),
-        count if count == leaving.len() => vec![PlanKind::Resize { hosts, leaving }],
-        _ => return Err(usage("--on needs one host for each member that is replaced".to_owned())),
-    };
     let flags =
         PlanFlags { force: members.force, json: members.json, permission: members.permission };
-    selection.run(&found, kinds, flags).await
+    request::run(
+        &found,
+        &PlanRequest::Replace { member: Some(members.selector.clone()), successor },
+        flags,
+    )
+    .await
 }
 
 /// Performs a membership change and prints its progress.

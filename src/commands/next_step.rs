@@ -2,7 +2,8 @@
 //!
 //! Invariant: a command reaches the same cluster in the same way as this process, and has no password.
 
-use operations::assessment::{Cause, Fault, Remedy, Repair};
+use operations::assessment::{Cause, Fault, Remedy};
+use operations::request::PlanRequest;
 use serde::Serialize;
 use text::shell::quote;
 
@@ -28,9 +29,9 @@ pub struct NextStep {
 impl NextStep {
     /// `naming` are the flags that name the cluster.
     pub fn of(fault: &Fault, naming: &[String]) -> Self {
-        let Fault { cause, members, why, remedy, sides } = fault.clone();
+        let Fault { cause, members, why, remedy, sides, .. } = fault.clone();
         let words =
-            |repair: Repair| [&repair.arguments()[..], naming, &["--write".to_owned()]].concat();
+            |request: PlanRequest| [&request.words()[..], naming, &["--write".to_owned()]].concat();
         let (command, manual, then) = match remedy {
             Remedy::Run(repair) => (Some(words(repair)), None, None),
             Remedy::Manual(step, None) if cause == Cause::DataDiffers && !sides.is_empty() => {

@@ -40,7 +40,7 @@ fn line(step: &StepReport) -> String {
         StepState::LeftOut => '–',
         StepState::Failed => '✗',
     };
-    format!("{mark} {}: {}", step.title, step.text)
+    format!("{mark} {}: {}", step.label, step.text)
 }
 
 fn with_commands(step: &StepReport) -> Vec<String> {
@@ -113,7 +113,7 @@ impl Operator for Terminal<'_> {
     }
 
     fn confirms(&mut self, risks: &[Risk]) -> BoxFuture<'_, bool> {
-        let sentences: Vec<String> = risks.chunks(1).map(risk::describe).collect();
+        let sentences = Vec::from_iter(risk::statements(risks).into_iter().map(text::capitalized));
         let (risk, name) = (sentences.join(".\n"), tui::typed_name(self.title));
         Box::pin(async move {
             self.is_prompting = true;
@@ -139,16 +139,13 @@ impl Operator for Terminal<'_> {
     }
 }
 
-/// Opens a plan that works on the members' hosts, as far as they are reached.
+/// Opens a plan on a cluster that has no route.
 pub async fn open(
     found: &Found,
     kind: &PlanKind,
     argument: Option<Argument>,
     is_anew: bool,
 ) -> anyhow::Result<PlanRun> {
-    if let Some(remote) = found.supervisor(POLL_EVERY).await {
-        return Ok(remote.plan(kind, argument, is_anew).await?);
-    }
     let joining =
         if let PlanKind::Nodes(NodePlan::Add(names)) = kind { names.clone() } else { Vec::new() };
     let (observer, context) = observe(found, joining).await?;

@@ -79,7 +79,9 @@ pub async fn run(arguments: &PutBack) -> anyhow::Result<ExitCode> {
     };
     open::with_file_and_origin(source, async |shown, origin| {
         if let Some(origin) = origin
-            && let Some(warning) = super::backup_to::origin_warning(&origin, &cluster).await
+            && let Some(warning) =
+                super::backup_to::origin_warning(&origin, cluster.clone().into_connection().into())
+                    .await
         {
             arguments
                 .confirm_store(&format!("{}: {warning}", file.display()), &cluster.title)

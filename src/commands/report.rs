@@ -20,7 +20,7 @@ use serde::Serialize;
 use text::markup;
 
 use super::check::{Checked, Scope};
-use super::target::Target;
+use super::target::{Found, Target};
 use crate::output::{self, Meter};
 
 #[derive(Debug, Args)]
@@ -249,13 +249,24 @@ const STYLE: &str = ":root{color-scheme:light dark}body{font:15px/1.5 system-ui,
 
 pub async fn run(arguments: &Report) -> anyhow::Result<ExitCode> {
     let found = arguments.target.find(arguments.name.as_deref()).await?;
-    let file = arguments.output.as_ref();
+    write(found, &arguments.scope, arguments.output.as_ref(), arguments.json, arguments.format)
+        .await?;
+    Ok(ExitCode::SUCCESS)
+}
+
+pub async fn write(
+    found: Found,
+    scope: &Scope,
+    file: Option<&PathBuf>,
+    as_json: bool,
+    format: Option<PageFormat>,
+) -> anyhow::Result<()> {
     if let Some(file) = file.filter(|file| file.exists()) {
         anyhow::bail!("{} exists already: choose another name", file.display());
     }
     let mut meter = Meter::default();
     meter.print("querying the members …");
-    let (cluster, mut inventory) = arguments.scope.examine(found.clone()).await;
+    let (cluster, mut inventory) = scope.examine(found.clone()).await;
     inventory.forget_key_names();
     drop(meter);
     let page = Page::new(
@@ -266,7 +277,7 @@ pub async fn run(arguments: &Report) -> anyhow::Result<ExitCode> {
     let is_html = file
         .and_then(|it| it.extension())
         .is_some_and(|it| it.eq_ignore_ascii_case("html") || it.eq_ignore_ascii_case("htm"));
-    let text = match (arguments.json, arguments.format) {
+    let text = match (as_json, format) {
         (true, _) => serde_json::to_string_pretty(&page)? + "\n",
         (_, Some(PageFormat::Html)) => page.html(),
         (_, None) if is_html => page.html(),
@@ -278,5 +289,5 @@ pub async fn run(arguments: &Report) -> anyhow::Result<ExitCode> {
             .and_then(|mut opened| opened.write_all(output::visible(&text).as_bytes()))
             .with_context(|| format!("cannot write {}", file.display()))?,
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }

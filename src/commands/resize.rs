@@ -3,15 +3,16 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use operations::plans::{MemberPlan, NodePlan, PlanKind};
+use operations::plans::{NodePlan, PlanKind};
+use operations::request::{Growth, PlanRequest, Removal};
 use playground::spec::ClusterSpec;
 use playground::{Home, PlaygroundError};
 use protocol::Request;
 use protocol::selector::{Eligible, Selector};
 
-use super::membership::{NO_HOSTS, change, select};
+use super::membership::{NO_HOSTS, change};
 use super::plan::{self, PlanFlags};
-use super::rescue::GOES_ON;
+use super::request::{self, GOES_ON};
 use super::target::{Fallback, Found, Target, usage};
 
 #[derive(Debug, Args)]
@@ -30,22 +31,19 @@ struct Resize {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("nodes", |flag| flag.conflicts_with_all(["on", "promote"])))]
 pub struct Grow {
-    /// Add a member on each of these hosts, where etcd is installed and configured
-    #[arg(long, value_name = "[USER@]HOST,…", value_delimiter = ',', conflicts_with = "nodes")]
-    on: Vec<String>,
-    /// Make this learner a voter
-    #[arg(long, value_name = "MEMBER", conflicts_with_all = ["nodes", "on"])]
-    promote: Option<String>,
+    #[command(flatten)]
+    growth: Growth,
     #[command(flatten)]
     resize: Resize,
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("nodes", |flag| flag.conflicts_with("remove")))]
 pub struct Shrink {
-    /// Remove the members with these names or ids
-    #[arg(long, value_name = "MEMBER,…", conflicts_with = "nodes")]
-    remove: Option<String>,
+    #[command(flatten)]
+    removal: Removal,
     #[command(flatten)]
     resize: Resize,
 }
@@ -80,24 +78,18 @@ impl Resize {
     }
 }
 
-pub async fn grow(home: &Home, Grow { on, promote, resize }: Grow) -> anyhow::Result<ExitCode> {
-    if let Some(selector) = promote {
-        let found = resize.find().await?;
-        let learners = select(&found, &selector).await?;
-        let kinds = learners.ids.iter().map(|id| PlanKind::Members(MemberPlan::Promote(*id)));
-        return learners.run(&found, kinds.collect(), resize.flags).await;
-    }
-    if on.is_empty() {
+pub async fn grow(home: &Home, Grow { growth, resize }: Grow) -> anyhow::Result<ExitCode> {
+    if growth == Growth::default() {
         return resize.by_number(home, Request::Grow { nodes: resize.nodes }, "--on HOST").await;
     }
-    if resize.target.local_name(resize.name.as_deref())?.is_some() {
+    if !growth.on.is_empty() && resize.target.local_name(resize.name.as_deref())?.is_some() {
         return Err(usage(NO_HOSTS.to_owned()));
     }
-    resize.run(&resize.find().await?, PlanKind::Resize { hosts: on, leaving: Vec::new() }).await
+    request::run(&resize.find().await?, &PlanRequest::Grow(growth), resize.flags).await
 }
 
-pub async fn shrink(home: &Home, Shrink { remove, resize }: Shrink) -> anyhow::Result<ExitCode> {
-    let Some(selector) = remove else {
+pub async fn shrink(home: &Home, Shrink { removal, resize }: Shrink) -> anyhow::Result<ExitCode> {
+    let Some(selector) = removal.remove else {
         return resize
             .by_number(home, Request::Shrink { nodes: resize.nodes }, "--remove MEMBER")
             .await;
@@ -112,7 +104,5 @@ pub async fn shrink(home: &Home, Shrink { remove, resize }: Shrink) -> anyhow::R
             .map_err(PlaygroundError::from)?;
         return resize.run(&found, PlanKind::Nodes(NodePlan::Remove(names))).await;
     }
-    let members = select(&found, &selector).await?;
-    let kind = PlanKind::Resize { hosts: Vec::new(), leaving: members.ids.clone() };
-    members.run(&found, vec![kind], resize.flags).await
+    request::run(&found, &PlanRequest::remove(selector), resize.flags).await
 }

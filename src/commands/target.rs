@@ -331,6 +331,7 @@ impl Found {
             fleet: None,
             kube_place: None,
             doubt: None,
+            opened_with: None,
         })
     }
 

@@ -14,7 +14,8 @@ use super::{Contexts, SavedContext, password};
 use crate::client_arguments::ClientArguments;
 
 /// Flags that a saved context has values for.
-const OF_CONTEXTS: [&str; 18] = [
+const OF_CONTEXTS: [&str; 19] = [
+    "backup_store",
     "ssh",
     "kube",
     "pods",
@@ -53,6 +54,8 @@ pub struct Connection {
     pub kube_place: Option<hosts::KubePlace>,
     /// Why this may not be the cluster that the context was saved for. A change needs a confirmation then.
     pub doubt: Option<String>,
+    /// Before anything was found on the hosts.
+    pub opened_with: Option<Box<(ClientArguments, SavedContext)>>,
 }
 
 impl From<Connection> for OtherCluster {
@@ -179,6 +182,7 @@ impl Connection {
             fleet,
             kube_place,
             doubt,
+            opened_with: None,
         }
     }
 
@@ -211,6 +215,7 @@ impl Connection {
         mut client: ClientArguments,
     ) -> anyhow::Result<Self> {
         let Opening { title, context, .. } = opening;
+        let opened_with = Some(Box::new((client.clone(), context.clone())));
         let opened = opening.open(&mut client).await?;
         let endpoints = client.urls().await?;
         if let Some(user) = client.user_without_password().map(str::to_owned)
@@ -220,7 +225,39 @@ impl Connection {
             client.password = Some(password);
         }
         password::complete(&mut client, title, &endpoints).await?;
-        Ok(Self::new(context, opened, endpoints, client.trust()?))
+        Ok(Self { opened_with, ..Self::new(context, opened, endpoints, client.trust()?) })
+    }
+
+    /// Finds its hosts, endpoints and certificates again. It keeps the login, and asks nothing.
+    pub async fn again(self) -> anyhow::Result<Self> {
+        let Some((mut client, mut context)) = self.opened_with.as_deref().cloned() else {
+            return Ok(self);
+        };
+        if self.known_as.identity.is_saved_context() {
+            // A plan may have moved the cluster.
+            let saved = Contexts::open()?.load(&self.title)?;
+            client.endpoints = saved.endpoints;
+            context.ssh = saved.ssh;
+        }
+        context.backup.clone_from(&self.known_as.backup_store);
+        let opened =
+            Opening { may_ask: false, may_warn: false, ..Opening::new(&self.title, &context) }
+                .open(&mut client)
+                .await?;
+        anyhow::ensure!(
+            opened.known_as.memory_name == self.known_as.memory_name,
+            "{} now leads to another cluster: open it from the list of all clusters",
+            self.title
+        );
+        client.user = None;
+        client.password = None;
+        let client::Credentials { session, metrics_urls, .. } = self.credentials;
+        let credentials = client::Credentials { session, metrics_urls, ..client.trust()? };
+        Ok(Self {
+            opened_with: self.opened_with,
+            write: self.write,
+            ..Self::new(&context, opened, client.urls().await?, credentials)
+        })
     }
 }
 

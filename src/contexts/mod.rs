@@ -7,6 +7,7 @@
 //! removed.
 
 mod connection;
+mod fields;
 mod import;
 mod members;
 mod memory;
@@ -24,9 +25,10 @@ use playground::PlaygroundError;
 use protocol::LaterFormat;
 use serde::{Deserialize, Serialize};
 use text::order::Order as _;
-use tui::{ContextColor, ContextFields};
+use tui::ContextColor;
 
 pub use connection::{Connection, cluster_session};
+pub use fields::is_yes;
 pub use import::{Found, KUBERNETES_DIRECTORY, found};
 pub use password::PasswordSource;
 pub use route::{Opening, RouteArguments, RouteDown, is_allowed};
@@ -88,6 +90,8 @@ pub struct SavedContext {
     pub read_key: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub control: hosts::ControlSettings,
+    /// Its backup store.
+    pub backup: Option<PathBuf>,
     /// The hosts of a restore, which are the route if all others are gone.
     #[serde(skip)]
     pub new_hosts: Vec<String>,
@@ -147,71 +151,16 @@ impl SavedContext {
         Self { endpoints, ssh, kube, kube_uid, pods, read_key, control, ..self }
     }
 
-    /// What was typed into the fields of the terminal UI. `before` is the context that it replaces.
-    pub async fn of_fields(fields: &ContextFields, before: Option<Self>) -> anyhow::Result<Self> {
-        let wrong = |field: &str, problem: String| anyhow!("{field}: {problem}");
-        let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-        let path = |path: &String| text(path).map(|path| config_dir::in_home(Path::new(&path)));
-        let write = match fields.write.as_str() {
-            "" | "no" => false,
-            "yes" => true,
-            _ => return Err(wrong("May change it", "write yes or no".to_owned())),
-        };
-        let color = text(&fields.color).map(|color| color.parse()).transpose();
-        let source = text(&fields.password_from).map(|source| source.parse()).transpose();
-        let client = ClientArguments {
-            cacert: path(&fields.cacert),
-            cert: path(&fields.cert),
-            key: path(&fields.key),
-            user: text(&fields.user),
-            user_is_name: before
-                .as_ref()
-                .is_some_and(|it| it.user_is_name && it.user == text(&fields.user)),
-            insecure_skip_tls_verify: before
-                .as_ref()
-                .is_some_and(|before| before.insecure_skip_tls_verify),
-            ..ClientArguments::of_endpoints(
-                fields.endpoints.split(',').map(str::to_owned).collect(),
-            )
-        };
-        Ok(Self {
-            password_from: source.map_err(|it| wrong("Password from", it))?.unwrap_or_default(),
-            color: color.map_err(|it| wrong("Colour", it))?,
-            write,
-            separator: text(&fields.separator)
-                .map(|it| settings::separator(&it))
-                .transpose()
-                .map_err(|it| wrong("Separator", it))?,
-            ..Self::of_arguments(&client)
-                .await?
-                .routed_like(before.unwrap_or_default(), client.names_members())
-        })
+    pub fn backup_store(&self) -> Option<PathBuf> {
+        self.backup
+            .as_deref()
+            .filter(|place| !place.as_os_str().is_empty())
+            .map(config_dir::in_home)
     }
 
     /// Checks that the TLS files can be used.
     pub fn check(&self) -> Result<(), PlaygroundError> {
         self.arguments().check()
-    }
-
-    /// The same as texts for the fields of the terminal UI.
-    pub fn fields(&self, name: &str) -> ContextFields {
-        let path = |path: &Option<PathBuf>| {
-            path.as_ref().map(|path| path.display().to_string()).unwrap_or_default()
-        };
-        let has_source = self.password_from != PasswordSource::Prompt;
-        ContextFields {
-            name: name.to_owned(),
-            endpoints: self.endpoints.join(","),
-            cacert: path(&self.cacert),
-            cert: path(&self.cert),
-            key: path(&self.key),
-            user: self.user.clone().unwrap_or_default(),
-            password_from: if has_source { self.password_from.to_string() } else { String::new() },
-            color: self.color.map(|color| color.to_string()).unwrap_or_default(),
-            write: if self.write { "yes" } else { "no" }.to_owned(),
-            separator: self.separator.map(String::from).unwrap_or_default(),
-            origin: String::new(),
-        }
     }
 
     /// The same as arguments of a command, without a password.
@@ -236,6 +185,19 @@ fn with_absolute_socket(url: String) -> std::io::Result<String> {
         }
         _ => url,
     })
+}
+
+/// The place of a backup store as a context keeps it.
+pub fn store_place(typed: &str) -> anyhow::Result<PathBuf> {
+    match typed.split_once("://") {
+        Some(("s3", rest))
+            if !rest.is_empty() && crate::output::without_secrets(typed) == typed =>
+        {
+            Ok(typed.into())
+        }
+        Some(_) => Err(anyhow!("write a directory, or s3://BUCKET/PREFIX without a password")),
+        None => Ok(std::path::absolute(config_dir::in_home(Path::new(typed)))?),
+    }
 }
 
 /// Whether a word names a context. A URL has a port.
@@ -362,6 +324,7 @@ impl Contexts {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tui::ContextFields;
 
     fn contexts() -> (tempfile::TempDir, Contexts) {
         let directory = tempfile::tempdir().unwrap();

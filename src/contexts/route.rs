@@ -144,7 +144,7 @@ pub struct Opening<'a> {
     pub context: &'a SavedContext,
     /// Whether the terminal is free for questions.
     pub may_ask: bool,
-    /// Whether warnings can be printed, which the terminal UI does not allow.
+    /// Whether the user has chosen it, so that its address is remembered and warned of.
     pub may_warn: bool,
     /// Whether the user has said that this is the cluster that the title stood for before.
     pub is_latest: bool,
@@ -238,7 +238,12 @@ impl<'a> Opening<'a> {
         }
         let has_namesakes = namesakes.is_some_and(|namesakes| namesakes.count() > 1);
         let doubt = kube_place.as_ref().and_then(|place| self.doubt(place, has_namesakes));
-        Ok(Opened { known_as: KnownAs { identity, memory_name }, fleet, kube_place, doubt })
+        Ok(Opened {
+            known_as: KnownAs { identity, memory_name, backup_store: self.context.backup_store() },
+            fleet,
+            kube_place,
+            doubt,
+        })
     }
 
     /// Refuses another Kubernetes than the pinned one.

@@ -5,7 +5,7 @@ use operations::session::{KnownAs, OtherCluster};
 use playground::{Client, Home, launch};
 use tui::{Answer, ClusterList, ContextFields, ContextSummary, LocalCluster, LocalState};
 
-use crate::contexts::{self, Connection, Contexts, SavedContext};
+use crate::contexts::{self, Connection, Contexts, Opening, SavedContext};
 use crate::{output, state_dir};
 
 #[derive(Default)]
@@ -15,7 +15,7 @@ pub struct KnownClusters {
 }
 
 /// Runs some work; its error becomes a sentence.
-fn answer<T>(work: impl Future<Output = anyhow::Result<T>> + Send + 'static) -> Answer<T> {
+pub fn answer<T>(work: impl Future<Output = anyhow::Result<T>> + Send + 'static) -> Answer<T> {
     Box::pin(async move { work.await.map_err(|error| output::sentence(&error)) })
 }
 
@@ -82,17 +82,12 @@ impl tui::Clusters for KnownClusters {
 
     fn read(&self, context: Option<String>) -> Answer<ContextFields> {
         answer(async move {
-            if let Some(name) = context {
-                return Ok(Contexts::open()?.load(&name)?.fields(&name));
-            }
-            // A suggestion that cannot be made is no reason to refuse the user's own input.
-            let found = contexts::found().await.unwrap_or_default();
-            let known = Contexts::open()?.names()?;
-            let new = found.into_iter().find(|found| !known.contains(&found.name));
-            Ok(new.map_or_else(ContextFields::default, |new| ContextFields {
-                origin: new.origin,
-                ..new.context.fields(&new.name)
-            }))
+            let kube_names = hosts::configured::kube_contexts().await;
+            Ok(ContextFields {
+                ssh_names: hosts::configured::ssh_hosts(),
+                kube_names,
+                ..fields_of(context).await?
+            })
         })
     }
 
@@ -105,7 +100,18 @@ impl tui::Clusters for KnownClusters {
             }
             let before = replaces.as_ref().and_then(|name| contexts.load(name).ok());
             contexts.before_saving(&fields.name).await?;
-            contexts.save(&fields.name, &SavedContext::of_fields(&fields, before).await?)?;
+            let mut context = SavedContext::of_fields(&fields, before).await?;
+            let is_latest = contexts::is_yes("Same cluster", &fields.same_cluster)?;
+            contexts.save(&fields.name, &context)?;
+            let opened =
+                Opening { is_latest, may_ask: false, ..Opening::new(&fields.name, &context) }
+                    .open(&mut context.arguments())
+                    .await;
+            // The test that follows shows a failure.
+            if let Some(place) = opened.ok().and_then(|opened| opened.kube_place) {
+                context.pin(&place);
+                contexts.save(&fields.name, &context)?;
+            }
             match replaces.filter(|_| is_new) {
                 Some(old) => contexts.retire(&old).await,
                 None => Ok(()),
@@ -120,6 +126,21 @@ impl tui::Clusters for KnownClusters {
     fn keep_login(&self, context: String, user: User) -> Answer<()> {
         answer(async move { Contexts::open()?.keep_login(&context, &user) })
     }
+}
+
+/// Those of a saved context, or a suggestion for a new one.
+async fn fields_of(context: Option<String>) -> anyhow::Result<ContextFields> {
+    if let Some(name) = context {
+        return Ok(Contexts::open()?.load(&name)?.fields(&name));
+    }
+    // A suggestion that cannot be made is no reason to refuse the user's own input.
+    let found = contexts::found().await.unwrap_or_default();
+    let known = Contexts::open()?.names()?;
+    let new = found.into_iter().find(|found| !known.contains(&found.name));
+    Ok(new.map_or_else(ContextFields::default, |new| ContextFields {
+        origin: new.origin,
+        ..new.context.fields(&new.name)
+    }))
 }
 
 async fn local(home: anyhow::Result<Home>) -> anyhow::Result<Vec<LocalCluster>> {

@@ -28,6 +28,7 @@ use tui::{OpenSnapshot, Place, SupervisorCommand, SupervisorPort, SupervisorUpda
 
 use self::clients::ClientFeed;
 use self::clusters::KnownClusters;
+pub use self::clusters::answer;
 use self::drills::DrillRunner;
 use self::load::Load;
 use crate::contexts::{self, Connection};
@@ -166,52 +167,49 @@ async fn print(session: tui::Session, frame: &Frame) -> anyhow::Result<ExitCode>
     }
 }
 
-/// Opens the terminal UI, or prints one frame of it, on a cluster that runs anywhere.
-pub async fn open_remote(
-    connection: Connection,
-    frame: Option<&Frame>,
-    open_snapshot: OpenSnapshot,
-) -> anyhow::Result<UiExit> {
+/// Begins to watch the hosts of a remote cluster for the terminal UI.
+pub fn reach(connection: Connection) -> tui::Reached {
     let remote = connection.supervise(VIEW_INTERVAL);
-    if let Some(remote) = remote.as_ref().filter(|_| frame.is_some()) {
-        remote.survey().await;
-    }
-    let supervisor = remote.map(|remote| {
+    let supervisor = remote.clone().map(|remote| {
         let (supervisor, port) = link();
         tokio::spawn(remote::bridge(remote, port));
         supervisor
     });
-    let Connection {
-        title,
-        endpoints,
-        credentials,
-        write,
-        color,
-        separator,
-        fleet,
-        known_as,
-        doubt,
-        ..
-    } = connection;
-    let write = write && doubt.is_none();
+    let Connection { endpoints, credentials, known_as, .. } = connection;
+    tui::Reached { endpoints, credentials, known_as, supervisor, remote }
+}
+
+/// Completes a session with a cluster that runs anywhere, and opens it or prints one frame of it.
+pub async fn open_remote(
+    connection: Connection,
+    frame: Option<&Frame>,
+    session: tui::Session,
+) -> anyhow::Result<UiExit> {
+    let write = connection.write && connection.doubt.is_none();
     let session = tui::Session {
         // Only a saved cluster has a name. That it is read-only was a decision.
-        guarded: !write && contexts::is_name(&title),
-        title,
-        endpoints,
-        known_as,
-        notice: doubt.map(|doubt| format!("{doubt}, so it is opened read-only")),
+        guarded: !write && contexts::is_name(&connection.title),
+        title: connection.title.clone(),
+        notice: connection
+            .doubt
+            .as_ref()
+            .map(|doubt| format!("{doubt}, so it is opened read-only"))
+            .or(session.notice),
         read_only: !write,
-        supervisor,
-        control: fleet.map(|fleet| fleet as _),
-        open_snapshot: Some(open_snapshot),
-        credentials,
-        color,
-        separator,
+        control: connection.fleet.clone().map(|fleet| fleet as _),
+        color: connection.color,
+        separator: connection.separator,
         state_directory: state_dir::open().ok().map(|home| home.path().to_owned()),
-        ..tui::Session::default()
+        ..session
     };
-    open(session, frame).await
+    let tui::Reached { endpoints, credentials, known_as, supervisor, remote } = reach(connection);
+    if frame.is_some()
+        && let Some(remote) = &remote
+    {
+        remote.survey().await;
+    }
+    open(tui::Session { endpoints, credentials, known_as, supervisor, remote, ..session }, frame)
+        .await
 }
 
 /// Opens the terminal UI without a supervisor, or prints one frame of it.

@@ -210,7 +210,7 @@ fn authentication_is_enabled_without_locking_oneself_out(engine: Engine) {
     }
     let cluster = Cluster::start(engine, 3, &[]);
     let mut terminal = Terminal::connect(&cluster.endpoints());
-    terminal.shows("no user");
+    terminal.shows("healthy  rev ");
     terminal.press("5");
     terminal.shows("Press A to enable it");
     terminal.press("A");
@@ -249,7 +249,7 @@ fn authentication_is_enabled_without_locking_oneself_out(engine: Engine) {
     terminal.press("A");
     terminal.shows("Disable authentication?");
     terminal.press_until("y", "Press A to enable it");
-    terminal.shows("no user");
+    terminal.shows("healthy  rev ");
     cluster.client(0).get("/app/config", false).expect("a request without a user");
     terminal.press("q");
     assert_eq!(terminal.ends(), 0);

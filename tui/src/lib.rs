@@ -29,12 +29,14 @@ mod widgets;
 pub use app::palette::CLUSTER_COMMANDS;
 pub use cluster::shared::{LogTail, SnapshotFile, StoreView, typed_name};
 pub use effects::clusters::{Answer, Clusters};
+pub use effects::open_cluster::{OpenCluster, Reached};
 pub use effects::snapshot::{
     OpenSnapshot, Opening, ReportOpening, ReportStep, SaveSnapshot, Saving,
     for_plans as snapshots_for_plans,
 };
 pub use messages::clusters::{
-    ClusterList, ContextFields, ContextSummary, LocalCluster, LocalState, Place,
+    ClusterList, ContextFields, ContextSummary, LocalCluster, LocalState, Place, ReachBy,
+    StoreState,
 };
 pub use messages::effect::{AfterRestore, Outcome};
 pub use messages::snapshot::{OpenStep, SaveStep, SavedSnapshot};
@@ -45,6 +47,7 @@ pub use screens::learn::course;
 pub use terminal::columns as terminal_columns;
 pub use terminal::password::ask_password;
 pub use terminal::release as release_terminal;
+pub use terminal::stderr;
 pub use widgets::theme::ContextColor;
 
 use app::Model;
@@ -106,6 +109,11 @@ pub struct Session {
     pub is_local: bool,
     /// Carries out the steps of plans on the members' hosts.
     pub control: Option<Arc<dyn operations::Control>>,
+    /// What watches the hosts of a remote cluster.
+    pub remote: Option<Arc<operations::remote::Remote>>,
+    pub open_cluster: Option<Arc<dyn OpenCluster>>,
+    /// Its plan is opened when the session begins.
+    pub first_request: Option<operations::request::PlanRequest>,
     /// Opens the course: the ids of the pages that were completed before.
     pub course: Option<Vec<String>>,
     /// The title of the screen to begin with, instead of the usual one.
@@ -168,15 +176,11 @@ pub enum TuiError {
 }
 
 impl Session {
-    fn runtime(self, size: (u16, u16)) -> Result<Runtime, TuiError> {
-        let is_home = self.endpoints.is_empty() && self.supervisor.is_none();
+    fn info(&self) -> SessionInfo {
         // The member that shows a file ends with the session, so there is no switching from there.
         let knows_clusters = self.clusters.is_some() && self.file.is_none();
-        if is_home && self.clusters.is_none() {
-            return Err(TuiError::NoEndpoints);
-        }
-        let session = SessionInfo {
-            title: self.title,
+        SessionInfo {
+            title: self.title.clone(),
             color: self.color,
             local: self.is_local,
             has_hosts: self.supervisor.is_some() && !self.is_local,
@@ -185,19 +189,31 @@ impl Session {
             unverified: self.credentials.unverified,
             with_certificate: self.credentials.with_certificate,
             user: self.credentials.user_name(),
-            endpoints: self.endpoints,
+            endpoints: self.endpoints.clone(),
             metrics_urls: self.credentials.metrics_urls.clone(),
             utc_offset_s: time::utc_offset_s(),
             course: self.course.is_some(),
-            file: self.file,
+            file: self.file.clone(),
             knows_clusters,
-        };
+            can_reconnect: self.open_cluster.is_some(),
+            is_saved_context: self.known_as.identity.is_saved_context(),
+            backup_store: self.known_as.backup_store.clone(),
+        }
+    }
+
+    fn runtime(self, size: (u16, u16)) -> Result<Runtime, TuiError> {
+        let is_home = self.endpoints.is_empty() && self.supervisor.is_none();
+        if is_home && self.clusters.is_none() {
+            return Err(TuiError::NoEndpoints);
+        }
+        let session = self.info();
         key_range::set_separator(
             self.separator.and_then(|it| u8::try_from(it).ok()).unwrap_or(b'/'),
         );
         let mut model = Model::new(session, size);
         if let Some(own) = &self.keymap {
-            model.keymap = std::mem::take(&mut model.keymap).with(own, &model.titles())?;
+            model.shared.keymap =
+                std::mem::take(&mut model.shared.keymap).with(own, &model.titles())?;
         }
         if model.shared.session.file.is_some() {
             let on_axis = model.shared.session.store().is_some_and(|it| it.begins_on_axis);
@@ -214,7 +230,12 @@ impl Session {
         if let Some(notice) = self.notice {
             model.notify(Tone::Bad, notice);
         }
+        if let Some(request) = self.first_request {
+            model.begin_with(request);
+        }
         let options = ExecutorOptions {
+            open_cluster: self.open_cluster,
+            remote: self.remote,
             cluster: model.shared.session.title.clone(),
             known_as: self.known_as,
             journal: self.state_directory.as_deref().map(Journal::new),
@@ -240,8 +261,9 @@ pub fn run(session: Session) -> LocalBoxFuture<'static, Result<Outcome, TuiError
         let state = session.state_directory.clone().filter(|_| is_for_trying);
         let is_open = |offer: &Offer| state.as_ref().is_some_and(|state| !offer.was_done(state));
         let mut runtime = session.runtime((0, 0))?;
-        let Model { screens, keymap, .. } = &mut runtime.model;
-        screens.cluster.offers = Offers::new(Offer::ALL.into_iter().filter(is_open), keymap);
+        let Model { screens, shared, .. } = &mut runtime.model;
+        screens.cluster.offers =
+            Offers::new(Offer::ALL.into_iter().filter(is_open), &shared.keymap);
         runtime::run(runtime, colors).await
     })
 }

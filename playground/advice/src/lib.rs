@@ -24,6 +24,12 @@ macro_rules! commands {
     };
 }
 
+/// The command of a request, whose words are quoted already, for a local cluster or a saved context.
+pub fn request(words: &str, cluster: &str, is_local: bool) -> String {
+    let flag = if is_local { "--cluster" } else { "--context" };
+    format!("`etcd-tui {words} {flag} {} --write`", quote(cluster))
+}
+
 commands! {
     /// Creates the first cluster.
     first_up() => "`etcd-tui up`";

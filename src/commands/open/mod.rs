@@ -59,6 +59,8 @@ struct Beside {
     returns_to: Option<String>,
     connection: Option<Connection>,
     takes_keys: bool,
+    /// What the first session begins with.
+    first: tui::AfterRestore,
 }
 
 impl Beside {
@@ -209,7 +211,7 @@ impl Opened {
 pub async fn with_files(
     home: &Home,
     title: &str,
-    beside: Option<Connection>,
+    beside: impl Fn() -> Option<Connection>,
     mut session: impl AsyncFnMut(OpenSnapshot) -> anyhow::Result<UiExit>,
 ) -> anyhow::Result<UiExit> {
     delete_abandoned(home);
@@ -220,8 +222,9 @@ pub async fn with_files(
             (Ok(UiExit::OpenFile(file)), Some(viewer)) => {
                 let beside = Beside {
                     returns_to: Some(title.to_owned()),
-                    connection: beside.clone(),
-                    takes_keys: beside.is_some(),
+                    connection: beside(),
+                    takes_keys: beside().is_some(),
+                    ..Beside::default()
                 };
                 show(home, viewer, Source { with_history: true, ..Source::of(&file) }, beside, None)
                     .await
@@ -239,6 +242,29 @@ pub async fn with_files(
     }
 }
 
+/// Shows a time of the backup store of a cluster beside it.
+pub async fn store_of(
+    home: &Home,
+    connection: Connection,
+    at: &str,
+    first: tui::AfterRestore,
+) -> anyhow::Result<UiExit> {
+    let Some(place) = &connection.known_as.backup_store else {
+        bail!("{} has no backup store", connection.title)
+    };
+    let source = Source { with_history: true, ..Source::of(place) }.for_time(at.parse()?, &first);
+    let viewer = open(home, &source).await?;
+    // The session has asked for write access before a comparison.
+    let takes_keys = connection.write || first != tui::AfterRestore::Keys;
+    let beside = Beside {
+        returns_to: Some(connection.title.clone()),
+        connection: Some(connection),
+        takes_keys,
+        first,
+    };
+    show(home, viewer, source, beside, None).await
+}
+
 /// Opens the terminal UI on a local cluster.
 pub async fn local_cluster(
     home: &Home,
@@ -252,13 +278,18 @@ pub async fn local_cluster(
     let beside =
         Connection { credentials, ..Found::as_owner(home, client.view().await?).into_connection() };
     let mut first = Some(client);
-    with_files(home, &cluster, Some(beside), async |open_snapshot| {
-        let client = match first.take() {
-            Some(client) => client,
-            None => supervisor(home, &cluster).await?,
-        };
-        tui_bridge::open_local(home, client, screen.clone(), user.clone(), open_snapshot).await
-    })
+    with_files(
+        home,
+        &cluster,
+        || Some(beside.clone()),
+        async |open_snapshot| {
+            let client = match first.take() {
+                Some(client) => client,
+                None => supervisor(home, &cluster).await?,
+            };
+            tui_bridge::open_local(home, client, screen.clone(), user.clone(), open_snapshot).await
+        },
+    )
     .await
 }
 
@@ -276,7 +307,8 @@ async fn show(
     let (mut store, mut notice) = (
         tui::StoreView {
             syntax_error: Some(|text| text.parse::<At>().err().map(|it| it.to_string())),
-            begins_on_axis: source.at == At::Latest,
+            begins_on_axis: source.at == At::Latest || beside.first != tui::AfterRestore::Keys,
+            next: beside.first.clone(),
             ..Default::default()
         },
         None,
@@ -284,7 +316,7 @@ async fn show(
     if beside.takes_keys
         && let (Some(origin), Some(cluster)) = (&viewer.origin, &beside.connection)
     {
-        notice = super::backup_to::origin_warning(origin, &cluster.clone().into()).await;
+        notice = super::backup_to::origin_warning(origin, cluster.clone().into()).await;
     }
     loop {
         let file = beside.file(&viewer, &store, written);

@@ -287,15 +287,10 @@ fn export(arguments: &Export) -> anyhow::Result<ExitCode> {
 pub struct Plain {
     pub path: PathBuf,
     _link: Option<tempfile::TempPath>,
-    file: SnapshotFile,
+    pub file: SnapshotFile,
 }
 
 impl Plain {
-    /// The cluster of a state from a backup store.
-    pub fn origin(&self) -> Option<&backup_store::Origin> {
-        self.file.origin.as_ref()
-    }
-
     pub fn of(source: &Source) -> anyhow::Result<Self> {
         let room = crate::state_dir::open()?.path().join("extracted");
         playground::dirs::create_dir(&room)?;

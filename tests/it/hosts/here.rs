@@ -44,7 +44,7 @@ fn a_quorum_comes_back_by_a_start_or_from_the_survivor() {
 
     staging.lose_two();
     staging.says(1, "recover --write", "n3 has the newest data");
-    staging.says(0, "recover --write --force", "add n2 to it: it serves");
+    staging.says(0, "recover --write --force", "add n2 to the new cluster: it serves");
     assert_eq!(staging.cluster.client(0).get("kept", false), Ok(Some("1".into())));
     let plans = std::fs::read_dir(&staging.cluster.nodes[2].directory).unwrap().flatten();
     let plans: Vec<_> =
@@ -110,7 +110,7 @@ fn a_quorum_comes_back_from_a_snapshot() {
     staging.lose_two();
     staging.says(1, &recover(&cut), "✗ check the tools of n2");
     assert_eq!(staging.cluster.client(2).get("kept", true), Ok(Some("1".into())), "n3 still runs");
-    staging.says(0, &recover(&file), "add n3 to it: it serves");
+    staging.says(0, &recover(&file), "add n3 to the new cluster: it serves");
     let client = staging.cluster.client(2);
     assert_eq!(
         [client.get("kept", false), client.get("lost", false)],

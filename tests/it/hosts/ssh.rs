@@ -28,7 +28,7 @@ fn units_behind_a_bastion_are_seen_killed_and_replaced() {
     lab.etcdctl(1, "put key value");
     lab.on(3, "rm -r /var/lib/lab/member; kill -KILL $(cat /var/tmp/unit/pid)");
     lab.crash("replace cp3 --context prod --write", "remove cp3: removed");
-    lab.says(0, "replace cp3 --context prod --write", "read through cp3: it serves reads");
+    lab.says(0, "replace cp3 --context prod --write", "test a read at cp3: it serves reads");
     assert_eq!(
         (lab.column("name"), lab.column("state")),
         (MEMBERS.map(Into::into).into(), vec!["running".to_owned(); 3])
@@ -73,9 +73,12 @@ fn a_kubeadm_cluster_gets_every_write_of_its_survivor_back() {
 
     lab.says(1, "recover prod --write", &format!("cp{survivor} has the newest data"));
     lab.crash("recover prod --write --force", "copy the data");
-    let said =
-        lab.says(3, "recover prod --write", &format!("add cp{other} to it: it serves reads"));
-    assert!(said.contains("– add cp1 to it"), "{said}");
+    let said = lab.says(
+        3,
+        "recover prod --write",
+        &format!("add cp{other} to the new cluster: it serves reads"),
+    );
+    assert!(said.contains("– add cp1 to the new cluster"), "{said}");
     let read: serde_json::Value =
         serde_json::from_str(&lab.etcdctl(other, "get last -w json")).unwrap();
     assert!(
@@ -145,7 +148,7 @@ fn a_member_is_replaced(lab: Option<Lab>) {
     let Some(lab) = lab else { return };
     lab.says(0, "context add prod --ssh cp1 --read-key", "saved prod");
     lab.etcdctl(1, "put key value");
-    lab.says(0, "replace cp3 --context prod --write", "read through cp3: it serves reads");
+    lab.says(0, "replace cp3 --context prod --write", "test a read at cp3: it serves reads");
     assert_eq!(lab.etcdctl(3, "get key --print-value-only"), "value\n");
 }
 

@@ -254,7 +254,9 @@ fn the_supervisor_starts_no_wiped_node_for_a_plan() {
 fn an_interrupted_recovery_does_not_take_over_the_next_one() {
     let Some(mut staging) = start() else { return };
     staging.lose_two();
-    assert!(staging.crash("recover --write --force", |line| line.contains("add n1 to it")));
+    assert!(
+        staging.crash("recover --write --force", |line| line.contains("add n1 to the new cluster"))
+    );
     staging.cluster.client(0).put("newer", "1").unwrap();
     staging.says(0, "kill n3 --write --force", "killed");
     fs::remove_dir_all(staging.cluster.nodes[2].directory.join("member")).unwrap();

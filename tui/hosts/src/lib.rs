@@ -20,6 +20,7 @@ mod child;
 mod claim;
 mod commands;
 mod condition;
+pub mod configured;
 mod fleet;
 mod inspect;
 mod kube;

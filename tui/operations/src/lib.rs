@@ -16,14 +16,16 @@ pub mod keys;
 pub mod level;
 pub mod maintenance;
 pub mod observer;
+pub mod opening;
 pub mod plan_run;
 pub mod plans;
 pub mod poll;
 pub mod readings;
 pub mod remote;
+pub mod request;
 pub mod session;
 pub mod space;
 pub mod survey;
 pub mod time;
 
-pub use hosts::{Control, Site};
+pub use hosts::{Control, Site, configured};

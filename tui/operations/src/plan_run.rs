@@ -4,7 +4,6 @@
 
 use crate::assessment::{self, Fault};
 use crate::cluster::risk::Risk;
-use crate::cluster::saved_plan::Choices;
 use crate::cluster::{Cluster, Polling};
 use crate::maintenance::Answer;
 use crate::observer::Observer;
@@ -38,7 +37,10 @@ pub enum StepState {
 
 #[derive(Clone, Debug, Serialize)]
 pub struct StepReport {
+    pub id: String,
     pub title: String,
+    /// The title for people, which may change.
+    pub label: String,
     pub state: StepState,
     /// Its effect on clients before it has run, and its result afterwards.
     pub text: String,
@@ -188,22 +190,20 @@ impl PlanRun {
     pub fn steps(&self) -> Vec<StepReport> {
         let seen = situation(&self.observer, &self.context.cluster);
         let report = |(index, row): (usize, &crate::plans::Row)| {
-            let (state, text) = match (row.state.clone(), row.step.check(&seen)) {
-                (State::Done(text), _) => (StepState::Done, text),
-                (State::Skipped(text), _) => (StepState::LeftOut, text),
-                (State::Failed(text), _) => (StepState::Failed, text),
-                (_, Check::Ready(effect)) => (StepState::Planned, effect.sentence),
-                (_, Check::Blocked(_))
-                    if Some(index) > self.driver.runner().next() && !row.step.is_optional() =>
-                {
-                    (StepState::Planned, "after the steps before it".to_owned())
-                }
-                (_, Check::Done(text) | Check::Blocked(text) | Check::LeftOut(text)) => {
-                    (StepState::Planned, text)
-                }
-            };
+            let (state, text) =
+                match (row.state.clone(), self.driver.runner().outlook(index, &seen)) {
+                    (State::Done(text), _) => (StepState::Done, text),
+                    (State::Skipped(text), _) => (StepState::LeftOut, text),
+                    (State::Failed(text), _) => (StepState::Failed, text),
+                    (_, Check::Ready(effect)) => (StepState::Planned, effect.sentence),
+                    (_, Check::Done(text) | Check::Blocked(text) | Check::LeftOut(text)) => {
+                        (StepState::Planned, text)
+                    }
+                };
             StepReport {
+                id: row.step.id().to_string(),
                 title: row.step.title(&seen),
+                label: row.step.label(&seen),
                 state,
                 text,
                 commands: row.commands(&seen),
@@ -232,7 +232,7 @@ impl PlanRun {
             self.unlock().await;
         }
         self.remove_utility_pods().await;
-        let is_recovered = matches!(self.driver.plan().choices(), Some(Choices::Recover(it)) if it.has_begun && self.observer.pool.cluster_id() != it.cluster);
+        let is_recovered = self.driver.has_founded(self.observer.pool.cluster_id());
         self.context.remember(&self.observer.cluster, is_recovered);
     }
 
@@ -327,7 +327,7 @@ impl PlanRun {
             && let State::Running(_, text) = &row.state
         {
             operator.progress(
-                &format!("{}: {text}", row.step.title(&seen)),
+                &format!("{}: {text}", row.step.label(&seen)),
                 runner.is_users_turn(&seen),
             );
         }

@@ -447,6 +447,6 @@ impl Remote {
         plan.run(&mut Requester { remote: self, title: Some(title), outage: None }).await;
         *self.operation.lock() = None;
         plan.shortfall()
-            .map_or(Ok(()), |step| Err(refuse(format!("{}: {}", step.title, step.text))))
+            .map_or(Ok(()), |step| Err(refuse(format!("{}: {}", step.label, step.text))))
     }
 }

@@ -18,6 +18,10 @@ impl Model {
                 screens.connection.begin(out, name);
                 self.show("Connection");
             }
+            ClusterCommand::Reroute(name) => {
+                screens.connection.reroute(out, name);
+                self.show("Connection");
+            }
             ClusterCommand::Test(name) => {
                 screens.connection.begin(out, Some(name.clone()));
                 screens.connection.test(out, name);

@@ -5,7 +5,7 @@ use crate::cluster::shared::Shared;
 use crate::commands::Command;
 use crate::commands::dialog::Confirm;
 use crate::keymap::action::Action;
-use crate::keymap::key::Key;
+use crate::keymap::key::{Code, Key};
 use crate::messages::msg::Msg;
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
@@ -44,6 +44,17 @@ impl Model {
 
     pub(super) fn confirm_key(&mut self, key: Key, action: Option<Action>) {
         let Some(Overlay::Confirm(confirm)) = &mut self.overlay else { return };
+        let hidden =
+            text_lines(confirm, &self.shared).len().saturating_sub(text_rows(&self.shared));
+        match key.code {
+            Code::Down | Code::PageDown if hidden > 0 => {
+                return confirm.scroll = (confirm.scroll + 1).min(hidden);
+            }
+            Code::Up | Code::PageUp if hidden > 0 => {
+                return confirm.scroll = confirm.scroll.saturating_sub(1);
+            }
+            _ => {}
+        }
         if confirm.typed.is_some() {
             return self.name_key(key, action);
         }
@@ -89,10 +100,14 @@ impl Model {
     }
 }
 
-pub fn draw(confirm: &Confirm, shared: &Shared, canvas: &mut Canvas<'_>) {
+/// The most rows that the text may take, so that the answer stays in view.
+fn text_rows(shared: &Shared) -> usize {
+    usize::from(shared.size.1).saturating_sub(8)
+}
+
+fn text_lines(confirm: &Confirm, shared: &Shared) -> Vec<(Tone, String)> {
     let question = confirm.subject.question(shared);
-    let width = shared.size.0.saturating_sub(4).min(76);
-    let room = usize::from(width.saturating_sub(4));
+    let room = usize::from(layout::dialog_width(shared.size).saturating_sub(4));
     let mut lines: Vec<(Tone, String)> = Vec::new();
     let last = question.lines.len().saturating_sub(1);
     for (index, paragraph) in question.lines.iter().enumerate() {
@@ -107,8 +122,26 @@ pub fn draw(confirm: &Confirm, shared: &Shared, canvas: &mut Canvas<'_>) {
         let wrapped = text::wrap(&format!("{mark}{paragraph}"), room);
         lines.extend(wrapped.into_iter().map(|line| (tone, line)));
     }
-    if let Some(typed) = &confirm.typed {
+    lines
+}
+
+pub fn draw(confirm: &Confirm, shared: &Shared, canvas: &mut Canvas<'_>) {
+    let question = confirm.subject.question(shared);
+    let width = layout::dialog_width(shared.size);
+    let room = usize::from(width.saturating_sub(4));
+    let mut lines = text_lines(confirm, shared);
+    let hidden = lines.len().saturating_sub(text_rows(shared));
+    lines.drain(..confirm.scroll.min(hidden));
+    lines.truncate(text_rows(shared));
+    if confirm.scroll < hidden {
+        lines.push((
+            Tone::Warn,
+            format!("↓ {} below", text::count(hidden - confirm.scroll, "more line")),
+        ));
+    } else if confirm.typed.is_some() {
         lines.push((Tone::Text, String::new()));
+    }
+    if let Some(typed) = &confirm.typed {
         let ask = format!("type {} and press enter to do it; esc cancels", typed.name);
         lines.extend(text::wrap(&ask, room).into_iter().map(|line| (Tone::Key, line)));
     }

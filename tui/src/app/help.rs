@@ -2,6 +2,7 @@
 //! searches the other screens too.
 
 use super::model::{Model, Overlay};
+use crate::commands::Command;
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::Key;
@@ -19,7 +20,8 @@ const PAGE: i64 = 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Help {
-    pub scroll: usize,
+    /// The selected one of the keys that are listed.
+    pub cursor: usize,
     pub filter: TextInput,
     /// Whether keys edit the filter.
     pub typing: bool,
@@ -29,21 +31,22 @@ impl Model {
     pub(super) fn help_key(&mut self, key: Key, action: Option<Action>) {
         let Some(Overlay::Help(help)) = &mut self.overlay else { return };
         match action {
-            Some(Action::Submit) => help.typing = false,
+            Some(Action::Submit) if help.typing => help.typing = false,
+            Some(Action::Submit) => self.run_from_help(),
             Some(Action::Cancel) if !help.filter.is_empty() || help.typing => {
                 *help = Help::default();
             }
             Some(Action::Cancel) => self.overlay = None,
             _ if help.typing => {
                 help.filter.press(key);
-                help.scroll = 0;
+                help.cursor = 0;
             }
             Some(Action::Filter) => help.typing = true,
             Some(Action::Up) => self.scroll_help(-1),
             Some(Action::Down) => self.scroll_help(1),
             Some(Action::PageUp) => self.scroll_help(-PAGE),
             Some(Action::PageDown) => self.scroll_help(PAGE),
-            Some(Action::First) => help.scroll = 0,
+            Some(Action::First) => help.cursor = 0,
             Some(Action::Last) => self.scroll_help(i64::from(i32::MAX)),
             _ => {}
         }
@@ -51,12 +54,33 @@ impl Model {
 
     pub(super) fn scroll_help(&mut self, lines: i64) {
         let Some(Overlay::Help(help)) = &self.overlay else { return };
-        let room = usize::from(area(self.shared.size).height.saturating_sub(2));
-        let most = self::lines(self, &help.filter.text()).len().saturating_sub(room) as i64;
+        let most = self::lines(self, &help.filter.text()).1.len().saturating_sub(1) as i64;
         if let Some(Overlay::Help(help)) = &mut self.overlay {
-            help.scroll = (help.scroll as i64 + lines).clamp(0, most) as usize;
+            help.cursor = (help.cursor as i64 + lines).clamp(0, most) as usize;
         }
     }
+
+    fn run_from_help(&mut self) {
+        let Some(Overlay::Help(help)) = &self.overlay else { return };
+        let Some(listed) = lines(self, &help.filter.text()).1.into_iter().nth(help.cursor) else {
+            return;
+        };
+        match listed.mode {
+            Mode::Screen(title) if title != self.screen().title() => {
+                self.out.run(Command::ActOn(title, listed.action))
+            }
+            Mode::Screen(_) | Mode::Global => self.out.run(Command::Act(listed.action)),
+            _ => return self.out.notify(Tone::Text, "this key works only while you type there"),
+        }
+        self.overlay = None;
+    }
+}
+
+/// An action with its line in the help.
+struct Listed {
+    line: usize,
+    mode: Mode,
+    action: Action,
 }
 
 /// The modes with their titles, that of the current screen first.
@@ -77,11 +101,11 @@ fn sections(model: &Model) -> Vec<(Mode, String)> {
 }
 
 /// The keys of a mode and what they do.
-fn keys(model: &Model, mode: Mode) -> Vec<(String, String)> {
+fn keys(model: &Model, mode: Mode) -> Vec<(String, String, Action)> {
     let screens = model.screens.all();
     let screen = screens.iter().find(|screen| Mode::Screen(screen.title()) == mode);
     let mut keys = Vec::new();
-    for (names, action) in model.keymap.listing(mode) {
+    for (names, action) in model.shared.keymap.listing(mode) {
         let text = match action {
             Action::Screen(number) => {
                 let target = model.present().find(|(it, _)| *it == number);
@@ -92,13 +116,14 @@ fn keys(model: &Model, mode: Mode) -> Vec<(String, String)> {
             _ => action.describe().map(|it| it.help.to_owned()),
         };
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-        keys.extend(text.map(|text| (names.join(" "), text)));
+        keys.extend(text.map(|text| (names.join(" "), text, action)));
     }
     keys
 }
 
 /// The lines that pass the filter.
-fn lines(model: &Model, filter: &str) -> Vec<Vec<Piece>> {
+fn lines(model: &Model, filter: &str) -> (Vec<Vec<Piece>>, Vec<Listed>) {
+    let mut listed = Vec::new();
     let room = usize::from(area(model.shared.size).width.saturating_sub(4));
     let mut lines = Vec::new();
     let mut sections = sections(model);
@@ -108,7 +133,7 @@ fn lines(model: &Model, filter: &str) -> Vec<Vec<Piece>> {
     }
     for (mode, title) in sections {
         let mut keys = keys(model, mode);
-        keys.retain(|(names, text)| text::passes(&format!("{names} {text}"), filter));
+        keys.retain(|(names, text, _)| text::passes(&format!("{names} {text}"), filter));
         if keys.is_empty() {
             continue;
         }
@@ -116,8 +141,9 @@ fn lines(model: &Model, filter: &str) -> Vec<Vec<Piece>> {
             lines.push(Vec::new());
         }
         lines.push(vec![(Tone::Title, title)]);
-        let widest = keys.iter().map(|(names, _)| names.width()).max().unwrap_or(0);
-        for (names, text) in keys {
+        let widest = keys.iter().map(|(names, ..)| names.width()).max().unwrap_or(0);
+        for (names, text, action) in keys {
+            listed.push(Listed { line: lines.len(), mode, action });
             let mut head = (Tone::Key, format!("  {names:<widest$}  "));
             for part in text::wrap(&text, room.saturating_sub(widest + 4)) {
                 let blank = (Tone::Text, " ".repeat(widest + 4));
@@ -133,7 +159,7 @@ fn lines(model: &Model, filter: &str) -> Vec<Vec<Piece>> {
     } else if lines.is_empty() {
         lines.push(vec![(Tone::Dim, "no key matches; esc shows all".to_owned())]);
     }
-    lines
+    (lines, listed)
 }
 
 fn area(size: (u16, u16)) -> Rect {
@@ -144,9 +170,11 @@ fn area(size: (u16, u16)) -> Rect {
 pub fn draw(model: &Model, help: &Help, canvas: &mut Canvas<'_>) {
     let area = area(model.shared.size);
     let filter = help.filter.text();
-    let lines = lines(model, &filter);
+    let (lines, listed) = lines(model, &filter);
+    let selected = listed.get(help.cursor).map(|listed| listed.line);
     let room = usize::from(area.height.saturating_sub(2));
-    let first = help.scroll.min(lines.len().saturating_sub(room));
+    let first =
+        selected.unwrap_or(0).saturating_sub(room / 2).min(lines.len().saturating_sub(room));
     let mut title = vec![(Tone::Title, "Help".to_owned())];
     if help.typing || !filter.is_empty() {
         let cursor = if help.typing { "▏" } else { "" };
@@ -159,5 +187,8 @@ pub fn draw(model: &Model, help: &Help, canvas: &mut Canvas<'_>) {
     let inner = canvas.window(area, &title);
     for (row, pieces) in lines.iter().skip(first).take(usize::from(inner.height)).enumerate() {
         canvas.line(inner.x + 1, inner.y + row as u16, inner.width.saturating_sub(2), pieces);
+        if selected == Some(first + row) {
+            canvas.tint(Rect { y: inner.y + row as u16, height: 1, ..inner }, Tone::Selected);
+        }
     }
 }

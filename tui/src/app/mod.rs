@@ -1,6 +1,7 @@
 //! The application: it owns the state, routes every message to the screen that it is for, executes
 //! the commands of the screens, and draws the frame around them.
 
+mod assessing;
 mod clusters;
 pub mod colors;
 mod confirm;
@@ -8,11 +9,17 @@ mod edits;
 mod guards;
 mod help;
 mod hints;
+mod leaving;
 mod lists;
+mod menu;
 mod model;
 mod pages;
 pub mod palette;
 mod polling;
+mod prompts;
+mod reconnecting;
+#[cfg(test)]
+mod request_tests;
 pub mod runtime;
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use super::help::Help;
 use super::palette::Palette;
 use crate::cluster::shared::{SessionInfo, Shared};
 use crate::commands::Outbox;
-use crate::commands::dialog::{Confirm, Prompt};
+use crate::commands::dialog::{Confirm, Menu, Prompt};
 use crate::keymap::action::Action;
 use crate::keymap::{Keymap, Mode};
 use crate::messages::effect::Effect;
@@ -23,6 +23,7 @@ pub enum Overlay {
     Palette(Palette),
     Confirm(Confirm),
     Prompt(Prompt),
+    Menu(Menu),
 }
 
 /// A message that is shown for a few seconds.
@@ -43,7 +44,10 @@ pub struct Model {
     pub opened_from: Vec<usize>,
     pub overlay: Option<Overlay>,
     pub toast: Option<Toast>,
-    pub keymap: Keymap,
+    pub(super) assessing: super::assessing::Assessing,
+    pub(super) reconnection: super::reconnecting::Reconnection,
+    /// Those that wait for an argument from the prompt.
+    pub(super) requests: Vec<operations::request::PlanRequest>,
     /// The edits under way that a command began, with their titles.
     pub edits: HashMap<RequestId, String>,
     /// An edit of Kubernetes' keys whose name the user has just typed.
@@ -61,8 +65,9 @@ pub struct Model {
 impl Model {
     pub fn new(session: SessionInfo, size: (u16, u16)) -> Self {
         let shared = Shared { session, size, ..Shared::default() };
-        let model = Self { shared, ..Self::default() };
-        Self { keymap: Keymap::builtin(&model.titles()), ..model }
+        let mut model = Self { shared, ..Self::default() };
+        model.shared.keymap = Keymap::builtin(&model.titles());
+        model
     }
 
     /// The titles of all screens.
@@ -106,6 +111,7 @@ impl Model {
         match action {
             Action::StopDrill => !self.shared.drills.catalogue.is_empty(),
             Action::Home => session.knows_clusters,
+            Action::ShowPlan => self.screens.plan.absence(&self.shared).is_none(),
             Action::Undo => session.has_cluster(),
             _ => true,
         }
@@ -131,6 +137,7 @@ impl Model {
             Some(Overlay::Confirm(confirm)) if confirm.typed.is_some() => Mode::Prompt,
             Some(Overlay::Confirm(_)) => Mode::Confirm,
             Some(Overlay::Prompt(_)) => Mode::Prompt,
+            Some(Overlay::Menu(_)) => Mode::Menu,
             None => {
                 let screen = self.screen();
                 screen.editing().unwrap_or(Mode::Screen(screen.title()))

@@ -42,15 +42,24 @@ impl Model {
         self.out.send(Effect::ForgetCluster);
         let polling = self.shared.cluster.begin_anew(&why);
         self.follow(polling);
-        let offers = std::mem::take(&mut self.screens.cluster.offers);
-        let Screens { logs, links, clients, drills, learn, home, connection, file, plan, .. } =
-            std::mem::take(&mut self.screens);
         let is_planned = self.shared.cluster.is_recovering();
-        if !is_planned && plan.is_running() {
+        if !is_planned && self.screens.plan.is_running() {
             let id = self.out.next_id();
             self.out.send(Effect::Maintain(id, operations::maintenance::Maintenance::Unlock));
         }
-        let plan = if is_planned { plan } else { Default::default() };
+        self.reset_screens(is_planned);
+        self.screens.plan.lose_request(&self.shared, &mut self.out);
+        self.overlay = None;
+        self.edits.clear();
+        self.out.notify(Tone::Warn, why);
+    }
+
+    /// Makes the screens forget the cluster.
+    pub(super) fn reset_screens(&mut self, keeps_plan: bool) {
+        let offers = std::mem::take(&mut self.screens.cluster.offers);
+        let Screens { logs, links, clients, drills, learn, home, connection, file, plan, .. } =
+            std::mem::take(&mut self.screens);
+        let plan = if keeps_plan { plan } else { Default::default() };
         self.screens = Screens {
             logs,
             links,
@@ -64,16 +73,20 @@ impl Model {
             ..Screens::default()
         };
         self.screens.cluster.offers = offers.anew();
-        self.screens.plan.lose_request(&self.shared, &mut self.out);
         self.shared.identity = None;
-        self.overlay = None;
-        self.edits.clear();
-        let stays = is_planned && self.index_of("Plan") == Some(self.current);
-        if self.screen().number().is_none() && self.screen().needs_cluster() && !stays {
-            self.current = self.opened_from.first().copied().unwrap_or_default();
-            self.opened_from.clear();
+        self.assess_again();
+        let screen = self.screen();
+        let stays = screen.title() == "Checks"
+            || keeps_plan && screen.title() == "Plan"
+            || !screen.needs_cluster();
+        let is_page = screen.number().is_none();
+        self.opened_from.truncate(1);
+        if is_page && !stays {
+            self.current = self.opened_from.pop().unwrap_or_default();
         }
-        self.with_screen(|screen, shared, out| screen.opened(shared, out));
-        self.out.notify(Tone::Warn, why);
+        // The screen below a page is shown again without being opened.
+        for index in self.opened_from.iter().chain([&self.current]) {
+            self.screens.all_mut().swap_remove(*index).opened(&self.shared, &mut self.out);
+        }
     }
 }

@@ -14,14 +14,16 @@ use crate::messages::supervisor::{SupervisorCommand, SupervisorLink, SupervisorU
 use crate::screens::Screen as _;
 use crate::terminal::decoder::Input;
 use crate::terminal::keyboard::{self, Keyboard};
-use crate::terminal::{Terminal, clipboard, external_editor};
+use crate::terminal::{Terminal, clipboard, external_editor, stderr};
 use crate::widgets::hit::Hits;
 use crate::widgets::theme::{Theme, Tone};
-use crate::{Picture, TuiError};
+use crate::{Answer, Picture, Reached, TuiError};
 use client::Credentials;
+use futures::future::OptionFuture;
 use operations::time::Now;
 use ratatui::Frame;
 use ratatui::backend::TestBackend;
+use std::io::Write as _;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
@@ -49,6 +51,11 @@ pub struct Runtime {
     messages: mpsc::Receiver<Msg>,
     commands: Option<mpsc::Sender<SupervisorCommand>>,
     updates: Option<mpsc::Receiver<SupervisorUpdate>>,
+    /// The lines for standard error.
+    notes: Option<mpsc::UnboundedReceiver<String>>,
+    reconnecting: Option<Answer<Reached>>,
+    /// The new connection, until the model can change to it.
+    reached: Option<Reached>,
     started: Instant,
     /// Whether the process is to be suspended before the next frame.
     suspend: bool,
@@ -79,6 +86,9 @@ impl Runtime {
             messages,
             commands,
             updates,
+            notes: None,
+            reconnecting: None,
+            reached: None,
             started: Instant::now(),
             suspend: false,
             text: None,
@@ -102,7 +112,25 @@ impl Runtime {
     fn take(&mut self, msg: Msg) -> Option<Outcome> {
         let now = self.now();
         let effects = self.model.update(msg, now);
-        self.execute(effects)
+        let outcome = self.execute(effects);
+        if outcome.is_none()
+            && let Some(reached) = self.reached.take_if(|_| self.model.can_change_connection())
+        {
+            return self.change_connection(reached);
+        }
+        outcome
+    }
+
+    fn change_connection(&mut self, reached: Reached) -> Option<Outcome> {
+        let Reached { endpoints, credentials, known_as, supervisor, remote } = reached;
+        let control = remote.as_ref().map(|remote| remote.fleet.clone() as _);
+        let options = ExecutorOptions { known_as, control, remote, ..self.client.options.clone() };
+        let (sender, messages) = mpsc::channel(MESSAGES);
+        self.messages = messages;
+        self.client = Executor::start(sender, credentials, options);
+        (self.commands, self.updates) =
+            supervisor.map(|link| (link.commands, link.updates)).unzip();
+        self.take(Msg::Reconnected(Ok(endpoints)))
     }
 
     /// Takes inputs until one ends the session. The rest is for the next session.
@@ -125,6 +153,11 @@ impl Runtime {
                     if let Err(error) = clipboard::copy(&text) {
                         self.model.notify(Tone::Bad, format!("not copied: {error}"));
                     }
+                }
+                Some(Effect::Reconnect(remembrance)) => {
+                    self.reached = None;
+                    self.reconnecting =
+                        self.client.reconnect(&self.model.shared.cluster, remembrance);
                 }
                 Some(Effect::UseTheme(name)) => self.theme = Some(name),
                 Some(Effect::Supervisor(command)) => self.send(command),
@@ -151,6 +184,17 @@ impl Runtime {
         };
         let update = tokio::select! {
             Some(msg) = self.messages.recv() => return msg,
+            Some(Some(line)) = OptionFuture::from(self.notes.as_mut().map(|notes| notes.recv())) => {
+                return Msg::Note(line);
+            }
+            Some(outcome) = OptionFuture::from(self.reconnecting.as_mut()) => {
+                self.reconnecting = None;
+                match outcome {
+                    Ok(reached) => self.reached = Some(reached),
+                    Err(why) => return Msg::Reconnected(Err(why)),
+                }
+                return Msg::Tick;
+            }
             update = update => update,
         };
         match update {
@@ -236,6 +280,7 @@ pub async fn run(mut runtime: Runtime, mut colors: Colors) -> Result<Outcome, Tu
     let mut terminal = Terminal::open().map_err(TuiError::Terminal)?;
     runtime.model.shared.size = terminal.size().map_err(TuiError::Terminal)?;
     let mut keyboard = Keyboard::open().map_err(TuiError::Terminal)?;
+    runtime.notes = Some(stderr::take_lines());
     runtime.start();
     if colors.takes_turn_to_ask() {
         keyboard.ask_for_background().map_err(TuiError::Terminal)?;
@@ -249,6 +294,16 @@ pub async fn run(mut runtime: Runtime, mut colors: Colors) -> Result<Outcome, Tu
         let opening = |frame: &mut Frame<'_>| draw_opening(place, &colors.theme, frame);
         terminal.draw(opening).map_err(TuiError::Terminal)?;
         terminal.hand_over();
+    } else {
+        drop(keyboard);
+        drop(terminal);
+        for line in runtime.model.screens.plan.state_if_left(&runtime.model.shared) {
+            // The terminal may have been closed.
+            let _ = writeln!(std::io::stderr(), "{}", text::printable(&line));
+        }
+    }
+    if runtime.model.screens.plan.is_running() {
+        runtime.client.unlock().await;
     }
     outcome
 }

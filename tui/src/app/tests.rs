@@ -199,7 +199,7 @@ fn no_key_causes_a_panic_in_any_session() {
                     (false, true) => Scene::remote(3, false),
                     _ => Scene::new(local, false),
                 };
-                let keys = scene.model.keymap.listing(mode);
+                let keys = scene.model.shared.keymap.listing(mode);
                 for (names, action) in keys {
                     if matches!(action, Action::Quit | Action::Interrupt) {
                         continue;
@@ -278,7 +278,7 @@ fn the_help_can_be_searched_and_has_an_end() {
     let mut scene = Scene::local(3);
     scene.model.shared.size = (80, 24);
     let scroll = |scene: &Scene| match &scene.model.overlay {
-        Some(Overlay::Help(help)) => help.scroll,
+        Some(Overlay::Help(help)) => help.cursor,
         other => panic!("{other:?}"),
     };
     scene.press(&["?", "G"]);
@@ -361,7 +361,9 @@ fn the_mouse_can_be_left_to_the_terminal() {
 fn a_read_only_session_can_be_made_writable_and_back() {
     let mut scene = Scene::remote(3, true);
     scene.keys().press(&["n"]);
-    assert!(scene.toast().contains(":write"), "{}", scene.toast());
+    assert!(scene.offers_write_access());
+    assert!(scene.press(&["y"]).model.screens.keys.editor.is_some(), "the key goes on");
+    scene.press(&["esc"]).command("read-only");
     scene.press(&[":"]).write("write").press(&["enter"]);
     assert!(scene.text().contains("Allow changes of default?"), "{}", scene.text());
     scene.press(&["y"]);

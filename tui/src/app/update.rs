@@ -8,20 +8,19 @@ use super::help::Help;
 use super::model::{Model, Overlay, Toast};
 use super::palette::Palette;
 use crate::cluster::shared::Shared;
-use crate::commands::dialog::{Confirm, Purpose, Question, Subject};
-use crate::commands::{Command, Outbox};
+use crate::commands::dialog::Confirm;
+use crate::commands::{Command, Outbox, next_step};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::Key;
 use crate::messages::access::Identity;
-use crate::messages::effect::{Effect, Outcome};
+use crate::messages::effect::{Effect, Outcome, Remembrance};
 use crate::messages::msg::Msg;
 use crate::messages::supervisor::{SupervisorCommand, SupervisorUpdate};
 use crate::screens::Screen;
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
-use operations::cluster::quorum::Severity;
 use operations::cluster::{PollResult, Polling};
 use operations::edits::{Comparison, EditRequest};
 use operations::level::Level;
@@ -31,8 +30,6 @@ use protocol::DrillOutcome;
 use protocol::drill::Verdict;
 use std::path::PathBuf;
 
-/// Two ctrl-c within this time leave without a question.
-const INTERRUPT_TWICE_MS: u64 = 2_000;
 /// How long a message is shown.
 const TOAST_MS: u64 = 6_000;
 
@@ -71,7 +68,7 @@ impl Model {
         match msg {
             // Without a visible screen the session can only be left.
             Msg::Key(key) if too_small => {
-                if self.keymap.action(Mode::Global, key) == Some(Action::Interrupt) {
+                if self.shared.keymap.action(Mode::Global, key) == Some(Action::Interrupt) {
                     self.interrupt();
                 }
             }
@@ -87,17 +84,14 @@ impl Model {
                     confirm.drawn(self.shared.now);
                 }
             }
-            Msg::Poll(result) => {
-                let round_ended = result == PollResult::RoundEnded;
-                let polling = self.shared.cluster.on_poll(self.shared.now, result);
-                self.follow(polling);
-                if round_ended {
-                    for screen in self.screens.all_mut() {
-                        screen.polled(&self.shared, &mut self.out);
-                    }
-                    self.tick_list();
-                }
+            Msg::Poll(result) => self.on_poll(result),
+            Msg::Reply(id, outcome) if self.assessing.asked == Some(id) => {
+                self.on_inventory(outcome)
             }
+            Msg::Reconnected(outcome) => self.on_reconnected(outcome),
+            Msg::Note(text) => self.shared.cluster.note(self.shared.now, Level::Text, text),
+            Msg::Reported(Ok(file)) => self.notify(Tone::Good, format!("wrote {file}")),
+            Msg::Reported(Err(why)) => self.notify(Tone::Bad, why),
             Msg::Supervisor(update) => self.on_supervisor(update),
             Msg::PlanNotSaved(cause) => self.screens.plan.not_saved(&cause),
             Msg::SavedPlans(plans) => self.shared.cluster.saved_plans = plans,
@@ -116,7 +110,9 @@ impl Model {
                 }
                 self.out.send(Effect::PollNow);
             }
-            Msg::Files { typed, path, names } => self.complete_path(&typed, &path, &names),
+            Msg::Files { typed, path, names } if self.overlay.is_some() => {
+                self.complete_path(&typed, &path, &names)
+            }
             Msg::Identity(identity) => self.on_identity(identity),
             Msg::Reply(id, outcome) if self.edits.contains_key(&id) => self.on_edited(id, outcome),
             Msg::Terminate => self.out.send(Effect::Quit(Outcome::Detached)),
@@ -128,6 +124,20 @@ impl Model {
                     rest = screen.receive(&self.shared, &mut self.out, msg);
                 }
             }
+        }
+    }
+
+    fn on_poll(&mut self, result: PollResult) {
+        let round_ended = result == PollResult::RoundEnded;
+        let polling = self.shared.cluster.on_poll(self.shared.now, result);
+        self.follow(polling);
+        if round_ended {
+            for screen in self.screens.all_mut() {
+                screen.polled(&self.shared, &mut self.out);
+            }
+            self.tick_list();
+            self.follow_survey();
+            self.assess_if_due();
         }
     }
 
@@ -208,6 +218,7 @@ impl Model {
             screen.updated(&self.shared, &mut self.out, index == self.current);
         }
         self.execute_commands();
+        self.shared.plan = self.screens.plan.progress(&self.shared);
         if let Some((tone, text)) = self.out.notice.take() {
             self.notify(tone, text);
         }
@@ -235,7 +246,11 @@ impl Model {
     fn execute_commands(&mut self) {
         while !self.out.commands.is_empty() {
             for command in std::mem::take(&mut self.out.commands) {
-                self.execute(command);
+                if self.lacks_write_access(&command) {
+                    self.ask_to_write(command);
+                } else {
+                    self.execute(command);
+                }
             }
         }
     }
@@ -244,6 +259,23 @@ impl Model {
         let (shared, out) = (&mut self.shared, &mut self.out);
         match command {
             Command::Nothing => {}
+            Command::Request(requests) => self.request(requests),
+            Command::Menu(menu) => self.overlay = Some(Overlay::Menu(menu)),
+            Command::Assess => self.assess_again(),
+            Command::Reconnect(remembrance) => self.reconnect(remembrance),
+            Command::UseStore(place) => shared.session.backup_store = Some(place),
+            Command::Report(file) => self.report(file),
+            Command::ShowKeys(prefix) => {
+                self.show_keys(|keys, shared, out| keys.show_prefix(shared, out, prefix))
+            }
+            Command::FindKeys(text) => {
+                self.show_keys(|keys, shared, out| keys.find(shared, out, &text))
+            }
+            Command::CreateKey(key) => {
+                self.show_keys(|keys, shared, out| keys.create(shared, out, &key))
+            }
+            Command::ShowChanges(prefix) => self.show_changes(prefix),
+            Command::ShowDeleted { prefix, since } => self.show_deleted(prefix, since),
             Command::Operate(operation) => operation.start(shared, out),
             Command::Perform(operation) => operation.perform(shared, out),
             Command::Ask(confirm) => self.ask(confirm),
@@ -258,33 +290,13 @@ impl Model {
             Command::Return => self.close_page(),
             Command::ActOn(title, action) => {
                 self.show(title);
-                self.act(action);
-            }
-            Command::ShowKeys(prefix) => {
-                self.screens.keys.show_prefix(shared, out, prefix);
-                self.show("Keys");
-            }
-            Command::ShowChanges(prefix) => {
-                self.screens.changes.show_prefix(shared, out, prefix);
-                self.show("Changes");
-            }
-            Command::FindKeys(text) => {
-                self.screens.keys.find(shared, out, &text);
-                self.show("Keys");
-            }
-            Command::CreateKey(key) => {
-                self.screens.keys.create(shared, out, &key);
-                self.show("Keys");
+                self.out.run(Command::Act(action));
             }
             Command::RevokeLeases(leases) => self.screens.leases.revoke(out, leases),
             Command::ShowAccess(question) => self.show_access(&question),
             Command::Access(request) => self.screens.access.request(out, request),
             Command::Edit(edit) => self.edit(edit),
             Command::ShowHistory(key) => self.show_history(key),
-            Command::ShowDeleted { prefix, since } => {
-                self.screens.deleted.show(shared, out, prefix, since);
-                self.show("Deleted");
-            }
             Command::ShowPast { revision, key } => self.show_past(revision, &key),
             Command::ShowSpace(prefix) => self.show_space(prefix),
             Command::Compare(comparison) => self.compare(comparison),
@@ -300,8 +312,9 @@ impl Model {
             Command::Clusters(command) => self.manage_clusters(command),
             Command::Complete { typed, path, names } => self.complete_path(&typed, &path, &names),
             Command::AskPurge => self.ask_to_purge(),
-            Command::AskToWrite => self.ask_to_write(),
-            Command::ReadOnly(read_only) => self.set_read_only(read_only),
+            Command::AskToWrite => self.ask_to_write(Command::Nothing),
+            Command::ReadOnly => self.set_read_only(true),
+            Command::AllowWrites(then) => self.allow_writes(*then),
             Command::OpenFile(file) => self.open_file(file),
         }
     }
@@ -320,23 +333,6 @@ impl Model {
         self.screens.keys.show_past(&self.shared, &mut self.out, revision);
         self.screens.keys.tree.want(key);
         self.show("Keys");
-    }
-
-    /// Leaves the session at once, unless something is unfinished.
-    pub(super) fn leave_for(&mut self, outcome: Outcome) {
-        let lines = self.unfinished();
-        if lines.is_empty() {
-            return self.out.send(Effect::Quit(outcome));
-        }
-        let title = format!("Leave {}?", self.shared.session.title);
-        let question = Question { title, lines, severity: Severity::Narrow };
-        let leave = Command::Quit(outcome);
-        let confirm = Confirm::cancel_or(Subject::Fixed(question), "Leave".to_owned(), leave);
-        self.overlay = Some(Overlay::Confirm(confirm));
-    }
-
-    fn unfinished(&mut self) -> Vec<String> {
-        self.screens.all_mut().iter().filter_map(|screen| screen.unfinished()).collect()
     }
 
     /// Shows the screen with this title, if the session has it.
@@ -359,7 +355,12 @@ impl Model {
     }
 
     fn show_number(&mut self, number: u8) {
-        let title = self.numbered().iter().find(|(it, _)| *it == number).map(|(_, it)| it.title());
+        // Two screens that no session has together may share a number.
+        let title = self
+            .present()
+            .chain(self.numbered())
+            .find(|(own, _)| *own == number)
+            .map(|(_, screen)| screen.title());
         if let Some(title) = title {
             self.show(title);
         }
@@ -378,9 +379,9 @@ impl Model {
     }
 
     fn on_key(&mut self, key: Key) {
-        let action = self.keymap.action(self.mode(), key);
+        let action = self.shared.keymap.action(self.mode(), key);
         // Wherever the user is.
-        if action.or(self.keymap.action(Mode::Global, key)) == Some(Action::Suspend) {
+        if action.or(self.shared.keymap.action(Mode::Global, key)) == Some(Action::Suspend) {
             return self.suspend();
         }
         self.on_action(key, action);
@@ -393,12 +394,13 @@ impl Model {
             Some(Overlay::Palette(_)) => self.palette_key(key, action),
             Some(Overlay::Confirm(_)) => self.confirm_key(key, action),
             Some(Overlay::Prompt(_)) => self.prompt_key(key, action),
+            Some(Overlay::Menu(_)) => self.menu_key(key, action),
             None if self.screen().editing().is_some() => {
                 self.with_screen(|screen, shared, out| screen.edit(shared, out, key, action));
             }
             None => {
                 if let Some(action) = action {
-                    self.act(action);
+                    self.out.run(Command::Act(action));
                 }
             }
         }
@@ -415,31 +417,14 @@ impl Model {
             Action::Mouse => self.toggle_mouse(),
             Action::Secrets => self.toggle_secrets(),
             Action::StopDrill => self.stop_drill(),
+            Action::ShowPlan => self.show("Plan"),
+            Action::NextStep => next_step::take(&self.shared, &mut self.out),
+            Action::Check => self.show("Checks"),
+            Action::CheckAgain => self.reconnect(Remembrance::Keep),
             Action::Screen(number) => self.show_number(number),
             Action::Home if self.offers(action) => self.show("Home"),
             Action::Undo if self.offers(action) => self.edit(EditRequest::undo_last()),
             _ => self.act_on_screen(action),
-        }
-    }
-
-    /// Ctrl-C asks whether to leave; pressed again, it leaves without a question.
-    pub(super) fn interrupt(&mut self) {
-        let now = self.shared.now;
-        let again = self.interrupted.is_some_and(|at| now.since(at) < INTERRUPT_TWICE_MS);
-        self.interrupted = Some(now);
-        if again {
-            self.out.send(Effect::Quit(Outcome::Detached));
-        } else {
-            self.ask_to_quit();
-        }
-    }
-
-    /// Ctrl-Z. This process also carries out the steps of a drill, which must not stop half way.
-    fn suspend(&mut self) {
-        if self.shared.drills.running.is_some() {
-            self.out.notify(Tone::Warn, "a drill is running: ! stops it, then ctrl-z suspends");
-        } else {
-            self.out.send(Effect::Suspend);
         }
     }
 
@@ -468,39 +453,10 @@ impl Model {
         }
     }
 
-    /// Leaves a remote cluster or a file at once, unless something is unfinished. For a local one, asks whether to
-    /// stop it.
-    fn ask_to_quit(&mut self) {
-        if self.shared.session.file.as_ref().is_some_and(|file| file.beside.is_some()) {
-            return self.leave_for(Outcome::CloseFile);
-        }
-        if !self.shared.session.local || self.shared.cluster.supervisor_gone {
-            return self.leave_for(Outcome::Detached);
-        }
-        let unfinished = self.unfinished();
-        let session = &self.shared.session;
-        let open = if session.course { advice::learn } else { advice::attach };
-        let again = open(&session.title);
-        let mut lines = unfinished;
-        lines.push(format!("The cluster can keep running; {again} opens it again."));
-        let question = Question {
-            title: format!("Leave {}?", session.title),
-            lines,
-            severity: Severity::Harmless,
-        };
-        let buttons = vec![
-            ("Leave it running".to_owned(), Command::Quit(Outcome::LeftRunning)),
-            ("Stop the cluster".to_owned(), Command::Quit(Outcome::StopAll { purge: false })),
-            ("Stop and delete data …".to_owned(), Command::AskPurge),
-            ("Cancel".to_owned(), Command::Nothing),
-        ];
-        self.overlay = Some(Overlay::Confirm(Confirm::new(Subject::Fixed(question), buttons)));
-    }
-
     fn on_paste(&mut self, text: &str) {
         match &mut self.overlay {
             Some(Overlay::Help(help)) if help.typing => help.filter.paste(text),
-            Some(Overlay::Help(_)) => {}
+            Some(Overlay::Help(_) | Overlay::Menu(_)) => {}
             Some(Overlay::Palette(palette)) => palette.paste(text),
             Some(Overlay::Prompt(prompt)) => {
                 prompt.input.paste(text);
@@ -515,51 +471,13 @@ impl Model {
         }
     }
 
-    fn prompt_key(&mut self, key: Key, action: Option<Action>) {
-        let Some(Overlay::Prompt(prompt)) = &mut self.overlay else { return };
-        match action {
-            _ if prompt.purpose == Purpose::Filter => self.filter_key(key, action),
-            Some(Action::Cancel) => self.overlay = None,
-            Some(Action::Submit) => {
-                let text = prompt.input.text();
-                let mut screens = self.screens.all_mut();
-                let screen = screens.swap_remove(self.current);
-                match screen.prompt_entered(&self.shared, &mut self.out, &text) {
-                    Ok(()) => self.overlay = None,
-                    Err(problem) => prompt.problem = Some(problem),
-                }
-            }
-
-            Some(Action::Complete) => {
-                let text = prompt.input.text();
-                self.with_screen(|screen, shared, out| {
-                    screen.complete(shared, out, "", &text);
-                });
-            }
-            _ => {
-                prompt.input.press(key);
-                self.prompt_changed();
-            }
-        }
-    }
-
-    fn prompt_changed(&mut self) {
-        let Some(Overlay::Prompt(prompt)) = &mut self.overlay else { return };
-        prompt.problem = None;
-        prompt.hint.clear();
-        match prompt.purpose {
-            Purpose::Filter => return self.filter_changed(),
-
-            Purpose::Screen => {}
-        }
-        let text = prompt.input.text();
-        self.with_screen(|screen, _, _| screen.prompt_changed(&text));
-    }
-
     fn on_click(&mut self, hit: Hit) {
         match hit {
             Hit::Hint(action) => self.on_action(Key::char('\0'), Some(action)),
             Hit::Button(index) => self.click_button(index),
+            Hit::Entry(index) if matches!(self.overlay, Some(Overlay::Menu(_))) => {
+                self.choose_in_menu(index)
+            }
             Hit::Entry(index) => self.choose_entry(index),
             _ if self.overlay.is_some() || self.screen().editing().is_some() => {}
             Hit::Tab(number) => self.show_number(number),

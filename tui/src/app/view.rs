@@ -3,7 +3,7 @@
 //! Drawing only reads the model. It returns the clickable areas of the frame.
 
 use super::model::{Model, Overlay, Toast};
-use super::{confirm, help, hints, palette};
+use super::{confirm, help, hints, menu, palette};
 use crate::cluster::shared::{SessionInfo, SnapshotFile};
 use crate::commands::dialog::Prompt;
 use crate::keymap::Mode;
@@ -37,6 +37,7 @@ pub fn draw(model: &Model, theme: &Theme, frame: &mut Frame<'_>) -> Hits {
         Some(Overlay::Help(help)) => help::draw(model, help, &mut canvas),
         Some(Overlay::Palette(palette)) => palette::draw(model, palette, &mut canvas),
         Some(Overlay::Confirm(confirm)) => confirm::draw(confirm, &model.shared, &mut canvas),
+        Some(Overlay::Menu(menu)) => menu::draw(model, menu, &mut canvas),
         Some(Overlay::Prompt(_)) | None => {}
     }
     if let Some(message) = &model.toast {
@@ -61,7 +62,9 @@ pub fn draw_opening(place: &Place, theme: &Theme, frame: &mut Frame<'_>) {
     canvas.tint(area, Tone::Text);
     let text = match place {
         Place::Home => "Opening the list of clusters …".to_owned(),
-        Place::Local(name) | Place::Context(name) => format!("Opening {name} …"),
+        Place::Local(name) | Place::Context(name) | Place::NewHosts { context: name, .. } => {
+            format!("Opening {name} …")
+        }
         Place::New { name, .. } => format!("Creating the cluster {name} …"),
         Place::WithProxies => "Opening a cluster with proxies …".to_owned(),
         Place::Learn => "Opening the course …".to_owned(),
@@ -106,7 +109,7 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
     let (kind, state) = match &session.file {
         Some(file) => saved(file, session.utc_offset_s),
         None => {
-            let (health, label) = model.screens.cluster.health(&model.shared);
+            let (health, label) = model.shared.health();
             let (tone, glyph) = health_style(health.state);
             (kind, (tone, format!("{glyph} {label}")))
         }
@@ -121,23 +124,22 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
         (1, (kind_tone, format!("{gap}{kind} "))),
         (0, state),
     ];
-    if model.shared.offers_recovery() {
-        pieces.push((1, (Tone::Accent, "  :recover".to_owned())));
-    }
-    pieces.extend(certificate_warning(model).map(|piece| (1, piece)));
+    pieces.extend(plan_progress(model).map(|piece| (0, piece)));
+    pieces.extend(
+        certificate_warning(model).filter(|_| model.shared.plan.is_none()).map(|piece| (1, piece)),
+    );
     if session.unverified {
         pieces.insert(3, (1, (Tone::Bad, "TLS NOT VERIFIED ".to_owned())));
     }
     if let Some(file) = &session.file {
         pieces.extend(log_tail(file));
-        let key = model.keymap.key_for(Mode::Global, Action::Quit);
+        let key = model.shared.keymap.key_for(Mode::Global, Action::Quit);
         if let (Some(cluster), Some(key)) = (&file.beside, key) {
             pieces.push((3, (Tone::Accent, format!("  {key}: back to {cluster}"))));
         }
     } else {
         let user = model.shared.user().map(|user| text::escape(user.as_bytes()));
-        let user = user.map_or("no user".to_owned(), |user| format!("as {user}"));
-        pieces.push((3, (Tone::Text, format!("  {user}"))));
+        pieces.extend(user.map(|user| (3, (Tone::Text, format!("  as {user}")))));
     }
     if model.mouse_released {
         pieces.push((5, (Tone::Warn, "  mouse released (%)".to_owned())));
@@ -151,12 +153,24 @@ fn header(model: &Model, canvas: &mut Canvas<'_>) {
     }
     // Pieces are dropped whole: half a number would be a wrong number.
     let width = |pieces: &[(u8, Piece)]| pieces.iter().map(|(_, it)| it.1.width()).sum::<usize>();
-    while pieces.len() > 1 && width(&pieces) > usize::from(row.width) {
+    while pieces.iter().any(|(order, _)| *order > 0) && width(&pieces) > usize::from(row.width) {
         let last = pieces.iter().map(|(order, _)| *order).max();
         pieces.retain(|(order, _)| Some(*order) != last);
     }
     let pieces: Vec<Piece> = pieces.into_iter().map(|(_, piece)| piece).collect();
     canvas.line(row.x, row.y, row.width, &pieces);
+}
+
+fn plan_progress(model: &Model) -> Option<Piece> {
+    let plan = model.shared.plan.as_ref()?;
+    let (tone, text) = if plan.is_running {
+        (Tone::Accent, format!("  ▸ {}", plan.step))
+    } else if plan.is_asking {
+        (Tone::Warn, "  ? a plan waits for you".to_owned())
+    } else {
+        (Tone::Warn, format!("  ‖ stopped at {}", plan.step))
+    };
+    Some((tone, text::fit(&text, usize::from(model.shared.size.0) * 2 / 5)))
 }
 
 /// The name of the cluster. A long list of endpoints is the first one and the number of the others.
@@ -199,14 +213,14 @@ fn saved(file: &SnapshotFile, offset_s: i32) -> (&'static str, Piece) {
     (if file.store.is_some() { "BACKUP" } else { "SNAPSHOT FILE" }, (Tone::Text, text))
 }
 
-/// Draws the screens. One that the session does not have is grey, and a click says why.
+/// Draws the screens that the session has.
 fn tabs(model: &Model, canvas: &mut Canvas<'_>, row: Rect) {
     let shown = model.screen().title();
     let mut tabs: Vec<Tab> = Vec::new();
     for (number, screen) in model.numbered() {
         let tone = match model.absence(screen) {
             _ if screen.title() == shown => Tone::TabOn,
-            Some(_) if !model.leads_to_course(screen) => Tone::Dim,
+            Some(_) if !(model.leads_to_course(screen) && model.shared.session.local) => continue,
             _ => Tone::Text,
         };
         tabs.push(Tab { number: Some(number), name: screen.title(), tone });
@@ -217,14 +231,11 @@ fn tabs(model: &Model, canvas: &mut Canvas<'_>, row: Rect) {
     let width = |tabs: &[Tab], is_tight| {
         tabs.iter().flat_map(|tab| tab.pieces(is_tight)).map(|(_, it)| it.width()).sum::<usize>()
     };
-    // What gives way, in this order: spaces, absent screens, and names from the right.
+    // What gives way, in this order: spaces, and names from the right.
     let room = usize::from(row.width);
     let is_tight = width(&tabs, false) > room;
     while is_tight && width(&tabs, true) > room {
-        if let Some(absent) = tabs.iter().rposition(|tab| tab.tone == Tone::Dim) {
-            tabs.remove(absent);
-        } else if let Some(tab) =
-            tabs.iter_mut().rfind(|it| it.tone == Tone::Text && !it.name.is_empty())
+        if let Some(tab) = tabs.iter_mut().rfind(|it| it.tone == Tone::Text && !it.name.is_empty())
         {
             tab.name = "";
         } else {
@@ -273,7 +284,13 @@ fn prompt(prompt: &Prompt, canvas: &mut Canvas<'_>, row: Rect) {
     };
     let area = Rect { y: row.y - 1, ..row };
     canvas.tint(area, Tone::Text);
-    canvas.put(area.x, area.y, area.width, &format!(" {text} "), tone);
+    canvas.put(
+        area.x,
+        area.y,
+        area.width,
+        &format!(" {text}{}", " ".repeat(usize::from(area.width).saturating_sub(text.width() + 1))),
+        tone,
+    );
 }
 
 /// Draws a message over the last lines of the body.

@@ -2,9 +2,10 @@
 
 use super::model::{Model, Overlay};
 use crate::commands::dialog::{Confirm, Question, Subject};
+use crate::commands::operation::Operation;
 use crate::commands::{Command, Entry};
 use crate::widgets::theme::Tone;
-use operations::cluster::quorum::Severity;
+use operations::cluster::quorum::{MemberAction, Severity};
 
 /// The command of the palette that applies now. The nodes of a local cluster are for experiments, and
 /// a file never changes.
@@ -23,15 +24,37 @@ pub fn entry(model: &Model) -> Option<Entry> {
         false => Entry::new(
             "read-only",
             format!("refuse all changes of {title} from now on"),
-            Command::ReadOnly(true),
+            Command::ReadOnly,
         ),
     })
 }
 
 impl Model {
+    pub(super) fn lacks_write_access(&self, command: &Command) -> bool {
+        let session = &self.shared.session;
+        session.can_allow_writes()
+            && match command {
+                Command::Act(action) => self.screen().writes(*action),
+                Command::Operate(Operation::Member(MemberAction::MoveLeader, _))
+                | Command::CreateKey(_) => true,
+                Command::Operate(_) => session.has_hosts,
+                Command::Edit(edit) => edit.writes(),
+                _ => false,
+            }
+    }
+
+    pub(super) fn allow_writes(&mut self, then: Command) {
+        self.set_read_only(false);
+        // The header says so, and a message would cover what follows.
+        if then != Command::Nothing {
+            self.out.notice = None;
+        }
+        self.out.run(then);
+    }
+
     /// Asks before the first change can be made. The name of a cluster that was saved as read-only must
     /// be typed.
-    pub(super) fn ask_to_write(&mut self) {
+    pub(super) fn ask_to_write(&mut self, then: Command) {
         let session = &self.shared.session;
         let title = &session.title;
         let user = match self.shared.user() {
@@ -41,13 +64,16 @@ impl Model {
         let question = Question {
             title: format!("Allow changes of {title}?"),
             lines: vec![
-                format!("You are connected {user} to {}.", session.endpoints.join(", ")),
+                format!(
+                    "This session is read-only. You are connected {user} to {}.",
+                    session.endpoints.join(", ")
+                ),
                 "Keys, members and users can be changed then, until you leave or choose read-only."
                     .to_owned(),
             ],
             severity: Severity::Narrow,
         };
-        let allow = Command::ReadOnly(false);
+        let allow = Command::AllowWrites(Box::new(then));
         let label = "Allow changes".to_owned();
         let mut confirm = Confirm::cancel_or(Subject::Fixed(question), label, allow);
         if session.guarded {

@@ -1,5 +1,6 @@
 //! The state that all screens read.
 
+pub mod assessed;
 pub mod drills;
 pub mod partition_effect;
 pub mod shared;

@@ -4,6 +4,8 @@
 //! commands.
 
 use super::drills::Drills;
+use crate::keymap::action::Action;
+use crate::keymap::{Keymap, Mode};
 use crate::messages::access::Identity;
 use crate::widgets::theme::ContextColor;
 use operations::cluster::Cluster;
@@ -17,6 +19,12 @@ pub struct Shared {
     /// The user of the requests, as soon as the cluster was asked.
     pub identity: Option<Identity>,
     pub cluster: Cluster,
+    pub assessed: Option<super::assessed::Assessed>,
+    /// The plan of this session that has begun and not ended.
+    pub plan: Option<PlanProgress>,
+    /// Whether the connection is being replaced, so that no plan can open.
+    pub is_reconnecting: bool,
+    pub keymap: Keymap,
     pub drills: Drills,
     /// The progress of the load, while it runs.
     pub load: Option<String>,
@@ -30,7 +38,16 @@ pub struct Shared {
     pub size: (u16, u16),
 }
 
-/// What the session was opened with. Only `read_only` changes, if the user wants it.
+#[derive(Clone, Debug)]
+pub struct PlanProgress {
+    pub title: String,
+    /// Such as `4/9 stop all members`.
+    pub step: String,
+    pub is_running: bool,
+    pub is_asking: bool,
+}
+
+/// What the session was opened with, or what the user has chosen since.
 #[derive(Clone, Debug, Default)]
 pub struct SessionInfo {
     /// The name of the cluster.
@@ -62,6 +79,10 @@ pub struct SessionInfo {
     pub file: Option<SnapshotFile>,
     /// Whether the program can list clusters and open others.
     pub knows_clusters: bool,
+    /// Whether it can connect to this remote cluster again, and read its backups.
+    pub can_reconnect: bool,
+    pub is_saved_context: bool,
+    pub backup_store: Option<std::path::PathBuf>,
 }
 
 impl SessionInfo {
@@ -91,6 +112,11 @@ impl SessionInfo {
     /// What is typed to confirm what cannot be undone.
     pub fn typed_name(&self) -> String {
         typed_name(&self.title)
+    }
+
+    /// Whether it is read-only, and the user can change that.
+    pub fn can_allow_writes(&self) -> bool {
+        self.read_only && !self.local && self.file.is_none()
     }
 
     /// Why nothing can be changed; `None` if something can.
@@ -181,10 +207,12 @@ impl Shared {
         !self.shows_secrets && directories.any(|name| name.eq_ignore_ascii_case(b"secrets"))
     }
 
-    /// Whether to offer the plan that recovers a quorum. Local nodes with their data only need a start.
-    pub fn offers_recovery(&self) -> bool {
-        let is_wiped = || self.cluster.sites.iter().any(|site| site.start_refusal().is_some());
-        self.cluster.has_lost_quorum() && (!self.session.local || is_wiped())
+    /// What is pressed or typed for an action on a screen.
+    pub fn key(&self, screen: &'static str, action: Action) -> String {
+        match self.keymap.key_for(Mode::Screen(screen), action) {
+            Some(key) => key.to_string(),
+            None => format!(":{}", action.describe().map_or("", |description| description.name)),
+        }
     }
 
     pub fn on_load(&mut self, progress: Option<String>) {

@@ -1,9 +1,11 @@
-//! Dialogs that a screen can open: a question with buttons, and a line to type into.
+//! Dialogs that a screen can open: a question with buttons, a menu, and a line to type into.
 
-use super::Command;
 use super::operation::Operation;
+use super::{Command, Entry};
 use crate::cluster::shared::Shared;
 use crate::messages::msg::RequestId;
+use crate::widgets::canvas::Piece;
+use crate::widgets::list::List;
 use crate::widgets::text_input::TextInput;
 use operations::cluster::quorum::Severity;
 use operations::time::Now;
@@ -44,6 +46,8 @@ pub struct Confirm {
     pub typed: Option<TypedName>,
     /// The request that waits for the answer. It fails if the question is cancelled.
     pub holds: Option<RequestId>,
+    /// The first line that is shown of a long text.
+    pub scroll: usize,
     readiness: Readiness,
 }
 
@@ -79,6 +83,7 @@ impl Confirm {
             focus: 0,
             typed: None,
             holds: None,
+            scroll: 0,
             readiness: Readiness::default(),
         }
     }
@@ -115,6 +120,15 @@ impl Confirm {
     }
 }
 
+/// Some paragraphs, and what can be done about them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Menu {
+    pub title: String,
+    pub paragraphs: Vec<Piece>,
+    pub entries: Vec<Entry>,
+    pub list: List,
+}
+
 /// What the text of a prompt is for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {
@@ -123,6 +137,9 @@ pub enum Purpose {
     Screen,
     /// It filters the screen's list while it is typed.
     Filter,
+    /// The argument that a request lacks.
+    Argument,
+    ReportFile,
 }
 
 /// A line to type into, at the bottom of the screen.

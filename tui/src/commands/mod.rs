@@ -7,6 +7,7 @@ pub mod call_faults;
 pub mod dialog;
 pub mod drills;
 pub mod links;
+pub mod next_step;
 mod node_faults;
 pub mod nodes;
 pub mod operation;
@@ -18,7 +19,7 @@ pub mod visit;
 use crate::keymap::action::Action;
 use crate::messages::access::AccessRequest;
 use crate::messages::clusters::Place;
-use crate::messages::effect::{AfterRestore, Effect, Outcome};
+use crate::messages::effect::{AfterRestore, Effect, Outcome, Remembrance};
 use crate::messages::msg::RequestId;
 use crate::messages::supervisor::SupervisorCommand;
 use crate::widgets::theme::Tone;
@@ -26,6 +27,7 @@ use dialog::{Confirm, Prompt};
 use operation::Operation;
 use operations::edits::{Comparison, EditRequest};
 use operations::plans::PlanKind;
+use operations::request::PlanRequest;
 use protocol::Request;
 use std::path::PathBuf;
 
@@ -97,6 +99,16 @@ pub enum Command {
     OfferDrill(String),
     /// Open the page of a plan.
     OpenPlan(PlanKind),
+    /// Open the plans of these requests, one after the other. Missing arguments are asked for.
+    Request(Vec<PlanRequest>),
+    Menu(dialog::Menu),
+    Assess,
+    Reconnect(Remembrance),
+    UseStore(PathBuf),
+    /// Write a report to this file, or ask for one.
+    Report(Option<String>),
+    /// Allow changes, which the user has confirmed, and go on with this.
+    AllowWrites(Box<Command>),
     /// Edit the bytes of a value that is not text, in the user's own editor if `outside`.
     EditBytes {
         outside: bool,
@@ -120,8 +132,8 @@ pub enum Command {
     AskPurge,
     /// Ask whether this session may change the cluster from now on.
     AskToWrite,
-    /// Refuse all changes from now on, or allow them, which the user has confirmed.
-    ReadOnly(bool),
+    /// Refuse all changes from now on.
+    ReadOnly,
     /// Open a snapshot file. The session continues until the file can be shown.
     OpenFile(PathBuf),
     Quit(Outcome),
@@ -140,6 +152,8 @@ pub enum ClusterCommand {
     },
     /// Open the page on which a saved connection is changed, or a new one made.
     Edit(Option<String>),
+    /// The same for other hosts or another login of the same cluster.
+    Reroute(String),
     /// Test a saved connection.
     Test(String),
     /// Remove a saved connection, which the user has confirmed.

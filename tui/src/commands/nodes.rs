@@ -220,7 +220,8 @@ pub fn entry(
     about: impl Into<String>,
     operation: Operation,
 ) -> Entry {
-    let refused = operation.refusal(shared);
+    // Write access is offered when it is chosen.
+    let refused = operation.refusal(shared).filter(|_| !shared.session.can_allow_writes());
     Entry::new(text, about, Command::Operate(operation)).refused(refused)
 }
 

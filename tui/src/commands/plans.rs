@@ -3,7 +3,11 @@
 use super::{Command, Entry};
 use crate::cluster::shared::Shared;
 use crate::keymap::action::Action;
-use operations::plans::{MemberPlan, PlanKind, RenewalOptions};
+use crate::messages::effect::Effect;
+use operations::plans::{MemberPlan, PlanKind};
+use operations::request::{Growth, PlanRequest, Removal, Renewal};
+
+const REPORT: &str = "write all checks to a file, without keys or values";
 
 /// The plan for the member under the cursor that a key stands for.
 pub fn for_member(action: Action, id: Option<u64>) -> Option<PlanKind> {
@@ -29,8 +33,24 @@ pub fn entries(shared: &Shared) -> Vec<Entry> {
         entry("compare hashes", "whether all members have the same data", PlanKind::CompareHashes),
         entry("rolling restart", "restart the members one at a time", PlanKind::RollingRestart),
         entry("upgrade", "restart each member with a new etcd", PlanKind::Upgrade),
-        entry("recover", "get a lost quorum back", PlanKind::Recover),
+        of_request(PlanRequest::recover()),
     ];
+    if !shared.session.local {
+        entries.extend(
+            [
+                PlanRequest::restore(None),
+                PlanRequest::Grow(Growth::default()),
+                PlanRequest::Shrink(Removal::default()),
+            ]
+            .map(of_request),
+        );
+    }
+    if !shared.session.local || !shared.cluster.certificates.is_empty() {
+        entries.push(of_request(PlanRequest::Renew(Renewal::default())));
+    }
+    if shared.session.can_reconnect {
+        entries.push(Entry::new("report FILE", REPORT, Command::Report(None)));
+    }
     entries.extend(
         shared.cluster.saved_plans.iter().map(|it| entry("continue", &it.title, PlanKind::of(it))),
     );
@@ -59,47 +79,50 @@ pub fn typed(word: &str, argument: &str) -> Option<Entry> {
         .then(|| entry(format!("compact {revision}"), "remove the revisions before it", kind))
 }
 
-/// The repairs that need a host or a file, with the flags that they have on the command line.
-pub fn repair(shared: &Shared, word: &str, argument: &str) -> Option<Entry> {
-    let list = |text: &str| {
-        Vec::from_iter(text.split(',').filter(|item| !item.is_empty()).map(str::to_owned))
+fn of_request(request: PlanRequest) -> Entry {
+    let about = match request {
+        PlanRequest::Act(..) => "act on these members",
+        PlanRequest::Replace { .. } => "remove it and add a new member",
+        PlanRequest::Grow(_) => "add voters",
+        PlanRequest::Shrink(_) => "remove a member, and stop it",
+        PlanRequest::Recover(_) => "get a lost quorum back",
+        PlanRequest::Restore(_) => "roll the cluster back to a backup",
+        PlanRequest::FreeSpace { .. } => "remove old revisions and give space back",
+        PlanRequest::Renew(_) => "sign the certificates again",
+        PlanRequest::RollingRestart(_) => "restart the members one at a time",
+        PlanRequest::Upgrade(_) => "restart each member with a new etcd",
     };
-    let (first, hosts) = argument.split_once("--on ").unwrap_or((argument, ""));
-    let (first, hosts) = (first.trim(), list(hosts.trim()));
-    let (about, kind) = match word {
-        "grow" if first.is_empty() && !hosts.is_empty() => {
-            ("add members on new hosts", PlanKind::Resize { hosts, leaving: Vec::new() })
+    Entry::new(request.to_string(), about, Command::Request(vec![request]))
+}
+
+/// A command with the arguments that it has on the command line.
+pub fn request(shared: &Shared, word: &str, argument: &str) -> Option<Entry> {
+    let line = format!("{word} {argument}");
+    if word == "report" && shared.session.can_reconnect {
+        return Some(Entry::new(line, REPORT, Command::Report(Some(argument.to_owned()))));
+    }
+    // The supervisor takes a selector or a number.
+    let is_for_supervisor = shared.session.local
+        && matches!(word, "replace" | "grow" | "shrink")
+        && !argument.starts_with("--");
+    if !PlanRequest::is_command(word) || is_for_supervisor {
+        return None;
+    }
+    Some(match PlanRequest::parse(&line) {
+        Ok(request) => of_request(request),
+        Err(error) => Entry::new(line, "", Command::Nothing).refused(Some(error.to_string())),
+    })
+}
+
+/// Completes the last word of such a command, if that is a file or a host.
+pub fn completion(word: &str, arguments: &str) -> Option<Effect> {
+    let mut words = arguments.rsplit(' ');
+    let last = words.next()?.to_owned();
+    match words.next().unwrap_or(word) {
+        "--on" => Some(Effect::CompleteHost(last)),
+        "restore" | "report" | "--ca-key" | "--snapshot" | "--identity" => {
+            Some(Effect::CompleteFile(last))
         }
-        "replace" if hosts.len() == 1 => {
-            let leaving = vec![shared.cluster.row(first)?.id?];
-            ("put its successor on a new host", PlanKind::Resize { hosts, leaving })
-        }
-        "shrink" if !shared.session.local => {
-            let leaving = vec![shared.cluster.row(first.strip_prefix("--remove ")?)?.id?];
-            ("remove it, and stop it", PlanKind::Resize { hosts: Vec::new(), leaving })
-        }
-        "restore" if !first.is_empty() => {
-            let (backup, at) = match first.split_once(" --at ") {
-                Some((backup, at)) => {
-                    (backup.trim(), Some(at.trim_matches([' ', '"', '\'']).to_owned()))
-                }
-                None => (first, None),
-            };
-            (
-                "roll the cluster back to this backup",
-                PlanKind::Restore { backup: backup.into(), at, hosts },
-            )
-        }
-        "renew" => {
-            let (files, names) = first.split_once(" --san ").unwrap_or((first, ""));
-            let key_files =
-                files.strip_prefix("--ca-key ")?.split(" --ca-key ").map(Into::into).collect();
-            (
-                "sign the certificates again",
-                PlanKind::Renew(RenewalOptions { key_files, names: list(names), days: None }),
-            )
-        }
-        _ => return None,
-    };
-    Some(entry(format!("{word} {argument}"), about, kind))
+        _ => None,
+    }
 }

@@ -62,6 +62,16 @@ pub async fn complete(typed: String) -> Msg {
     Msg::Files { typed, path, names: found }
 }
 
+/// The same for the last of several hosts, from the user's ssh configuration.
+pub fn complete_host(hosts: &str) -> Msg {
+    let typed = hosts.rsplit([',', ' ', '@']).next().unwrap_or_default().to_owned();
+    let mut names = operations::configured::ssh_hosts();
+    names.retain(|name| name.starts_with(&typed));
+    let path = common_start(&names).unwrap_or(&typed).to_owned();
+    names.truncate(NAMES_SHOWN);
+    Msg::Files { typed, path, names }
+}
+
 /// The longest start that all names have.
 fn common_start(names: &[String]) -> Option<&str> {
     let (first, others) = names.split_first()?;

@@ -5,10 +5,11 @@
 
 mod access;
 pub mod clusters;
+pub mod open_cluster;
 pub mod snapshot;
 
 mod change_feed;
-mod files;
+pub mod files;
 mod key_listing;
 mod leases;
 mod live_requests;
@@ -29,7 +30,6 @@ use clusters::{Clusters, reply};
 use futures::TryFutureExt as _;
 use operations::cluster::PollResult;
 use operations::edits::{PlannedEdit, ShortEdit};
-use operations::inventory::{Depth, gather};
 use operations::journal::Journal;
 use operations::session::{ClusterSession, KnownAs, Means, ReachOther};
 use operations::space::{self, SpaceRequest};
@@ -46,6 +46,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
 
 pub struct Executor {
+    pub options: ExecutorOptions,
     pool: Arc<Pool>,
     messages: mpsc::Sender<Msg>,
     poll_now: Arc<Notify>,
@@ -76,7 +77,10 @@ pub struct Executor {
 }
 
 /// What the client gets besides the credentials.
+#[derive(Clone)]
 pub struct ExecutorOptions {
+    pub open_cluster: Option<Arc<dyn open_cluster::OpenCluster>>,
+    pub remote: Option<Arc<operations::remote::Remote>>,
     /// The name of the cluster in the journal.
     pub cluster: String,
     pub known_as: KnownAs,
@@ -102,6 +106,7 @@ impl Executor {
         credentials: Credentials,
         options: ExecutorOptions,
     ) -> Self {
+        let kept = options.clone();
         let ExecutorOptions {
             cluster,
             journal,
@@ -131,6 +136,7 @@ impl Executor {
         let _ = messages.try_send(Msg::SavedPlans(edits.saved_plans()));
         let mut executor = Self {
             edits,
+            options: kept,
             comparison: None,
             measuring: None,
             temporary_directory: options.temporary_directory,
@@ -301,12 +307,6 @@ impl Executor {
             Effect::Maintain(id, request) => {
                 self.request(id, self.edits.clone().maintain(request).map_ok(Reply::Maintenance));
             }
-            Effect::Gather(id, polled) => {
-                let session = self.edits.clone();
-                self.request(id, async move {
-                    Ok(Reply::Inventory(Box::new(gather(&session, *polled, Depth::Quick).await)))
-                });
-            }
             Effect::SavePlan(plan) => {
                 if let Err(cause) = self.edits.save_plan(*plan) {
                     let failed = Msg::PlanNotSaved(cause.to_string());
@@ -388,6 +388,7 @@ impl Executor {
         }
         let effect = self.send(effect).and_then(|effect| self.change_keys(effect))?;
         let effect = self.manage_clusters(effect).and_then(|effect| self.examine(effect))?;
+        let effect = self.use_cluster(effect)?;
         let pool = self.pool.clone();
         let messages = self.messages.clone();
         match effect {
@@ -462,7 +463,10 @@ impl Executor {
                 self.opening = Some(self.lasting.spawn(task));
             }
             Effect::CancelOpening => stop(&mut self.opening),
-            Effect::CompleteFile(typed) => self.complete_file(typed),
+            Effect::CompleteFile(typed) => self.complete(files::complete(typed)),
+            Effect::CompleteHost(typed) => {
+                self.complete(async move { files::complete_host(&typed) })
+            }
             Effect::TailLogs(files) => self.tail(files),
             Effect::Tried(offer) => {
                 if let Some(directory) = &self.edits.means.state_directory {
@@ -475,11 +479,11 @@ impl Executor {
         None
     }
 
-    fn complete_file(&mut self, typed: String) {
+    fn complete(&mut self, names: impl Future<Output = Msg> + Send + 'static) {
         let messages = self.messages.clone();
         self.tasks.spawn(async move {
             // Fails only when the session has ended.
-            let _ = messages.send(files::complete(typed).await).await;
+            let _ = messages.send(names.await).await;
         });
     }
 

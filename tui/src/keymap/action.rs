@@ -55,6 +55,8 @@ pub enum Action {
     Backup,
     SaveSnapshot,
     NextStep,
+    Check,
+    CheckAgain,
     FreeSpace,
     DiskUsage,
     Certificates,
@@ -68,6 +70,13 @@ pub enum Action {
     RunStep,
     RunAll,
     Skip,
+    ShowPlan,
+    StopPlan,
+    ShowCommands,
+    // Backups
+    Restore,
+    BackUpNow,
+    BackupStore,
     // Keys
     New,
     Edit,
@@ -148,7 +157,7 @@ pub enum Action {
     NewCluster,
     Connect,
     Learn,
-    ClusterSession,
+    EditConnection,
     TestConnection,
     RemoveContext,
     // Overlays
@@ -222,7 +231,7 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::Suspend, "suspend", "suspend", "return to the shell; `fg` comes back"),
     d(Action::Mouse, "mouse", "mouse", "turn mouse capture off or on"),
     d(Action::Secrets, "secrets", "secrets", "show the values of secrets, or mask them again"),
-    d(Action::Explain, "explain", "explain", "say what is wrong with the member, and what to do"),
+    d(Action::Explain, "explain", "explain", "explain the member, and offer what can be done"),
     d(
         Action::Picture,
         "picture",
@@ -248,13 +257,26 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::Promote, "promote", "promote", "make the learner a voter"),
     d(Action::PeerUrls, "peer-urls", "peer URLs", "change where the others reach the member"),
     d(Action::NextStep, "next-step", "next step", "open the plan that repairs the first fault"),
+    d(Action::Check, "check", "checks", "show all checks of the cluster"),
+    d(
+        Action::CheckAgain,
+        "check-again",
+        "check again",
+        "connect to the cluster again, and check it",
+    ),
+    d(Action::ShowPlan, "show-plan", "plan", "show the plan that is open"),
+    d(Action::StopPlan, "stop-plan", "stop", "stop the plan after this step"),
+    d(Action::ShowCommands, "show-commands", "commands", "show or hide the commands of the step"),
+    d(Action::Restore, "restore", "restore", "put a backup in the place of the cluster"),
+    d(Action::BackUpNow, "back-up-now", "back up now", "add a snapshot to the backup store"),
+    d(Action::BackupStore, "backup-store", "store", "choose the backup store of this cluster"),
     d(Action::FreeSpace, "free-space", "free space", "remove old revisions and give space back"),
     d(Action::DiskUsage, "du", "sizes", "measure what takes the space of the database"),
     d(Action::Certificates, "certificates", "certificates", "show when the certificates expire"),
     d(Action::Load, "load", "load", "start or stop a load of reads and writes"),
     d(Action::SampleKeys, "sample-keys", "sample keys", "write a few keys below /sample/"),
-    d(Action::RunStep, "run-step", "run step", "run the next step"),
-    d(Action::RunAll, "run-all", "all steps", "run all steps that are left"),
+    d(Action::RunStep, "run-step", "one step", "run the next step"),
+    d(Action::RunAll, "run-all", "run all", "run all steps that are left"),
     d(Action::Skip, "skip", "skip", "skip this step"),
     d(Action::New, "new", "new", "write a new key"),
     d(Action::Edit, "edit", "edit", "edit the value (refused if it changed meanwhile)"),
@@ -376,7 +398,7 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::NewCluster, "new-cluster", "new cluster", "start a new cluster on this machine"),
     d(Action::Connect, "connect", "connect", "connect to a cluster that runs elsewhere"),
     d(Action::Learn, "learn", "learn", "learn what etcd does when members fail"),
-    d(Action::ClusterSession, "edit-connection", "edit", "change how the cluster is reached"),
+    d(Action::EditConnection, "edit-connection", "edit", "change how the cluster is reached"),
     d(Action::TestConnection, "test-connection", "test", "test the connection step by step"),
     d(Action::RemoveContext, "remove-connection", "remove", "remove the saved connection"),
     d(Action::Submit, "submit", "ok", "accept"),
@@ -390,6 +412,25 @@ pub const DESCRIPTIONS: &[Description] = &[
 ];
 
 impl Action {
+    /// Whether it changes the cluster, on any screen that has it.
+    pub fn writes(self) -> bool {
+        use Action::*;
+        matches!(
+            self,
+            New | Delete | Rename | Import | PutBack | Undo | UndoEntry | Revoke | Resign
+        ) || matches!(
+            self,
+            Authentication
+                | ToggleGrant
+                | Grant
+                | AddUser
+                | AddRole
+                | SetPassword
+                | DeleteUser
+                | DeleteRole
+        )
+    }
+
     pub fn by_name(name: &str) -> Option<Self> {
         DESCRIPTIONS.iter().find(|d| d.name == name).map(|d| d.action)
     }

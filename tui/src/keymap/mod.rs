@@ -23,16 +23,18 @@ pub enum Mode {
     Confirm,
     Palette,
     Help,
+    Menu,
 }
 
 /// The sections that are not screens.
-const MODES: [(&str, Mode); 6] = [
+const MODES: [(&str, Mode); 7] = [
     ("global", Mode::Global),
     ("prompt", Mode::Prompt),
     ("editor", Mode::Editor),
     ("confirm", Mode::Confirm),
     ("palette", Mode::Palette),
     ("help", Mode::Help),
+    ("menu", Mode::Menu),
 ];
 
 /// A key and its action in one mode.
@@ -57,7 +59,7 @@ pub enum KeymapError {
     #[error("line {0}: {1}")]
     Toml(usize, String),
     #[error(
-        "line {0}: unknown mode `{1}`: name a screen, as in [keys], or global, prompt, editor, confirm, palette or help"
+        "line {0}: unknown mode `{1}`: name a screen, as in [keys], or global, prompt, editor, confirm, palette, help or menu"
     )]
     Mode(usize, String),
     #[error(
@@ -220,7 +222,9 @@ mod tests {
     use super::*;
 
     const CLUSTER: Mode = Mode::Screen("Cluster");
-    const SCREENS: [&str; 23] = [
+    const SCREENS: [&str; 25] = [
+        "Checks",
+        "Backups",
         "Cluster",
         "Keys",
         "Changes",

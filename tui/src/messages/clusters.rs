@@ -12,6 +12,8 @@ pub enum Place {
     Local(String),
     /// A remote cluster that is saved under this name.
     Context(String),
+    /// The same, to restore it on other hosts.
+    NewHosts { context: String, hosts: Vec<String> },
     /// A cluster that is created on this machine.
     New { name: String, nodes: usize },
     /// A cluster of this machine with proxies for clients. It is created if there is none.
@@ -79,6 +81,13 @@ pub struct ContextHealth {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContextFields {
     pub name: String,
+    pub reach_by: ReachBy,
+    pub ssh: String,
+    pub kube: String,
+    pub pods: String,
+    pub read_key: String,
+    pub same_cluster: String,
+    pub backup: String,
     pub endpoints: String,
     pub cacert: String,
     pub cert: String,
@@ -90,4 +99,22 @@ pub struct ContextFields {
     pub separator: String,
     /// Where the texts come from, if the user has not typed them.
     pub origin: String,
+    /// Suggestions from the user's ssh configuration and kubeconfig.
+    pub ssh_names: Vec<String>,
+    pub kube_names: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReachBy {
+    #[default]
+    Urls,
+    Ssh,
+    Kubectl,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoreState {
+    /// That of `check --backup`.
+    pub finding: operations::assessment::Finding,
+    pub points: Result<Vec<protocol::time_axis::Point>, String>,
 }

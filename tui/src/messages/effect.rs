@@ -11,6 +11,7 @@ use client::members::Member;
 use operations::edits::{Comparison, EditRequest};
 use operations::history::{OlderDeletions, Position};
 use operations::maintenance::Maintenance;
+use operations::request::PlanRequest;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,8 +153,17 @@ pub enum Effect {
     CompleteFile(String),
     /// A request of a plan's step.
     Maintain(RequestId, Maintenance),
-    /// Complete this inventory with a quick look.
+    /// Complete this inventory as `check` does.
     Gather(RequestId, Box<operations::inventory::Inventory>),
+    /// Read what a request names.
+    Prepare(RequestId, PlanRequest, Box<operations::inventory::Inventory>),
+    /// Find the hosts, endpoints and certificates again.
+    Reconnect(Remembrance),
+    Store(RequestId, StoreRequest),
+    /// Write the page of `report` to a new file.
+    Report(String),
+    /// Find the ssh aliases that begin with this text. The reply is that of files.
+    CompleteHost(String),
     /// Keep the progress of a plan, before its next request.
     SavePlan(Box<operations::cluster::saved_plan::SavedPlan>),
     /// Remember for later sessions that the user has done this.
@@ -207,6 +217,24 @@ pub enum Effect {
     Quit(Outcome),
 }
 
+/// What becomes of the cluster that earlier sessions have seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remembrance {
+    Keep,
+    /// A plan has made a new one.
+    Replace,
+    /// The user accepts the one that responds next.
+    Forget,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StoreRequest {
+    /// Make this place the cluster's backup store.
+    Keep(String),
+    Read(PathBuf),
+    BackUp(PathBuf),
+}
+
 /// Which children of a prefix to read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListQuery {
@@ -252,10 +280,7 @@ impl Effect {
             | Self::StartLiveRequests => true,
             Self::Maintain(_, request) => request.writes(),
             Self::Access(_, request) => request.writes(),
-            Self::Supervisor(command) => !matches!(
-                command,
-                SupervisorCommand::SaveCourse(_) | SupervisorCommand::FollowClients(_)
-            ),
+            Self::Supervisor(command) => command.writes(),
             Self::Poll(_)
             | Self::SavePlan(_)
             | Self::Tried(_)
@@ -280,6 +305,11 @@ impl Effect {
             | Self::ReadMetrics(..)
             | Self::ReadCertificates { .. }
             | Self::Gather(..)
+            | Self::Prepare(..)
+            | Self::Reconnect(_)
+            | Self::Store(..)
+            | Self::Report(_)
+            | Self::CompleteHost(_)
             | Self::Leases(_, LeaseRequest::List | LeaseRequest::Examine(_))
             | Self::Watch { .. }
             | Self::Unwatch

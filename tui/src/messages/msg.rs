@@ -5,7 +5,7 @@
 
 use super::access::{AuthFacts, Identity};
 use super::change_feed::FeedUpdate;
-use super::clusters::{ClusterList, ContextFields, ContextHealth};
+use super::clusters::{ClusterList, ContextFields, ContextHealth, StoreState};
 use super::leases::LeaseFacts;
 use super::snapshot::{OpenProgress, SaveProgress};
 use super::supervisor::SupervisorUpdate;
@@ -115,6 +115,12 @@ pub enum Msg {
         now_ms: u64,
         finished: Vec<FinishedRequest>,
     },
+    /// The endpoints of the new connection, or why the old one stays.
+    Reconnected(Result<Vec<String>, String>),
+    /// A line that would have gone to standard error.
+    Note(String),
+    /// The file of a report, or why there is none.
+    Reported(Result<String, String>),
     /// SIGTERM, SIGHUP or SIGINT.
     Terminate,
 }
@@ -199,6 +205,9 @@ pub enum Reply {
     Maintained,
     Maintenance(Answer),
     Inventory(Box<operations::inventory::Inventory>),
+    Prepared(operations::opening::Preparation),
+    StoreKept(std::path::PathBuf),
+    Store(Box<StoreState>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

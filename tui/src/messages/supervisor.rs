@@ -31,6 +31,12 @@ pub enum SupervisorCommand {
     SaveCourse(Vec<String>),
 }
 
+impl SupervisorCommand {
+    pub fn writes(&self) -> bool {
+        !matches!(self, Self::SaveCourse(_) | Self::FollowClients(_))
+    }
+}
+
 /// What the UI is informed of.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SupervisorUpdate {

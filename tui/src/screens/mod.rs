@@ -7,8 +7,10 @@
 
 pub mod access;
 pub mod backup;
+pub mod backups;
 pub mod certificates;
 pub mod changes;
+pub mod checks;
 pub mod clients;
 pub mod cluster;
 pub mod compare;
@@ -73,6 +75,7 @@ screens! {
     metrics: metrics::MetricsScreen,
     logs: logs::LogsScreen,
     links: links::LinksScreen,
+    backups: backups::BackupsScreen,
     drills: drills::DrillsScreen,
     learn: learn::LearnScreen,
     clients: clients::ClientsScreen,
@@ -81,6 +84,7 @@ screens! {
     journal: journal::JournalScreen,
     backup: backup::BackupScreen,
     certificates: certificates::CertificatesScreen,
+    checks: checks::ChecksScreen,
     file: file::FileScreen,
     plan: plan::PlanScreen,
     space: space::SpaceScreen,
@@ -136,6 +140,11 @@ pub trait Screen {
     /// Whether page keys scroll something beside the list.
     fn pages_scroll_pane(&self) -> bool {
         false
+    }
+
+    /// Whether an action needs write access, which a read-only session then offers first.
+    fn writes(&self, action: Action) -> bool {
+        action.writes()
     }
 
     /// Carries out the action of a key.

@@ -12,6 +12,7 @@ pub mod decoder;
 pub mod external_editor;
 pub mod keyboard;
 pub mod password;
+pub mod stderr;
 mod steady;
 
 use crate::terminal::steady::{Steady, remove_covered};

@@ -305,6 +305,30 @@ impl Scene {
         self.write(&name).press(&["enter"])
     }
 
+    pub fn offers_write_access(&self) -> bool {
+        self.text().contains("Allow changes of default?")
+            && !self.effects.iter().any(Effect::writes)
+    }
+
+    /// The same cluster as a saved context.
+    pub fn context(read_only: bool) -> Self {
+        let mut scene = Self::remote(3, read_only);
+        scene.model.shared.session.can_reconnect = true;
+        scene.model.shared.session.is_saved_context = true;
+        scene.model.shared.size = (80, 24);
+        scene
+    }
+
+    /// Runs a command of the palette.
+    pub fn command(&mut self, line: &str) -> &mut Self {
+        self.press(&[":"]).write(line).press(&["enter"])
+    }
+
+    /// The text without frames and line breaks.
+    pub fn words(&self) -> String {
+        Vec::from_iter(self.text().replace('│', " ").split_whitespace()).join(" ")
+    }
+
     pub fn write(&mut self, text: &str) -> &mut Self {
         for c in text.chars() {
             self.send(Msg::Key(Key::plain(Code::Char(c))));

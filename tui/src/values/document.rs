@@ -208,12 +208,14 @@ impl Document {
         }
     }
 
-    /// The first row that passes the test, making rows until there is one.
-    pub fn find(&mut self, test: impl Fn(&[Piece]) -> bool) -> Option<usize> {
-        let mut at = 0;
+    /// The first row from `at` on in which a sought text begins, making rows until there is one. The text may
+    /// continue in the next row.
+    pub fn find(&mut self, mut at: usize, test: impl Fn(&[Piece]) -> bool) -> Option<usize> {
         loop {
-            self.load(at + 1);
-            if test(self.rows.rows.get(at)?) {
+            self.load(at + 2);
+            let row = self.rows.rows.get(at)?;
+            let is_wrapped = |next: &Vec<Piece>| !test(next) && test(&[&row[..], next].concat());
+            if test(row) || self.rows.rows.get(at + 1).is_some_and(is_wrapped) {
                 return Some(at);
             }
             at += 1;

@@ -5,6 +5,7 @@
 //! form stays available as text or as a hex dump.
 
 mod cbor;
+pub mod difference;
 mod document;
 mod draft;
 mod highlight;

@@ -5,6 +5,7 @@ use crate::widgets::theme::{Theme, Tone};
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::widgets::{Block, Clear, Widget};
+use unicode_segmentation::UnicodeSegmentation;
 use unicode_width::UnicodeWidthStr;
 
 /// A part of a line with one tone.
@@ -44,6 +45,13 @@ impl Canvas<'_> {
         used
     }
 
+    /// Writes as many lines as fit, with a margin on both sides.
+    pub fn lines(&mut self, area: Rect, lines: &[Piece]) {
+        for (row, (tone, line)) in area.rows().zip(lines) {
+            self.put(row.x + 1, row.y, row.width.saturating_sub(2), line, *tone);
+        }
+    }
+
     /// Gives an area the style of a tone and keeps its text.
     pub fn tint(&mut self, area: Rect, tone: Tone) {
         let area = area.intersection(self.buffer.area);
@@ -80,4 +88,23 @@ impl Canvas<'_> {
     pub fn hit(&mut self, area: Rect, hit: Hit) {
         self.hits.add(Area { x: area.x, y: area.y, width: area.width, height: area.height, hit });
     }
+}
+
+/// Wraps each text to this width.
+pub fn paragraphs(lines: &[(Tone, String)], width: usize) -> Vec<Piece> {
+    let wrapped = |(tone, line): &(Tone, String)| {
+        let tone = *tone;
+        text::wrap(line, width).into_iter().map(move |part| (tone, part))
+    };
+    lines.iter().flat_map(wrapped).collect()
+}
+
+/// Cuts the middle out of a name: names of one kind differ at their end.
+pub fn fit_middle(name: &str, width: usize) -> String {
+    if name.width() <= width {
+        return name.to_owned();
+    }
+    let ends = name.grapheme_indices(true).rev().map(|(at, _)| &name[at..]);
+    let end = ends.take_while(|end| end.width() <= width * 3 / 5).last().unwrap_or_default();
+    text::fit(name, width - end.width()) + end
 }

@@ -44,3 +44,8 @@ pub fn centred(size: (u16, u16), width: u16, height: u16) -> Rect {
     let (width, height) = (width.min(size.0), height.min(size.1));
     Rect::new((size.0 - width) / 2, (size.1 - height) / 2, width, height)
 }
+
+/// In a narrow terminal a dialog covers whole rows, so that no stumps of text stand beside it.
+pub fn dialog_width((width, _): (u16, u16)) -> u16 {
+    if width <= 84 { width } else { 76 }
+}

@@ -89,7 +89,15 @@ fn quota(inventory: &Inventory) -> Vec<Finding> {
         let name = &member.name;
         let Some(percent) = data::quota_used(inventory, member) else {
             found.push(if inventory.wants(Check::Metrics) {
-                Check::Quota.unknown(format!("{name} reports no quota"), NAME_METRICS)
+                match inventory.quotas.get(name) {
+                    Some(Fact::Failed(failure)) if failure.kind == client::FailureKind::Timeout => {
+                        Check::Quota.unknown(
+                            format!("the quota of {name} was not read: {failure}"),
+                            "check again",
+                        )
+                    }
+                    _ => Check::Quota.unknown(format!("{name} reports no quota"), NAME_METRICS),
+                }
             } else {
                 Check::Quota
                     .fine(format!("skipped for {name}, which has its quota only among its metrics"))
@@ -266,7 +274,7 @@ fn certificates(inventory: &Inventory) -> Vec<Finding> {
         found.push(if is_needed {
             Check::Certificates.unknown(text, "look at that certificate with openssl")
         } else {
-            Check::Certificates.fine(text)
+            Check::Certificates.remark(text)
         });
     }
     match all.iter().filter_map(|certificate| certificate.seconds_left(now)).min() {
@@ -353,7 +361,7 @@ fn metrics(inventory: &Inventory) -> Vec<Finding> {
                             measured.metric.rule().advice,
                         )
                         .about(name),
-                    Level::High | Level::Fine => Check::Metrics.fine(format!("{name}: {text}")),
+                    Level::High | Level::Fine => Check::Metrics.remark(format!("{name}: {text}")),
                 }
             }));
         }

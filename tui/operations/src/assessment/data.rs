@@ -7,9 +7,10 @@ use client::members::{Alarm, MemberStatus};
 use health::rules::QUOTA_HIGH;
 use text::listed;
 
-use super::{Cause, Fault, Repair, members};
+use super::{Cause, Fault, members};
 use crate::inventory::{Basis, Fact, Inventory, PolledMember};
 use crate::maintenance::Witness;
+use crate::request::{History, PlanRequest};
 
 /// A cluster with fewer revisions may be too young for its first compaction.
 const COMPACTED_BY_REVISION: i64 = 10_000;
@@ -49,13 +50,17 @@ fn free_space(inventory: &Inventory, members: &[String], mut why: String) -> Fau
             members,
             why,
             step,
-            Some(Repair::FreeSpace { is_forced }),
+            Some(PlanRequest::FreeSpace { history: History::default(), force: is_forced }),
         );
     }
     if is_forced {
         why += "; --force goes on without the members that are down";
     }
-    Cause::NoSpace.repaired_by(members, why, Repair::FreeSpace { is_forced })
+    Cause::NoSpace.repaired_by(
+        members,
+        why,
+        PlanRequest::FreeSpace { history: History::default(), force: is_forced },
+    )
 }
 
 /// A learner that raises the alarm again after the voters have freed their space.
@@ -132,7 +137,7 @@ pub fn stale_alarm(inventory: &Inventory) -> Option<Fault> {
             "the alarm CORRUPT of the former member {:x} still blocks the cluster",
             alarm.member
         );
-        return Some(Cause::StaleAlarm.repaired_by(&[], why, Repair::Recover { is_anew: false }));
+        return Some(Cause::StaleAlarm.repaired_by(&[], why, PlanRequest::recover()));
     }
     let why =
         "the alarm CORRUPT blocks the cluster, and nothing shows which member is wrong".to_owned();

@@ -39,13 +39,26 @@ pub struct Finding {
     #[serde(rename = "status")]
     pub severity: Severity,
     pub text: String,
+    /// Whether it is OK only in that it changes no status.
+    #[serde(skip)]
+    pub is_remark: bool,
     #[serde(skip)]
     pub(super) fault: Option<Fault>,
 }
 
 impl Check {
     pub fn fine(self, text: impl Into<String>) -> Finding {
-        Finding { check: self, severity: Severity::Ok, text: text.into(), fault: None }
+        Finding {
+            check: self,
+            severity: Severity::Ok,
+            text: text.into(),
+            fault: None,
+            is_remark: false,
+        }
+    }
+
+    pub fn remark(self, text: impl Into<String>) -> Finding {
+        Finding { is_remark: true, ..self.fine(text) }
     }
 
     /// `step` is advised unless the diagnosis explains it.
@@ -59,7 +72,13 @@ impl Check {
     }
 
     pub fn with_fault(self, severity: Severity, fault: Fault) -> Finding {
-        Finding { check: self, severity, text: fault.why.clone(), fault: Some(fault) }
+        Finding {
+            check: self,
+            severity,
+            text: fault.why.clone(),
+            fault: Some(fault),
+            is_remark: false,
+        }
     }
 }
 

@@ -8,9 +8,10 @@ use health::sides::{Side, complete, describe};
 use protocol::NodeAction;
 use text::listed;
 
-use super::{Cause, Fault, Repair, data};
+use super::{Cause, Choice, Fault, data};
 use crate::inventory::{Depth, Inventory};
 use crate::maintenance::Witness;
+use crate::request::{PlanRequest, Recovery};
 
 /// What must be decided before anything is repaired.
 pub fn question(inventory: &Inventory) -> Option<Fault> {
@@ -68,13 +69,13 @@ fn second_cluster(inventory: &Inventory) -> Option<Fault> {
             &wrong,
             why,
             &step,
-            (!wrong.is_empty()).then(|| Repair::Act(NodeAction::Wipe, wrong.clone())),
+            (!wrong.is_empty()).then(|| PlanRequest::Act(NodeAction::Wipe, wrong.clone())),
         )
     } else if !evidence.listed().any(Witness::runs) {
         let why =
             format!("none of the known members runs, but others serve: {}", describe(&sides[1..]));
         let step = "if that is the right cluster, name only its hosts with --ssh, or save them with `context add`. Otherwise stop it on its hosts, and move its data directories away";
-        Cause::SecondCluster.by_hand(&[], why, step, None)
+        Cause::SecondCluster.by_hand(&[], why, step, None).or(Choice::ChangeConnection)
     } else {
         let step = format!(
             "{decision}. Save what clients have written to the wrong cluster with `export`. Then stop its members on their hosts, and move their data directories away"
@@ -118,12 +119,17 @@ fn different_data(inventory: &Inventory) -> Option<Fault> {
     }
     let (wrong, mut step) = decision(sides);
     step += ". The other data is moved aside on its hosts";
+    let has_alarm = inventory.alarms().iter().any(|alarm| alarm.kind == "CORRUPT");
+    let mut choices = Vec::new();
     for side in sides {
-        step += &format!(
-            ". To keep that of {}, run {}",
-            listed(&side.members),
-            way_to_keep(inventory, side)
-        );
+        let requests = way_to_keep(inventory, side);
+        let mut commands = Vec::from_iter(requests.iter().map(|request| format!("`{request}`")));
+        if has_alarm && matches!(requests.last(), Some(PlanRequest::Recover(_))) {
+            commands.insert(0, "`etcdctl alarm disarm`".to_owned());
+        }
+        let members = listed(&side.members);
+        step += &format!(". To keep that of {members}, run {}", listed(&commands));
+        choices.push(Choice::Run(format!("keep the data of {members}"), requests));
     }
     let fault = Cause::DataDiffers.by_hand(
         &wrong,
@@ -131,36 +137,31 @@ fn different_data(inventory: &Inventory) -> Option<Fault> {
         &step,
         None,
     );
-    Some(Fault { sides: sides.to_vec(), ..fault })
+    Some(Fault { sides: sides.to_vec(), choices, ..fault })
 }
 
-fn way_to_keep(inventory: &Inventory, side: &Side) -> String {
+fn way_to_keep(inventory: &Inventory, side: &Side) -> Vec<PlanRequest> {
     let evidence = &inventory.evidence;
     let others = side.others(inventory.sides());
-    let word = |names: &[String]| text::shell::quote(&names.join(",")).to_string();
     let serving =
         evidence.voters().filter(|voter| voter.serves() && side.members.contains(&voter.name));
     if serving.count() >= health::quorum(evidence.voters().count()) {
-        return listed(&Vec::from_iter(
-            others.chunks(1).map(|name| format!("`replace {}`", word(name))),
-        ));
+        return others.into_iter().map(|name| PlanRequest::replace(name, Vec::new())).collect();
     }
     let mut running = others.clone();
     running.retain(|name| {
         evidence.named(name).is_some_and(|member| member.runs() && member.pod().is_none())
     });
-    let mut commands = Vec::new();
-    if inventory.alarms().iter().any(|alarm| alarm.kind == "CORRUPT") {
-        commands.push("`etcdctl alarm disarm`".to_owned());
-    }
+    let mut requests = Vec::new();
     if !running.is_empty() {
-        commands.push(format!("`stop {}`", word(&running)));
+        requests.push(PlanRequest::Act(NodeAction::Stop, running));
     }
-    commands.extend([
-        format!("`wipe {}`", word(&others)),
-        format!("`recover --from {}`", word(&side.members[..1])),
-    ]);
-    listed(&commands)
+    requests.push(PlanRequest::Act(NodeAction::Wipe, others));
+    requests.push(PlanRequest::Recover(Recovery {
+        from: side.members.first().cloned(),
+        ..Recovery::default()
+    }));
+    requests
 }
 
 fn other_cluster(inventory: &Inventory) -> Option<Fault> {
@@ -191,5 +192,12 @@ fn other_cluster(inventory: &Inventory) -> Option<Fault> {
             )
         }
     }
-    Some(Cause::OtherCluster.by_hand(&names(true), why, &step, None))
+    let mut fault = Cause::OtherCluster.by_hand(&names(true), why, &step, None);
+    if names(false).is_empty() {
+        fault.choices.push(Choice::Run(
+            "restore a backup".to_owned(),
+            vec![PlanRequest::restore(inventory.backup_store.clone())],
+        ));
+    }
+    Some(fault.or(Choice::AcceptCluster))
 }

@@ -5,11 +5,12 @@
 use hosts::{CertificateFile, Condition, FileRole, host_of};
 use text::listed;
 
-use super::{Cause, Fault, Repair};
+use super::{Cause, Fault};
 use crate::certificates::{CertificateRole, date, urgent};
 use crate::inventory::Inventory;
 use crate::level::Level;
 use crate::maintenance::Witness;
+use crate::request::{PlanRequest, Renewal};
 
 /// The members, and those that an open plan is to add again.
 fn examined(inventory: &Inventory) -> impl Iterator<Item = (&Witness, &Condition)> {
@@ -72,7 +73,7 @@ fn renewal(
             members,
             why,
             "find the private key of the cluster's CA",
-            Some(Repair::Renew(names)),
+            Some(PlanRequest::Renew(Renewal { san: names, ..Renewal::default() })),
         ),
     }
 }

@@ -9,11 +9,12 @@ use hosts::{Runs, Site, Task};
 use protocol::NodeAction;
 use text::listed;
 
-use super::fault::Subject;
+use super::fault::word_for;
 use super::state::{self, State};
-use super::{Cause, Fault, Repair, histories, pods, unfinished};
+use super::{Cause, Choice, Fault, histories, pods, unfinished};
 use crate::inventory::Inventory;
 use crate::maintenance::Witness;
+use crate::request::{Growth, PlanRequest};
 
 pub const NEEDS_HOSTS: &str = "to see why, run `check` with --ssh HOST or --kube CONTEXT";
 const PREPARE_HOST: &str = "install and configure etcd on a new host, with its certificates";
@@ -37,7 +38,9 @@ pub fn stopped(inventory: &Inventory) -> Vec<Fault> {
         match site.refusal(action) {
             Some(refusal) => faults.push(cause.by_hand(names, why, &refusal, None)),
             None if action == NodeAction::Start => starts.push(member.name.clone()),
-            None => faults.push(cause.repaired_by(names, why, Repair::Act(action, names.to_vec()))),
+            None => {
+                faults.push(cause.repaired_by(names, why, PlanRequest::Act(action, names.to_vec())))
+            }
         }
     }
     if !starts.is_empty() {
@@ -48,7 +51,7 @@ pub fn stopped(inventory: &Inventory) -> Vec<Fault> {
             Cause::Stopped.repaired_by(
                 &starts,
                 why,
-                Repair::Act(NodeAction::Start, starts.clone()),
+                PlanRequest::Act(NodeAction::Start, starts.clone()),
             ),
         );
     }
@@ -78,7 +81,7 @@ pub fn refusing_tokens(inventory: &Inventory) -> Option<Fault> {
     Some(Cause::RefusesTokens.repaired_by(
         names,
         why,
-        Repair::Act(NodeAction::Restart, names.to_vec()),
+        PlanRequest::Act(NodeAction::Restart, names.to_vec()),
     ))
 }
 
@@ -88,7 +91,7 @@ pub fn moved(inventory: &Inventory) -> Vec<Fault> {
         .filter(|(member, state)| member.has_moved && !state.is_lost());
     let fault = |(member, _): (&Witness, State)| {
         let why = State::Moved.describe(member);
-        Cause::AddressChanged.repaired_by(from_ref(&member.name), why, Repair::Readdress)
+        Cause::AddressChanged.repaired_by(from_ref(&member.name), why, PlanRequest::recover())
     };
     moved.map(fault).collect()
 }
@@ -99,7 +102,7 @@ pub fn obstacle(inventory: &Inventory, member: &Witness, state: &State) -> Fault
     let step = match (state, member.site.as_ref().map(Site::known)) {
         (State::DoesNotStart(_), _) => {
             let step = "correct what that line names, on its host; `logs` shows more. If its data is at fault, `replace` it, or `recover` if there is no quorum";
-            return Cause::DoesNotStart.by_hand(names, why, step, Some(Repair::Act(NodeAction::Start, names.to_vec())));
+            return Cause::DoesNotStart.by_hand(names, why, step, Some(PlanRequest::Act(NodeAction::Start, names.to_vec())));
         }
         (State::PodFails(_), _) if let Some(pod) = member.pod() => return pods::failure(inventory, member, pod, why),
         (State::CutOff, _) => {
@@ -107,7 +110,7 @@ pub fn obstacle(inventory: &Inventory, member: &Witness, state: &State) -> Fault
         }
         (State::LinkFault, _) => return Cause::Network.by_hand(names, why, "remove them with `heal`", None),
         _ if inventory.is_local() => "the cause is unknown: it may still be starting or have an injected fault, and `logs` shows its log".to_owned(),
-        (_, None) => NEEDS_HOSTS.to_owned(),
+        (_, None) => return Cause::Unknown.by_hand(names, why, NEEDS_HOSTS, None).or(Choice::ChangeConnection),
         (_, Some(Err(obstacle))) => format!(
             "the cause is unknown, because its host cannot be examined ({obstacle}). If etcd is gone there, install it again, and use `replace --on HOST`"
         ),
@@ -121,13 +124,14 @@ pub fn obstacle(inventory: &Inventory, member: &Witness, state: &State) -> Fault
     Cause::Unknown.by_hand(names, why, &step, None)
 }
 
-pub fn removal(member: &Witness) -> Repair {
-    Repair::Resize { hosts: Vec::new(), leaving: vec![Subject::of(member)] }
+pub fn removal(member: &Witness) -> PlanRequest {
+    PlanRequest::remove(word_for(member))
 }
 
 /// The fault of a member that needs new data on its own host.
 fn replacement(inventory: &Inventory, member: &Witness, cause: Cause, why: String) -> Fault {
-    let (names, in_place) = (from_ref(&member.name), Repair::Replace(Subject::of(member)));
+    let (names, in_place) =
+        (from_ref(&member.name), PlanRequest::replace(word_for(member), Vec::new()));
     let Some(site) = member.host() else { return cause.repaired_by(names, why, in_place) };
     if let Some(refusal) = site.rebuild_refusal() {
         return cause.by_hand(names, why, &format!("replace it by hand ({refusal})"), None);
@@ -138,11 +142,7 @@ fn replacement(inventory: &Inventory, member: &Witness, cause: Cause, why: Strin
         return cause.repaired_by(names, why, in_place);
     }
     // Only this plan asks about the data of another cluster.
-    cause.repaired_by(
-        names,
-        why,
-        Repair::Resize { hosts: vec![site.host()], leaving: vec![Subject::of(member)] },
-    )
+    cause.repaired_by(names, why, PlanRequest::replace(word_for(member), vec![site.host()]))
 }
 
 /// With `must_leave`, it has to make way for the repair of another member.
@@ -173,11 +173,8 @@ fn loss(inventory: &Inventory, member: &Witness, state: &State, must_leave: bool
             let step = format!(
                 "bring that host back. If it has a new address, name it with --ssh or `context add --same-cluster`. If it is gone, {PREPARE_HOST}"
             );
-            let repair = Repair::Resize {
-                hosts: vec!["HOST".to_owned()],
-                leaving: vec![Subject::of(member)],
-            };
-            cause.by_hand(names, why, &step, Some(repair))
+            let repair = PlanRequest::replace_elsewhere(word_for(member));
+            cause.by_hand(names, why, &step, Some(repair)).or(Choice::ChangeConnection)
         }
         _ if must_leave || member.host().is_none() => {
             cause.repaired_by(names, why, removal(member))
@@ -208,11 +205,11 @@ pub fn to_change(inventory: &Inventory) -> Vec<Fault> {
                     "{} is a learner, which does not vote and keeps other members from joining",
                     member.name
                 );
-                let subject = Subject::of(member);
+
                 faults.push(Cause::Learner.repaired_by(
                     from_ref(&member.name),
                     why,
-                    Repair::Promote(subject),
+                    PlanRequest::Grow(Growth { on: Vec::new(), promote: Some(word_for(member)) }),
                 ));
             }
             _ => {}
@@ -289,6 +286,7 @@ pub fn too_few(inventory: &Inventory) -> Option<Fault> {
             None,
         ));
     }
-    let repair = Repair::Resize { hosts: vec!["HOST".to_owned()], leaving: Vec::new() };
-    Some(Cause::TooFewVoters.by_hand(&[], why, PREPARE_HOST, Some(repair)))
+    let repair = PlanRequest::Grow(Growth::default());
+    let fault = Cause::TooFewVoters.by_hand(&[], why, PREPARE_HOST, Some(repair));
+    Some(if now < before { fault.or(Choice::AcceptCluster) } else { fault })
 }

@@ -30,7 +30,7 @@ use health::Health;
 use crate::cluster::Cluster;
 use crate::inventory::{Check, Depth, Inventory, gather};
 use crate::session::ClusterSession;
-pub use fault::{Cause, Fault, Remedy, Repair};
+pub use fault::{Cause, Choice, Fault, Remedy};
 pub use finding::{Finding, Severity};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

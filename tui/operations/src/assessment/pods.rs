@@ -8,11 +8,12 @@ use hosts::{ExitKind, Hazard, PodPhase, PodState, Runs};
 use protocol::NodeAction;
 use text::listed;
 
-use super::fault::Subject;
+use super::fault::word_for;
 use super::state::{self, State};
-use super::{Cause, Fault, Repair};
+use super::{Cause, Fault};
 use crate::inventory::Inventory;
 use crate::maintenance::Witness;
+use crate::request::PlanRequest;
 
 /// kubectl with the flags that lead to a member's pod.
 fn kubectl(member: &Witness) -> String {
@@ -53,7 +54,11 @@ pub fn bootstrapped(inventory: &Inventory) -> Option<Fault> {
         "there is no quorum: the data of {} is gone, and a second cluster is being bootstrapped there",
         listed(&names)
     );
-    Some(Cause::DataLost.repaired_by(&names, why, Repair::Act(NodeAction::Wipe, names.clone())))
+    Some(Cause::DataLost.repaired_by(
+        &names,
+        why,
+        PlanRequest::Act(NodeAction::Wipe, names.clone()),
+    ))
 }
 
 /// How a member gets a new volume. With a quorum, the others have all its data.
@@ -92,7 +97,7 @@ fn parallel_start(member: &Witness, pod: &PodState, other: &str) -> String {
 pub fn failure(inventory: &Inventory, member: &Witness, pod: &PodState, why: String) -> Fault {
     let (names, describe) =
         (from_ref(&member.name), format!("`{} describe pod/{}`", kubectl(member), pod.name));
-    let restart = Some(Repair::Act(NodeAction::Restart, names.to_vec()));
+    let restart = Some(PlanRequest::Act(NodeAction::Restart, names.to_vec()));
     let (cause, step, then) = match (&pod.phase, pod.exit.as_ref().map(|exit| exit.kind)) {
         (PodPhase::Unscheduled(_), _) => (
             Cause::PodNotRunning,
@@ -139,13 +144,17 @@ pub fn of_serving(inventory: &Inventory) -> Vec<Fault> {
                 "the claim {claim} is being deleted, so {name} loses its data as soon as its pod ends"
             );
             faults.push(if inventory.evidence.voters().count() > 2 {
-                Cause::ClaimDeleted.repaired_by(names, why, Repair::Replace(Subject::of(member)))
+                Cause::ClaimDeleted.repaired_by(
+                    names,
+                    why,
+                    PlanRequest::replace(word_for(member), Vec::new()),
+                )
             } else {
                 Cause::ClaimDeleted.by_hand(
                     names,
                     why,
                     "save its data with `snapshot save`, and delete the pod",
-                    Some(Repair::Restore),
+                    Some(PlanRequest::restore(None)),
                 )
             });
         } else if pod.phase == PodPhase::Temporary {
@@ -155,7 +164,7 @@ pub fn of_serving(inventory: &Inventory) -> Vec<Fault> {
             faults.push(Cause::UnfinishedPlan.repaired_by(
                 names,
                 why,
-                Repair::Act(NodeAction::Restart, names.to_vec()),
+                PlanRequest::Act(NodeAction::Restart, names.to_vec()),
             ));
         }
     }

@@ -6,9 +6,10 @@ use client::FailureKind;
 use text::listed;
 
 use super::state::{self, State};
-use super::{Cause, Fault, Remedy, Repair, members};
+use super::{Cause, Choice, Fault, Remedy, members};
 use crate::inventory::Inventory;
 use crate::maintenance::{Contact, Witness};
+use crate::request::PlanRequest;
 
 pub fn no_access(inventory: &Inventory) -> Option<Fault> {
     let failure = inventory.polls.unreachable.as_ref()?;
@@ -17,21 +18,19 @@ pub fn no_access(inventory: &Inventory) -> Option<Fault> {
         inventory.evidence.listed().any(|member| matches!(member.contact, Contact::Rejected(_)));
     let why = format!("the members refuse this client: {failure}");
     match failure.kind {
-        FailureKind::Route if !has_hosts => Some(Fault::without_route(failure.text.clone())),
-        kind if kind.is_about_rights() && (inventory.has_quorum() || !has_hosts) => {
-            Some(Cause::NoAccess.by_hand(
-                &[],
-                why,
-                "log in with --user, as a user with the role root",
-                None,
-            ))
+        FailureKind::Route if !has_hosts => {
+            Some(Fault::without_route(failure.text.clone(), inventory.backup_store.clone()))
         }
-        FailureKind::Tls if is_rejected || !has_hosts => Some(Cause::NoAccess.by_hand(
-            &[],
-            why,
-            "check the files of --cacert, --cert and --key",
-            None,
-        )),
+        kind if kind.is_about_rights() && (inventory.has_quorum() || !has_hosts) => Some(
+            Cause::NoAccess
+                .by_hand(&[], why, "log in with --user, as a user with the role root", None)
+                .or(Choice::ChangeConnection),
+        ),
+        FailureKind::Tls if is_rejected || !has_hosts => Some(
+            Cause::NoAccess
+                .by_hand(&[], why, "check the files of --cacert, --cert and --key", None)
+                .or(Choice::ChangeConnection),
+        ),
         _ => None,
     }
 }
@@ -53,6 +52,7 @@ pub fn lost(inventory: &Inventory) -> Fault {
             "one host has a new address, so {} may have moved too: name all hosts with --ssh, or with `context add --same-cluster`, and check again",
             listed(&unasked)
         );
+        fault.choices.push(Choice::ChangeConnection);
         fault.remedy = match fault.remedy {
             Remedy::Run(repair) => Remedy::Manual(
                 format!("{first}. Go on only if that finds no further member"),
@@ -86,7 +86,7 @@ fn as_far_as_seen(inventory: &Inventory) -> Fault {
     let down = those(&|_, state| matches!(state, State::HostDown(_)));
     if lost.len() == voters.len() {
         let displaced = those(&|_, state| *state == State::Displaced);
-        return without_data(why, &lost, &down, &displaced);
+        return without_data(inventory, why, &lost, &down, &displaced);
     }
     // A recovery needs these to start, too.
     if let Some((member, state)) =
@@ -94,7 +94,7 @@ fn as_far_as_seen(inventory: &Inventory) -> Fault {
     {
         return members::obstacle(inventory, member, state);
     }
-    let repair = Repair::Recover { is_anew: false };
+    let repair = PlanRequest::recover();
     if let Some((member, refusal)) =
         voters.iter().find_map(|(member, _)| Some((member, member.host()?.rebuild_refusal()?)))
         && voters
@@ -131,16 +131,30 @@ fn as_far_as_seen(inventory: &Inventory) -> Fault {
 }
 
 /// For a cluster of which no voter has its data.
-fn without_data(why: String, lost: &[String], down: &[String], displaced: &[String]) -> Fault {
+fn without_data(
+    inventory: &Inventory,
+    why: String,
+    lost: &[String],
+    down: &[String],
+    displaced: &[String],
+) -> Fault {
     if !displaced.is_empty() {
         let step = "if you have restored that data or put it back, start etcd on all hosts of its cluster with their service manager. Otherwise stop etcd there, and move that data away";
         return Cause::OtherData.by_hand(displaced, why, step, None);
     }
     let mut step = "find your latest backup; without one, `snapshot export --salvage` saves what is readable of a damaged data directory".to_owned();
+    if let Some(store) = &inventory.backup_store {
+        step = format!("make sure that {} has your latest backup", store.display());
+    }
     if !down.is_empty() {
         step = format!("bring the host of {} back if you can. Otherwise {step}", listed(down));
     }
-    Cause::AllDataLost.by_hand(lost, why, &step, Some(Repair::Restore))
+    Cause::AllDataLost.by_hand(
+        lost,
+        why,
+        &step,
+        Some(PlanRequest::restore(inventory.backup_store.clone())),
+    )
 }
 
 fn without_hosts(inventory: &Inventory, mut why: String) -> Fault {
@@ -155,7 +169,7 @@ fn without_hosts(inventory: &Inventory, mut why: String) -> Fault {
     if !sites.is_empty()
         && sites.iter().filter(|site| site.is_listed).all(|site| site.is_unreachable)
     {
-        return Fault::without_route(why);
+        return Fault::without_route(why, inventory.backup_store.clone());
     }
     let step = match sites.iter().find_map(|site| site.known().err()) {
         Some(obstacle) => {
@@ -167,5 +181,5 @@ fn without_hosts(inventory: &Inventory, mut why: String) -> Fault {
         ),
         None => members::NEEDS_HOSTS.to_owned(),
     };
-    Cause::Unknown.by_hand(&[], why, &step, None)
+    Cause::Unknown.by_hand(&[], why, &step, None).or(Choice::ChangeConnection)
 }

@@ -38,7 +38,7 @@ fn each_incident_has_its_verdict_and_its_advice() {
         .unwrap();
         for Fault { cause, members, remedy, .. } in &assessment.faults {
             let step = match remedy {
-                Remedy::Run(repair) => repair.arguments().join(" "),
+                Remedy::Run(repair) => repair.words().join(" "),
                 Remedy::Manual(step, _) => step.clone(),
             };
             writeln!(text, "    {cause:?} [{}]: {step}", members.join(", ")).unwrap();

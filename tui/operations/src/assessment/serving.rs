@@ -96,6 +96,16 @@ pub fn finding(inventory: &Inventory, health: &Health) -> Finding {
             FailureKind::Address | FailureKind::Route | FailureKind::Tls => {
                 problem(Severity::Unknown, format!("no member responds to this client: {failure}"))
             }
+            _ if inventory
+                .evidence
+                .listed()
+                .any(|member| member.host().is_some() && member.runs()) =>
+            {
+                problem(
+                    Severity::Critical,
+                    format!("etcd runs, but no member responds to this client: {failure}"),
+                )
+            }
             _ => problem(Severity::Critical, format!("no member responds: {failure}")),
         };
     }

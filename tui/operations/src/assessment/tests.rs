@@ -63,7 +63,7 @@ fn inventory(states: &str) -> Inventory {
 
 fn advice(found: &Inventory) -> String {
     let step = |fault: &Fault| match &fault.remedy {
-        Remedy::Run(repair) => repair.arguments().join(" "),
+        Remedy::Run(repair) => repair.words().join(" "),
         Remedy::Manual(..) => format!("{:?}", fault.cause),
     };
     Vec::from_iter(diagnosis::diagnose(found).iter().map(step)).join("; ")
@@ -215,7 +215,7 @@ fn of_two_clusters_one_is_wiped_only_if_the_other_has_its_keys() {
         let found =
             Inventory { clusters: sides(clusters), ..in_pods("runs serves serves", |_| ()) };
         let Remedy::Manual(_, then) = assess(&found).faults.remove(0).remedy else { panic!() };
-        assert_eq!(then.map(|repair| repair.arguments().join(" ")).as_deref(), expected);
+        assert_eq!(then.map(|repair| repair.words().join(" ")).as_deref(), expected);
     }
 }
 

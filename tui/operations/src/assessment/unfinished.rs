@@ -4,14 +4,14 @@
 
 use client::FailureKind;
 
-use super::fault::Subject;
 use super::state::{self, State};
-use super::{Cause, Fault, Repair};
+use super::{Cause, Fault};
 use crate::cluster::saved_plan::{Choices, SavedPlan};
 use crate::inventory::Inventory;
 use crate::maintenance::Witness;
+use crate::request::{Beginning, PlanRequest, Recovery};
 
-fn fault(plan: &SavedPlan, members: &[String], repair: Repair) -> Fault {
+fn fault(plan: &SavedPlan, members: &[String], repair: PlanRequest) -> Fault {
     Cause::UnfinishedPlan.repaired_by(
         members,
         format!("the plan \"{}\" has not finished", plan.title),
@@ -22,7 +22,7 @@ fn fault(plan: &SavedPlan, members: &[String], repair: Repair) -> Fault {
 pub fn recovery(inventory: &Inventory) -> Option<Fault> {
     let (plan, recovery) =
         inventory.saved_plans.iter().find_map(|plan| Some((plan, plan.choices.recovery()?)))?;
-    let again = Repair::Recover { is_anew: false };
+    let again = PlanRequest::recover();
     if recovery.expects_writes() {
         let why = format!(
             "the plan \"{}\" has ended before it replaced any data: `recover` keeps the present data, and `restore` begins again",
@@ -54,7 +54,14 @@ pub fn recovery(inventory: &Inventory) -> Option<Fault> {
     let is_anew = source.is_some_and(|source| {
         matches!(State::of(inventory, source), State::HostDown(_) | State::Damaged(_))
     });
-    Some(fault(plan, &[], Repair::Recover { is_anew }))
+    Some(fault(
+        plan,
+        &[],
+        PlanRequest::Recover(Recovery {
+            beginning: Beginning { anew: is_anew },
+            ..Recovery::default()
+        }),
+    ))
 }
 
 /// A change of the members. The fault names those that the plan takes care of.
@@ -77,7 +84,7 @@ pub fn change(inventory: &Inventory) -> Option<Fault> {
             }
             let mut names = plan.choices.names();
             names.extend(evidence.at(&goal.old.peer_urls).map(|new| new.name.clone()));
-            Some(fault(plan, &names, Repair::Replace(Subject::new(&goal.name, goal.old.id))))
+            Some(fault(plan, &names, PlanRequest::finishing(plan)?))
         }
         Choices::Resize(goal) if evidence.cluster_id() == Some(goal.cluster) => {
             let is_new = |member: &&Witness| {
@@ -89,9 +96,7 @@ pub fn change(inventory: &Inventory) -> Option<Fault> {
             }
             let mut names = plan.choices.names();
             names.extend(new.iter().map(|member| member.name.clone()));
-            let leaving =
-                goal.leaving.iter().map(|(name, old)| Subject::new(name, old.id)).collect();
-            Some(fault(plan, &names, Repair::Resize { hosts: goal.hosts.clone(), leaving }))
+            Some(fault(plan, &names, PlanRequest::finishing(plan)?))
         }
         _ => None,
     })
@@ -99,11 +104,7 @@ pub fn change(inventory: &Inventory) -> Option<Fault> {
 
 pub fn restart(inventory: &Inventory) -> Option<Fault> {
     inventory.saved_plans.iter().find_map(|plan| match &plan.choices {
-        Choices::Roll(rolling) => Some(fault(
-            plan,
-            &[],
-            rolling.program.clone().map_or(Repair::RollingRestart, Repair::Upgrade),
-        )),
+        Choices::Roll(_) => Some(fault(plan, &[], PlanRequest::finishing(plan)?)),
         _ => None,
     })
 }

@@ -81,7 +81,28 @@ impl RiskKind {
     }
 }
 
+/// Each text once: first what is lost, then outages, then assumptions.
+pub fn statements(risks: &[Risk]) -> Vec<&str> {
+    let mut ordered = Vec::from_iter(risks);
+    ordered.sort_by_key(|risk| match risk.kind {
+        RiskKind::NewCluster { .. }
+        | RiskKind::GivesUpDataOf(_)
+        | RiskKind::KeepsDataOf(_)
+        | RiskKind::Compaction => 0,
+        RiskKind::ClearsHost(..) | RiskKind::WipesRunning(_) | RiskKind::RemovesServing(_) => 1,
+        RiskKind::Outage { .. } => 2,
+        _ => 3,
+    });
+    let mut texts = Vec::new();
+    for risk in ordered {
+        if !texts.contains(&risk.text.as_str()) {
+            texts.push(risk.text.as_str());
+        }
+    }
+    texts
+}
+
 /// All risks as one text, without the last full stop.
 pub fn describe(risks: &[Risk]) -> String {
-    risks.iter().map(|risk| text::capitalized(&risk.text)).collect::<Vec<_>>().join(". ")
+    Vec::from_iter(statements(risks).into_iter().map(text::capitalized)).join(". ")
 }

@@ -188,6 +188,9 @@ pub struct Recovery {
     /// Whether an attempt was given up after it had stopped members, which are to be started again.
     pub is_undoing: bool,
     pub restoration: Option<Restoration>,
+    /// Why the snapshot may be of another cluster. It is saved among the losses.
+    #[serde(skip)]
+    pub doubt: Option<String>,
 }
 
 /// The last entry of a log.

@@ -62,6 +62,21 @@ pub enum StepId {
     Verification,
 }
 
+/// Its name, and after a colon the member or host that it is about.
+impl std::fmt::Display for StepId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let saved = serde_json::json!(self);
+        let Some((name, subject)) = saved.as_object().and_then(|fields| fields.iter().next())
+        else {
+            return f.write_str(saved.as_str().unwrap_or_default());
+        };
+        match subject.as_u64() {
+            Some(member) => write!(f, "{name}:{member:x}"),
+            None => write!(f, "{name}:{}", subject.as_str().unwrap_or_default()),
+        }
+    }
+}
+
 /// A plan as any release has written it.
 #[derive(Deserialize)]
 pub(super) struct StoredPlan {

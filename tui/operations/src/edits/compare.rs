@@ -16,6 +16,7 @@ const NAMED_MOST: u64 = 10_000;
 /// How much of a value is shown, and how much of that is before the first difference.
 const SHOWN_BYTES: usize = 300;
 const BEFORE_BYTES: usize = 30;
+const KEPT_BYTES_MOST: usize = 32 << 20;
 
 /// The keys below a prefix, in order.
 struct Side<'a> {
@@ -144,7 +145,12 @@ fn add(
         (None, Some(kv)) => text::escape(&kv.key[there..]),
         (None, None) => return,
     };
-    compared.found.push(DifferentKey { name, difference, here: part(&a), there: part(&b) });
+    let mut values = None;
+    if compared.kept_bytes + a.len() + b.len() <= KEPT_BYTES_MOST {
+        compared.kept_bytes += a.len() + b.len();
+        values = Some([a.to_vec(), b.to_vec()].into());
+    }
+    compared.found.push(DifferentKey { name, difference, here: part(&a), there: part(&b), values });
 }
 
 #[cfg(test)]

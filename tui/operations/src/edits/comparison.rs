@@ -28,6 +28,8 @@ pub struct DifferentKey {
     /// Both values from shortly before the first different byte on.
     pub here: String,
     pub there: String,
+    /// Both whole values, until the comparison has kept too many.
+    pub values: Option<std::sync::Arc<[Vec<u8>; 2]>>,
 }
 
 /// What was compared so far.
@@ -41,6 +43,8 @@ pub struct Compared {
     pub partial: bool,
     /// The first different keys since the last message.
     pub found: Vec<DifferentKey>,
+    /// The size of the whole values of all messages.
+    pub kept_bytes: usize,
     pub done: bool,
     pub failure: Option<Failure>,
 }

@@ -31,6 +31,8 @@ impl Planner<'_> {
         progress: &mut Progress,
     ) -> Result<(), Failure> {
         let mut pages = Pages::new(ranges.to_vec(), revision);
+        // The pages count only the ranges that they have begun.
+        let single_keys = ranges.iter().filter(|range| range.prefix().is_none()).count() as u64;
         let mut seen = 0;
         while let Some(old) = pages.next(source).await? {
             let now = versions(self.pool, old.iter().map(|kv| &kv.key[..]).collect()).await?;
@@ -40,7 +42,7 @@ impl Planner<'_> {
                 }
             }
             seen += old.len() as u64;
-            progress.report(seen, pages.total).await;
+            progress.report(seen, pages.total.max(single_keys)).await;
         }
         self.preview.partial |= pages.partial;
         self.preview.found_none = seen == 0 && !pages.partial;

@@ -49,6 +49,15 @@ impl Inventory {
         self.evidence.statuses().all(|status| status.in_use_at_most() <= SMALL_BYTES)
     }
 
+    /// Whether it has read large databases, which is not to be repeated unasked.
+    pub fn was_costly(&self) -> bool {
+        let has_scanned = self
+            .comparison
+            .known()
+            .is_some_and(|comparison| matches!(comparison.basis, Basis::Scan(_)));
+        !self.clusters.is_empty() || !self.sides().is_empty() || has_scanned && !self.is_small()
+    }
+
     /// Whether the databases are read once there is a reason.
     pub fn may_read_data(&self) -> bool {
         self.wants(Check::Hashes) && (self.depth >= Depth::Full || self.is_small())

@@ -31,6 +31,7 @@ pub fn gather(
         let pool = &*session.pool;
         inventory.depth = depth;
         inventory.saved_plans = session.saved_plans();
+        inventory.backup_store.clone_from(&session.means.known_as.backup_store);
         inventory.voters_before = session.remembered().voters;
         let of_hosts = async {
             let mut evidence = evidence(session, &inventory).await;

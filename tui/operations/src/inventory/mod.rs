@@ -139,6 +139,7 @@ pub struct Inventory {
     /// The number of voters that the cluster is remembered to have had.
     pub voters_before: usize,
     pub saved_plans: Vec<SavedPlan>,
+    pub backup_store: Option<std::path::PathBuf>,
 }
 
 impl Inventory {

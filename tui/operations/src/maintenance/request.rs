@@ -106,7 +106,6 @@ pub enum Maintenance {
     AddHost(String),
     ReadBackup {
         backup: PathBuf,
-        at: Option<String>,
     },
     /// Make the saved context lead to the present members. With `accepts_size`, their number is intended.
     UpdateContext {
@@ -261,7 +260,7 @@ impl Maintenance {
             Self::Host(name, task) => format!("# {}", task.title(name)),
             Self::Act(names, action) => format!("# {} {}", action.as_str(), names.join(", ")),
             Self::AddHost(host) => format!("# find the etcd on {host}"),
-            Self::ReadBackup { backup: file, .. } => format!(
+            Self::ReadBackup { backup: file } => format!(
                 "etcdutl snapshot status {}",
                 text::shell::quote(&file.display().to_string())
             ),

@@ -2,11 +2,10 @@
 //!
 //! Invariant: only the prompt of the UI parses text; commands pass an [`Argument`].
 
-use std::path::PathBuf;
-
 use client::Failure;
 
 use super::Keep;
+use crate::session::Backup;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Argument {
@@ -15,7 +14,7 @@ pub enum Argument {
     Program(String),
     /// Where a recovery takes its data from, and its first member.
     Source {
-        snapshot: Option<PathBuf>,
+        backup: Option<Backup>,
         member: Option<String>,
     },
     Newcomer {

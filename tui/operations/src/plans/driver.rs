@@ -12,8 +12,8 @@ use client::Failure;
 
 use super::runner::{Runner, Signal, State, WayOn};
 use super::{Argument, Check, Plan, PlanError, Rule, Situation};
-use crate::cluster::risk::Risk;
-use crate::cluster::saved_plan::{SavedPlan, StepId};
+use crate::cluster::risk::{self, Risk};
+use crate::cluster::saved_plan::{Choices, SavedPlan, StepId};
 use crate::maintenance::{Answer, Maintenance};
 
 /// What the driver wants done, in this order.
@@ -49,6 +49,8 @@ pub enum Consent {
     None,
     /// An outage, by a user who knows these voters to be absent.
     OutageWithout(Vec<String>),
+    /// None, but an optional step that is blocked is left out.
+    Omissions,
     /// All of them. An optional step that is blocked is left out.
     All,
 }
@@ -135,6 +137,11 @@ impl Driver {
         }
     }
 
+    /// Whether the cluster with this id is one that the plan has made.
+    pub fn has_founded(&self, cluster: u64) -> bool {
+        matches!(self.plan.choices(), Some(Choices::Recover(recovery)) if recovery.has_begun && cluster != recovery.cluster)
+    }
+
     pub fn is_untouched(&self) -> bool {
         self.runner.rows.iter().all(|row| row.state == State::Waiting)
     }
@@ -209,7 +216,7 @@ impl Driver {
     }
 
     pub fn decline(&mut self, prompt: &Prompt) {
-        let texts: Vec<&str> = prompt.risks.iter().map(|risk| risk.text.as_str()).collect();
+        let texts = risk::statements(&prompt.risks);
         self.runner.rows[prompt.index].state = State::Failed(format!(
             "{}. To accept this, confirm it in a terminal or add --force",
             texts.join("; ")
@@ -328,7 +335,9 @@ impl Driver {
         match row.step.check(seen) {
             Check::Blocked(why) if row.step.is_optional() => {
                 row.state = match self.mode {
-                    _ if self.consent == Consent::All => State::Skipped(format!("left out: {why}")),
+                    _ if matches!(self.consent, Consent::All | Consent::Omissions) => {
+                        State::Skipped(format!("left out: {why}"))
+                    }
                     Mode::Screen => State::Failed(format!("{why}; s skips it")),
                     Mode::Command => State::Failed(format!("{why}; --force skips it")),
                 };
@@ -392,7 +401,7 @@ impl Driver {
 impl Consent {
     fn covers(&self, risks: &[Risk]) -> bool {
         match self {
-            Self::None => false,
+            Self::None | Self::Omissions => false,
             Self::OutageWithout(absent) => {
                 risks.iter().all(|risk| risk.kind.is_outage_without(absent))
             }

@@ -11,7 +11,7 @@ use hosts::Holder;
 use super::preflight::{Findings, Preflight, Status};
 use super::rules::{Intent, Objection, Rule, judge, pods};
 use super::step::{Event, Situation};
-use crate::cluster::risk::{Risk, RiskKind};
+use crate::cluster::risk::{self, Risk, RiskKind};
 use crate::maintenance::lock::{Coverage, KeyState, LockRequest, Scope};
 use crate::maintenance::member_list::Search;
 use crate::maintenance::{Answer, Evidence, Maintenance};
@@ -211,11 +211,11 @@ impl Gate {
             };
             let text = format!("{state}, and the quorum and membership rules allow each step");
             self.findings.report(Rule::Evidence, Status::Passed, text);
-            risks.into_iter().for_each(|it| {
+            risk::statements(&risks).into_iter().for_each(|text| {
                 self.findings.report(
                     Rule::Consent,
                     Status::Warning,
-                    format!("needs your confirmation: {}", it.text),
+                    format!("needs your confirmation: {text}"),
                 )
             });
             return Ok(Decision::Open);

@@ -29,7 +29,6 @@ pub use arguments::{Argument, PlanError};
 pub use driver::{Consent, Driver, Mode, Order, Prompt};
 pub(crate) use pods::READY_WITHIN_MS;
 pub use preflight::{Finding, Status};
-pub use renew::RenewalOptions;
 pub use rules::Rule;
 pub use runner::{Row, Runner, State, WayOn};
 pub use space::Keep;
@@ -69,11 +68,11 @@ pub enum PlanKind {
     /// Add members on these hosts, and remove those with these ids.
     Resize { hosts: Vec<String>, leaving: Vec<u64> },
     /// Put a snapshot in the place of the cluster: on these hosts, or else on its own.
-    Restore { backup: std::path::PathBuf, at: Option<String>, hosts: Vec<String> },
+    Restore { backup: crate::session::Backup, hosts: Vec<String> },
     /// Give the member list the peer URLs that members have moved to.
     Readdress,
     /// Sign the members' certificates again.
-    Renew(RenewalOptions),
+    Renew(crate::request::Renewal),
 }
 
 /// A change of the nodes with these names.
@@ -141,9 +140,7 @@ impl PlanKind {
             }
             Self::Recover => Box::new(recover::Recover::new(seen)),
             Self::Resize { hosts, leaving } => Box::new(members::Resize::new(seen, hosts, leaving)),
-            Self::Restore { backup, at, hosts } => {
-                Box::new(recover::Restore::new(seen, backup, at.clone(), hosts))
-            }
+            Self::Restore { backup, hosts } => Box::new(recover::Restore::new(seen, backup, hosts)),
             Self::Renew(options) => Box::new(renew::Renew::new(seen, options.clone())),
             Self::Readdress => Box::new(members::Readdress::new(seen)),
             Self::MoveLeader(id) => Box::new(members::MoveLeader(*id)),

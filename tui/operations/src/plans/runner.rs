@@ -15,6 +15,7 @@ use super::preflight::{Finding, Status};
 use super::rules::{Intent, Rule};
 use super::step::{Check, Context, Event, Next, Plan, Situation, Step, StepId};
 use super::verification::{Goal, Verification};
+use crate::cluster::quorum::{Consequence, Severity};
 use crate::cluster::risk::Risk;
 use crate::cluster::saved_plan::{Choices, Ending, SavedPlan, SavedStep};
 use crate::maintenance::{Answer, Maintenance};
@@ -135,7 +136,7 @@ pub struct Runner {
     baseline: Option<Goal>,
     /// Whether an earlier session has begun the plan, and whether any session has disrupted the cluster.
     pub is_resumed: bool,
-    has_begun: bool,
+    pub has_begun: bool,
 }
 
 impl Runner {
@@ -257,6 +258,17 @@ impl Runner {
     /// The first step that is still to be done.
     pub fn next(&self) -> Option<usize> {
         self.rows.iter().position(Row::is_left)
+    }
+
+    /// What a step would do. One that only waits for those before it is not blocked.
+    pub fn outlook(&self, index: usize, seen: &Situation<'_>) -> Check {
+        let step = &self.rows[index].step;
+        match step.check(seen) {
+            Check::Blocked(_) if Some(index) > self.next() && !step.is_optional() => {
+                Check::Ready(Consequence::new(Severity::Harmless, "after the steps before it"))
+            }
+            check => check,
+        }
     }
 
     /// Whether some steps are done and others are not.

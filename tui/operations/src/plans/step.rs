@@ -154,8 +154,13 @@ pub trait Step: Debug + Send + Sync {
         true
     }
 
-    /// What it does, such as `defragment n2`.
+    /// What it does, such as `defragment n2`. Scripts read this in `--json`, so it stays.
     fn title(&self, seen: &Situation<'_>) -> String;
+
+    /// The same as people are shown it.
+    fn label(&self, seen: &Situation<'_>) -> String {
+        self.title(seen)
+    }
 
     /// Whether it can run now, and its effect on clients. Checked again right before it starts.
     fn check(&self, seen: &Situation<'_>) -> Check;

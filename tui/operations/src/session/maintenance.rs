@@ -29,7 +29,7 @@ impl ClusterSession {
             Maintenance::Inspect(evidence) => {
                 return Ok(Answer::Evidence(self.inspect(evidence).await));
             }
-            Maintenance::ReadBackup { backup, at } => return self.read_backup(backup, at).await,
+            Maintenance::ReadBackup { backup } => return self.read_backup(backup).await,
             Maintenance::AddHost(host) => return self.add_host(host).await.map(Answer::NewHost),
             Maintenance::UpdateContext { accepts_size } => {
                 return self.update_context(accepts_size).map(Answer::Context);

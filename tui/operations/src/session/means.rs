@@ -2,7 +2,7 @@
 //!
 //! Invariant: the journal has the commands for a host before they run.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use client::{Failure, FailureKind, Wire};
@@ -11,19 +11,38 @@ use hosts::{Control, Outcome, Ran, Task};
 use protocol::ClusterView;
 use protocol::identity::ClusterIdentity;
 
-use super::{ClusterSession, EditOutcome};
+use super::{ClusterSession, EditOutcome, OtherCluster};
 use crate::journal::JournalEntry;
 use crate::maintenance::Answer;
 use crate::maintenance::lock::Lock;
+use crate::request::BackupState;
 use crate::time::unix_ms;
 
 /// Saves a snapshot of a member to a new file, and verifies it. Either text is a sentence for the user.
 pub type SaveSnapshot =
     Arc<dyn Fn(Wire, PathBuf) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
 
-/// Makes a snapshot file of a backup store at a time or revision, or of an archive or a data directory.
-/// It blocks, and the file lasts until the next call. The error is a sentence for the user.
-pub type UnpackBackup = Arc<dyn Fn(&Path, Option<&str>) -> Result<PathBuf, String> + Send + Sync>;
+/// Makes a snapshot file of a backup store, an archive or a data directory, and compares its origin with a cluster.
+/// The file lasts until the next call.
+pub type UnpackBackup = Arc<
+    dyn Fn(
+            PathBuf,
+            BackupState,
+            Option<OtherCluster>,
+        ) -> BoxFuture<'static, Result<Backup, Failure>>
+        + Send
+        + Sync,
+>;
+
+/// A backup as a plain snapshot file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Backup {
+    pub file: PathBuf,
+    /// What the user must know about its contents, such as their time.
+    pub notes: Vec<String>,
+    /// Why it may be of another cluster.
+    pub doubt: Option<String>,
+}
 
 /// Which cluster a session is about, as far as that is known before a member responds.
 #[derive(Clone, Debug, Default)]
@@ -32,19 +51,21 @@ pub struct KnownAs {
     /// The name of its hosts, identities and plans in the state directory, if that is not its title.
     /// A title may have stood for other clusters before.
     pub memory_name: Option<String>,
+    /// The backup store that its context names.
+    pub backup_store: Option<PathBuf>,
 }
 
 impl KnownAs {
     /// URLs, or a file that is shown as a cluster.
     pub fn title(title: &str) -> Self {
-        Self { identity: ClusterIdentity::of_title(title), memory_name: None }
+        Self { identity: ClusterIdentity::of_title(title), ..Self::default() }
     }
 
     /// A local cluster shares no memory with a context or an earlier cluster of its name.
     pub fn local(view: &ClusterView) -> Self {
         let id = view.nodes.iter().find_map(|node| node.cluster_id).unwrap_or(0);
         let memory_name = Some(format!("local {} {id:x}", view.cluster));
-        Self { identity: ClusterIdentity::local(&view.cluster), memory_name }
+        Self { identity: ClusterIdentity::local(&view.cluster), memory_name, backup_store: None }
     }
 }
 
@@ -53,7 +74,6 @@ pub struct Means {
     pub known_as: KnownAs,
     pub control: Option<Arc<dyn Control>>,
     pub save_snapshot: Option<SaveSnapshot>,
-    /// Without it, a restore takes only a plain snapshot file.
     pub unpack_backup: Option<UnpackBackup>,
     /// Where snapshots and the progress of plans are kept.
     pub state_directory: Option<PathBuf>,
@@ -138,17 +158,8 @@ impl ClusterSession {
         save(self.pool.channel(endpoint)?, directory.join(name)).await.map_err(Failure::local)
     }
 
-    pub(super) async fn read_backup(
-        &self,
-        backup: PathBuf,
-        at: Option<String>,
-    ) -> Result<Answer, Failure> {
-        let unpack = self.means.unpack_backup.clone();
+    pub(super) async fn read_backup(&self, file: PathBuf) -> Result<Answer, Failure> {
         let read = move || {
-            let file = match unpack {
-                Some(unpack) => unpack(&backup, at.as_deref()).map_err(Failure::local)?,
-                None => backup,
-            };
             let revision = hosts::revision_of_snapshot(&file).map_err(failure)?;
             Ok(Answer::SnapshotFile { revision, members: hosts::members_of_snapshot(&file), file })
         };

@@ -20,7 +20,7 @@ use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{ResponseHeader, StatusRequest, TxnRequest};
 
 use crate::journal::{EditOutcome, Journal, JournalEntry};
-pub use means::{KnownAs, Means, SaveSnapshot, UnpackBackup};
+pub use means::{Backup, KnownAs, Means, SaveSnapshot, UnpackBackup};
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 

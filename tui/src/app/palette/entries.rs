@@ -63,14 +63,14 @@ fn of_keys(model: &Model) -> Vec<Entry> {
     let mut list = Vec::new();
     for screen in screens {
         let title = screen.title();
-        for (_, action) in model.keymap.listing(Mode::Screen(title)) {
+        for (_, action) in model.shared.keymap.listing(Mode::Screen(title)) {
             if screen.offers(shared, action) {
                 let place = format!(" ({title})");
                 list.extend(of_action(action, &place, Command::ActOn(title, action)));
             }
         }
     }
-    for (_, action) in model.keymap.listing(Mode::Global) {
+    for (_, action) in model.shared.keymap.listing(Mode::Global) {
         if model.offers(action) {
             list.extend(of_action(action, "", Command::Act(action)));
         }
@@ -97,6 +97,7 @@ fn of_action(action: Action, place: &str, command: Command) -> Option<Entry> {
             | Action::PreviousPane
             | Action::Screen(_)
             | Action::Palette
+            | Action::Restore
             | Action::Interrupt
     );
     let description = action.describe().filter(|_| !moves)?;
@@ -120,7 +121,7 @@ pub fn keys(model: &Model, command: &Command) -> Option<String> {
         Command::Operate(Operation::Member(action, _)) => ("Cluster", key_action(*action)),
         _ => return None,
     };
-    let key = model.keymap.key_for(Mode::Screen(title), action)?.to_string();
+    let key = model.shared.keymap.key_for(Mode::Screen(title), action)?.to_string();
     if title == model.screen().title() {
         return Some(key);
     }

@@ -236,7 +236,7 @@ impl Model {
         let entries = self.matching_entries();
         let Some(palette) = self.palette() else { return };
         if let Some(entry) = entries.get(palette.list.cursor) {
-            let text = entry.text.trim_end_matches(|c: char| c.is_ascii_uppercase());
+            let text = entry.text.trim_end_matches(|c: char| c.is_ascii_uppercase() || c == '-');
             *palette = Palette { input: TextInput::line(text), list: List::default() };
         }
     }

@@ -93,7 +93,7 @@ fn every_action_of_every_screen_is_listed_with_its_key() {
     let scene = faulty();
     let listed = entries(&scene.model);
     for (_, screen) in scene.model.present() {
-        let listing = scene.model.keymap.listing(Mode::Screen(screen.title())).into_iter();
+        let listing = scene.model.shared.keymap.listing(Mode::Screen(screen.title())).into_iter();
         for (_, action) in listing.filter(|(_, it)| screen.offers(&scene.model.shared, *it)) {
             let command = Command::ActOn(screen.title(), action);
             let name = action.describe().expect("a description").name.replace('-', " ");

@@ -1,6 +1,6 @@
-//! The sentence about the selected member: the most important thing to know about it, and what to do.
+//! The sentence about the selected member: the most important thing to know about it.
 //!
-//! It never says what the cluster tolerates: that is in the headline, which has a source of its own.
+//! It never says what the cluster tolerates or how it is repaired: the headline and the assessment do.
 
 use super::member_table::MemberLine;
 use super::picture::is_member;
@@ -20,11 +20,11 @@ const FREE_BYTES: i64 = 100 * 1024 * 1024;
 const SNAPSHOT: &str = "it is too far behind for the log: the leader sends it all data";
 
 pub fn note(shared: &Shared, line: &MemberLine) -> Vec<Piece> {
-    let (tone, text) = match line.gets_snapshot {
-        true => (Tone::Warn, SNAPSHOT.to_owned()),
-        false => sentence(shared, &line.row),
-    };
-    vec![(Tone::Title, format!("{}: ", line.row.name)), (tone, text)]
+    vec![(Tone::Title, format!("{}: ", line.row.name)), state(shared, line)]
+}
+
+pub fn state(shared: &Shared, line: &MemberLine) -> Piece {
+    if line.gets_snapshot { (Tone::Warn, SNAPSHOT.to_owned()) } else { sentence(shared, &line.row) }
 }
 
 /// Why the member does not serve, or why the cluster refuses writes because of it.
@@ -32,11 +32,8 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
     let alarms = &shared.cluster.alarms;
     if let Some(alarm) = alarms.iter().find(|alarm| Some(alarm.member) == row.id) {
         let text = match alarm.kind.as_str() {
-            "NOSPACE" => {
-                "it has reached its quota, so the cluster refuses writes: press A to free space"
-                    .to_owned()
-            }
-            "CORRUPT" => "its data differs from the others': replace it".to_owned(),
+            "NOSPACE" => "it has reached its quota, so the cluster refuses writes".to_owned(),
+            "CORRUPT" => "etcd has found that its data differs from the others'".to_owned(),
             kind => format!("alarm {kind}: see its log"),
         };
         return Some((Tone::Bad, text));
@@ -51,12 +48,12 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
     if row.status.is_none() || !row.healthy() {
         let site = row.node.as_ref().and_then(|node| shared.cluster.site(&node.name));
         let is_wiped = site.is_some_and(|it| it.is_local() && it.start_refusal().is_some());
-        return Some(silent(row, shared.cluster.has_lost_quorum(), is_wiped));
+        return Some(silent(row, is_wiped));
     }
     let is_alone = row.cut_off || row.leaderless();
-    let text = match shared.offers_recovery() {
-        true => "it responds, but too few others do: `:recover` gets a quorum back",
-        false => "it responds, but has no contact with the leader: check its network",
+    let text = match shared.cluster.has_lost_quorum() {
+        true => "it responds, but too few others do",
+        false => "it responds, but has no contact with the leader",
     };
     is_alone.then(|| (Tone::Warn, text.to_owned()))
 }
@@ -76,18 +73,13 @@ fn sentence(shared: &Shared, row: &MemberRow) -> (Tone, String) {
 }
 
 /// Why the member does not answer. What that means for the cluster is in the headline only.
-fn silent(row: &MemberRow, has_lost_quorum: bool, is_wiped: bool) -> (Tone, String) {
+fn silent(row: &MemberRow, is_wiped: bool) -> (Tone, String) {
     let state = row.node.as_ref().map(|node| node.state);
-    // Replacing a member is a change of members, which needs a quorum.
-    let by_quorum = |with, without| if has_lost_quorum { without } else { with };
     let lost = match state {
         Some(NodeState::Removed) if row.process.as_ref().is_some_and(|it| it.host.is_some()) => {
-            by_quorum(
-                "it is no longer a member: press R to replace it",
-                "it is no longer a member: replace it when there is a quorum again",
-            )
+            "it is no longer a member"
         }
-        Some(NodeState::Paused) => "it is paused: press p to resume it",
+        Some(NodeState::Paused) => "it is paused",
         Some(NodeState::Starting) => "it is starting",
         Some(state @ (NodeState::Stopped | NodeState::Exited))
             if is_wiped
@@ -97,19 +89,13 @@ fn silent(row: &MemberRow, has_lost_quorum: bool, is_wiped: bool) -> (Tone, Stri
                         .as_ref()
                         .is_some_and(|it| it.host.is_some() && it.why.is_some()) =>
         {
-            by_quorum(
-                "its data is gone: press R to replace it",
-                "its data is gone: replace it when there is a quorum again",
-            )
+            "its data is gone"
         }
-        Some(state) if !state.is_live() => by_quorum(
-            "it does not run: press s to start it, or R to replace it",
-            "it does not run: press s to start it",
-        ),
+        Some(state) if !state.is_live() => "it does not run",
         _ if row.reach == Reach::NotPolled && row.endpoint.is_some() => {
             return (Tone::Dim, "its state is not known yet".to_owned());
         }
-        Some(_) => "it does not respond: press l to see its log",
+        Some(_) => "it does not respond",
         None => return unseen(row),
     };
     (Tone::Warn, format!("{lost}{}", learner(row)))
@@ -132,7 +118,7 @@ fn unseen(row: &MemberRow) -> (Tone, String) {
         _ if row.endpoint.is_none() && !row.named => "it has not started yet".to_owned(),
         (_, failure) => {
             let why = failure.as_ref().map_or("no response", |failure| &failure.text);
-            format!("it does not respond any more ({why}): check its process and its network")
+            format!("it does not respond any more ({why})")
         }
     };
     (Tone::Warn, format!("{text}{}", learner(row)))
@@ -154,10 +140,7 @@ fn space(shared: &Shared, status: &MemberStatus) -> Option<(Tone, String)> {
     match status.quota_percent() {
         Some(percent) if percent >= QUOTA_HIGH => {
             let growth = growth.unwrap_or_default();
-            Some((
-                Tone::Warn,
-                format!("uses {percent} % of its quota{growth}: press A to free space"),
-            ))
+            Some((Tone::Warn, format!("uses {percent} % of its quota{growth}")))
         }
         _ if free > FREE_BYTES.max(status.db_size / 2) => {
             let (free, size) = (text::size(free), text::size(status.db_size));
@@ -206,10 +189,7 @@ mod tests {
     fn a_dead_member_does_not_contradict_the_headline() {
         let mut scene = Scene::remote(3, false);
         scene.report(3, Err(refused())).round();
-        assert_eq!(
-            said(&scene, 2),
-            "it does not respond any more (connection refused): check its process and its network"
-        );
+        assert_eq!(said(&scene, 2), "it does not respond any more (connection refused)");
         let mut scene = Scene::new(false, false);
         scene.up(1, 1, 3).members(3).up(2, 1, 3).report(3, Err(refused())).round();
         assert!(scene.model.shared.cluster.health().reason.contains("is not known"));

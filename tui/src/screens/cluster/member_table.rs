@@ -178,17 +178,15 @@ pub fn reason(shared: &Shared, row: &MemberRow) -> String {
     match (&row.node, &row.failure) {
         (Some(node), _) if node.why.is_some() => parts.extend(node.why.clone()),
         (Some(node), _) if node.state == NodeState::Paused => {
-            parts.push("frozen: press p to resume it".to_owned());
+            parts.push("frozen".to_owned());
         }
-        (Some(node), _) if !node.state.is_live() => {
-            parts.push("press s to start it again".to_owned())
-        }
+        (Some(node), _) if !node.state.is_live() => parts.push("no process runs".to_owned()),
         (_, Some(failure)) => parts.push(failure.text.clone()),
         (None, None) if row.endpoint.is_none() && row.named => {
             parts.push("it has no address of its own, as behind a load balancer".to_owned())
         }
         (None, None) if row.endpoint.is_none() => {
-            parts.push("added, but has not joined yet: start its process".to_owned());
+            parts.push("added, but has not joined yet".to_owned());
         }
         (_, None) => parts.push("no response yet".to_owned()),
     }

@@ -1,8 +1,9 @@
 //! The screen Cluster: health, the members as a picture and as a table, a timeline, and events.
 
+mod advice;
 mod member_note;
 mod member_table;
-mod next_step;
+mod menu;
 mod offers;
 mod picture;
 mod snapshots;
@@ -14,6 +15,7 @@ mod view;
 pub use member_note::trouble;
 pub use member_table::reason;
 pub use offers::Offers;
+pub use picture::{cards_height, draw_cards};
 pub use view::health_style;
 
 use super::Screen;
@@ -36,7 +38,6 @@ use operations::plans::PlanKind;
 use protocol::{NodeAction, NodeState, Role};
 use ratatui::layout::Rect;
 use snapshots::Snapshots;
-use text::order::Order as _;
 
 /// Events that a page key scrolls.
 const PAGE: i64 = 10;
@@ -49,20 +50,11 @@ pub struct ClusterScreen {
     /// Whether the user wants the table alone.
     hides_picture: bool,
     snapshots: Snapshots,
-    next_step: next_step::NextStep,
     pub offers: Offers,
     is_shown: bool,
 }
 
 impl ClusterScreen {
-    /// The health of the last assessment that has found a fault, or else that of the polls, with its label.
-    pub fn health(&self, shared: &Shared) -> (health::Health, &'static str) {
-        match &self.next_step.health {
-            Some(health) => (health.clone(), health.state.label()),
-            None => (shared.cluster.health(), shared.cluster.health_label()),
-        }
-    }
-
     fn current_member(&self) -> Option<MemberRow> {
         self.members.current().map(|line| line.row.clone())
     }
@@ -134,16 +126,6 @@ fn is_down(row: &MemberRow) -> bool {
     row.process.as_ref().is_some_and(|node| !node.state.is_live())
 }
 
-/// Whether an action is of use for a member in this state.
-fn fits(action: Action, row: &MemberRow) -> bool {
-    match action {
-        Action::Start => is_down(row),
-        Action::Kill | Action::Stop | Action::Restart | Action::Pause => !is_down(row),
-        Action::MoveLeader => row.role == Role::Follower,
-        _ => true,
-    }
-}
-
 fn toggle_load(shared: &Shared, out: &mut Outbox) {
     if !shared.session.local {
         let text =
@@ -180,61 +162,7 @@ impl Screen for ClusterScreen {
     }
 
     fn hints(&self, shared: &Shared) -> Vec<Action> {
-        let mut hints = match (shared.session.local, shared.session.read_only) {
-            (true, _) => vec![
-                Action::Explain,
-                Action::Kill,
-                Action::Stop,
-                Action::Start,
-                Action::Replace,
-                Action::Load,
-                Action::Restart,
-                Action::Pause,
-                Action::MoveLeader,
-                Action::Backup,
-                Action::MemberLogs,
-                Action::FreeSpace,
-            ],
-            (false, false) if shared.session.has_hosts => vec![
-                Action::Explain,
-                Action::Kill,
-                Action::Stop,
-                Action::Start,
-                Action::Restart,
-                Action::Replace,
-                Action::MemberLogs,
-                Action::MoveLeader,
-                Action::AddMember,
-                Action::Backup,
-                Action::FreeSpace,
-            ],
-            (false, true) if shared.session.has_hosts => {
-                vec![Action::Explain, Action::MemberLogs, Action::Backup, Action::FreeSpace]
-            }
-            (false, false) => vec![
-                Action::Explain,
-                Action::MoveLeader,
-                Action::Replace,
-                Action::AddMember,
-                Action::Backup,
-                Action::FreeSpace,
-            ],
-            (false, true) => vec![Action::Explain, Action::Backup, Action::FreeSpace],
-        };
-        hints.insert(1, Action::Picture);
-        if let Some(row) = self.current_member() {
-            hints.retain(|action| fits(*action, &row));
-            // A narrow terminal shows only the first ones.
-            hints.order_by_key(|it| match it {
-                Action::Start | Action::Replace => !is_down(&row),
-                _ => member_action(*it, &row) != Some(MemberAction::Node(NodeAction::Resume)),
-            });
-        }
-        hints.push(Action::DiskUsage);
-        if !shared.cluster.certificates.is_empty() {
-            hints.push(Action::Certificates);
-        }
-        hints
+        menu::hints(shared, self.current_member().as_ref())
     }
 
     fn offers(&self, shared: &Shared, action: Action) -> bool {
@@ -250,6 +178,7 @@ impl Screen for ClusterScreen {
             | Action::Certificates
             | Action::DiskUsage
             | Action::NextStep
+            | Action::Check
             | Action::FreeSpace => true,
             _ if is_for_remote_members(action) => !shared.session.local,
             Action::Load | Action::SampleKeys | Action::KillLeader => shared.session.local,
@@ -278,11 +207,10 @@ impl Screen for ClusterScreen {
                 self.select_leader(shared);
                 return offers::kill_leader(shared, out);
             }
-            Action::NextStep => return self.next_step.open(out),
             Action::FreeSpace => return out.run(Command::OpenPlan(PlanKind::FreeSpace)),
             Action::Explain | Action::Open => {
-                if let Some(member) = self.current_member() {
-                    out.run(Command::ExplainMember(member.name));
+                if let Some(member) = self.members.current() {
+                    out.run(Command::Menu(menu::of_member(shared, member)));
                 }
                 return;
             }
@@ -313,12 +241,10 @@ impl Screen for ClusterScreen {
     }
 
     fn receive(&mut self, shared: &Shared, out: &mut Outbox, msg: Msg) -> Option<Msg> {
-        let msg = self.next_step.receive(shared, msg)?;
         self.offers.receive(out, self.snapshots.receive(shared.now, msg)?)
     }
 
     fn polled(&mut self, shared: &Shared, out: &mut Outbox) {
-        self.next_step.polled(shared, out, self.is_shown);
         if self.is_shown {
             self.snapshots.read(shared, out);
         }
@@ -340,9 +266,13 @@ impl Screen for ClusterScreen {
         entries
     }
 
+    fn complete(&mut self, _: &Shared, out: &mut Outbox, word: &str, text: &str) -> bool {
+        plans::completion(word, text).map(|effect| out.send(effect)).is_some()
+    }
+
     fn typed(&self, shared: &Shared, word: &str, argument: &str) -> Option<Entry> {
         plans::typed(word, argument)
-            .or_else(|| plans::repair(shared, word, argument))
+            .or_else(|| plans::request(shared, word, argument))
             .or_else(|| typed(shared, word, argument))
     }
 }

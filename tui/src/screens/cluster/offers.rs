@@ -68,7 +68,17 @@ impl Offers {
 
     /// Those that would do now what they say.
     pub(super) fn shown(&self, shared: &Shared) -> Vec<(Offer, Key)> {
-        if self.open.is_empty() || shared.supervisor_refusal().is_some() {
+        let has_lost_data = shared
+            .cluster
+            .sites
+            .iter()
+            .any(|site| site.is_listed && site.start_refusal().is_some());
+        if self.open.is_empty()
+            || shared.fault().is_some()
+            || shared.plan.is_some()
+            || has_lost_data
+            || shared.supervisor_refusal().is_some()
+        {
             return Vec::new();
         }
         let (cluster, voters) = (&shared.cluster, shared.cluster.voters());

@@ -33,28 +33,49 @@ pub fn fits(width: u16, members: usize) -> bool {
     (1..=usize::from(width.saturating_sub(4) / CARD_LEAST)).contains(&members)
 }
 
-pub fn draw(table: &Table<MemberLine>, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
+/// The rows that [`draw_cards`] needs; 0 if the cards do not fit side by side.
+pub fn cards_height(shared: &Shared) -> usize {
+    if fits(shared.size.0, shared.cluster.rows().len()) { HEIGHT.into() } else { 0 }
+}
+
+/// The picture for another screen, in which no member is selected.
+pub fn draw_cards(shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
+    let mut table = Table::default();
+    table.set(
+        shared.cluster.rows().into_iter().map(|row| MemberLine::new(shared, row, false)).collect(),
+        shared.now,
+    );
+    draw(&table, false, shared, canvas, area);
+}
+
+pub fn draw(
+    table: &Table<MemberLine>,
+    has_focus: bool,
+    shared: &Shared,
+    canvas: &mut Canvas<'_>,
+    area: Rect,
+) {
     let cluster = &shared.cluster;
     let mut title = vec![(Tone::Title, "Quorum".to_owned())];
     title.extend(cluster.term().map(|term| (Tone::Dim, format!(" term {term}"))));
-    let inner = canvas.frame(area, &title, true);
+    let inner = canvas.frame(area, &title, has_focus);
     let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
     let rows: Vec<&MemberRow> = table.rows().iter().map(|line| &line.row).collect();
-    centre(canvas, inner, inner.y, &seats(cluster, &rows, inner.width));
+    centre(canvas, inner, inner.y, &seats(shared, &rows, inner.width));
     let count = table.shown().count() as u16;
     let pitch = (inner.width / count.max(1)).min(CARD_MOST + 4);
     let width = if pitch >= 22 { pitch - 2 } else { pitch }.min(CARD_MOST);
     let left = inner.x + (inner.width - pitch * count + pitch - width) / 2;
-    let current = table.current().map(Row::id);
+    let current = table.current().map(Row::id).filter(|_| has_focus);
     let mut cards = Vec::new();
     for (index, (line, is_marked)) in table.shown().enumerate() {
         let place = Rect::new(left + index as u16 * pitch, inner.y + 2, width, CARD_HEIGHT);
-        card(cluster, &rows, canvas, line, place);
+        card(cluster, &rows, canvas, line, place, current == Some(line.id()));
         let mark = if is_marked { "✓ " } else { "" };
         let tone = if current == Some(line.id()) { Tone::TabOn } else { Tone::Title };
         let name = format!(" {mark}{} ", text::fit(&line.row.name, usize::from(width - 7)));
         canvas.put(place.x + 1, place.y, width - 4, &name, tone);
-        canvas.hit(place, Hit::Row(index));
+        canvas.hit(place, if has_focus { Hit::Row(index) } else { Hit::Nothing });
         cards.push((line, place));
     }
     lines(cluster, canvas, &cards, inner);
@@ -70,7 +91,8 @@ fn centre(canvas: &mut Canvas<'_>, area: Rect, y: u16, pieces: &[Piece]) {
 }
 
 /// `needed [■ ■]  spare [□]   writes work`: the voters fill the seats from the left.
-fn seats(cluster: &Cluster, rows: &[&MemberRow], width: u16) -> Vec<Piece> {
+fn seats(shared: &Shared, rows: &[&MemberRow], width: u16) -> Vec<Piece> {
+    let cluster = &shared.cluster;
     let led = rows.iter().any(|row| row.role == Role::Leader);
     let seat = |row: &&MemberRow| match row.seen(led) {
         Seen::Serves => (0, Tone::Good, "██"),
@@ -91,7 +113,7 @@ fn seats(cluster: &Cluster, rows: &[&MemberRow], width: u16) -> Vec<Piece> {
         }
     }
     let has_lost_leader = rows.iter().any(|row| is_lost_leader(row));
-    let (tone, writes) = match cluster.health().state {
+    let (tone, writes) = match shared.health().0.state {
         State::Degraded | State::AtRisk if has_lost_leader => (Tone::Warn, "? writes may wait"),
         State::Healthy | State::Degraded | State::AtRisk if is_leader_cut_off(cluster, rows) => {
             (Tone::Warn, "? writes may wait")
@@ -100,7 +122,7 @@ fn seats(cluster: &Cluster, rows: &[&MemberRow], width: u16) -> Vec<Piece> {
             (Tone::Good, "● writes work")
         }
         State::NoLeader => (Tone::Warn, "▲ writes wait"),
-        State::Split => (Tone::Bad, "✗ two clusters"),
+        State::Split => (Tone::Bad, "✗ data differs"),
         State::WritesRefused | State::NoQuorum => (Tone::Bad, "✗ writes fail"),
         State::Unknown => (Tone::Dim, "? writes"),
     };
@@ -140,6 +162,7 @@ fn card(
     canvas: &mut Canvas<'_>,
     line: &MemberLine,
     place: Rect,
+    is_selected: bool,
 ) {
     let row = &line.row;
     let (tone, head) = match row.healthy() {
@@ -151,12 +174,17 @@ fn card(
     // A process that runs and does not answer is not well.
     let tone = if !row.healthy() && tone == Tone::Good { Tone::Warn } else { tone };
     let (border, border_tone) = match tone {
-        Tone::Accent => (BorderType::Thick, tone),
+        Tone::Accent => (BorderType::Rounded, tone),
         _ if !row.healthy() || !row.voter || is_unseen(row) => {
             (BorderType::LightDoubleDashed, tone)
         }
         Tone::Text => (BorderType::Rounded, Tone::Good),
         _ => (BorderType::Rounded, tone),
+    };
+    let border = match border {
+        BorderType::Rounded if is_selected => BorderType::Thick,
+        _ if is_selected => BorderType::HeavyDoubleDashed,
+        light => light,
     };
     let block = Block::bordered().border_type(border).border_style(canvas.theme.style(border_tone));
     block.render(place.intersection(canvas.buffer.area), canvas.buffer);
@@ -181,6 +209,12 @@ fn log(cluster: &Cluster, row: &MemberRow, width: u16) -> Vec<Piece> {
         return vec![(Tone::Dim, "log ?".to_owned())];
     };
     let lag = commit.saturating_sub(status.progress());
+    // Its data may have gone since.
+    if !row.healthy()
+        && (lag == 0 || cluster.site(&row.name).is_some_and(|site| site.start_refusal().is_some()))
+    {
+        return vec![(Tone::Dim, "log ?".to_owned())];
+    }
     let tone = match lag {
         _ if !row.healthy() || is_unseen(row) || row.leaderless() => Tone::Dim,
         LAG_HIGH.. => Tone::Warn,
@@ -282,7 +316,7 @@ fn lines(cluster: &Cluster, canvas: &mut Canvas<'_>, cards: &[(&MemberLine, Rect
         };
         canvas.put(x, y, 1, glyph, Tone::BorderFocus);
     }
-    canvas.put(port(from), from.y, 1, "┷", Tone::Accent);
+    canvas.put(port(from), from.y, 1, "┴", Tone::Accent);
     for (line, place) in cards.iter().filter(is_target) {
         let row = &line.row;
         let (tone, glyph) = match fault_between(cluster, &leader.name, &row.name) {

@@ -156,7 +156,8 @@ fn the_leader_is_not_asked_about_snapshots_without_a_reason() {
 
 pub fn first_run(nodes: usize) -> Scene {
     let mut scene = small(Scene::local(nodes));
-    scene.model.screens.cluster.offers = Offers::new(Offer::ALL.into_iter(), &scene.model.keymap);
+    scene.model.screens.cluster.offers =
+        Offers::new(Offer::ALL.into_iter(), &scene.model.shared.keymap);
     scene
 }
 

@@ -2,6 +2,7 @@
 
 use super::{ClusterScreen, member_table, picture, time_axis};
 use crate::cluster::shared::Shared;
+use crate::keymap::action::Action;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
@@ -17,8 +18,6 @@ use unicode_width::UnicodeWidthStr;
 
 const V2_KEYS: &str = "there are keys of the v2 API: screens and snapshots have only those of v3";
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
-/// The health sentence and all other problems together.
-const HEALTH_LINES_MAX: usize = 6;
 /// The rows below the members that are worth more than a second view of them.
 const BELOW_LEAST: u16 = time_axis::HEIGHT_LEAST + 6;
 
@@ -55,17 +54,19 @@ fn parts(
     // member moves nothing.
     let table = members.max(3) as u16 + 4;
     let (picture, table) = match rest.height.checked_sub(picture::HEIGHT) {
-        Some(left @ 4..) if wants_picture && picture::fits(size.0, members) => {
+        Some(left @ 1..) if wants_picture && picture::fits(size.0, members) => {
             match left >= table + BELOW_LEAST {
                 true => (picture::HEIGHT, table),
-                false => (picture::HEIGHT + 1, 0),
+                // The sentence about a member gives way to the timeline.
+                false => (picture::HEIGHT + u16::from(left != time_axis::HEIGHT_LEAST), 0),
             }
         }
         _ => (0, table.min(rest.height.saturating_sub(5).max(4))),
     };
     let picture = layout::take(&mut rest, picture.into());
     let members = layout::take(&mut rest, table.into());
-    let offers = offers.min(rest.height.saturating_sub(3));
+    // They give way to the timeline.
+    let offers = offers.min(rest.height.checked_sub(time_axis::HEIGHT_LEAST).unwrap_or(1));
     let offers = layout::take(&mut rest, offers.into());
     let time_axis = match rest.height {
         0..time_axis::HEIGHT_LEAST => 0,
@@ -89,14 +90,14 @@ fn parts_of(screen: &ClusterScreen, shared: &Shared, health_lines: usize) -> Par
 
 /// Where the table is drawn, or would be.
 pub fn members_area(screen: &ClusterScreen, shared: &Shared) -> Rect {
-    let health = health_lines(screen, shared, usize::from(shared.size.0).saturating_sub(2));
+    let health = health_lines(shared, usize::from(shared.size.0).saturating_sub(2));
     let parts = parts_of(screen, shared, health.len());
     if parts.members.is_empty() { parts.picture } else { parts.members }
 }
 
 pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let width = shared.size.0;
-    let health = health_lines(screen, shared, usize::from(width).saturating_sub(2));
+    let health = health_lines(shared, usize::from(width).saturating_sub(2));
     let parts = parts_of(screen, shared, health.len());
     for (index, pieces) in health.iter().enumerate() {
         let y = parts.health.y + index as u16;
@@ -105,7 +106,7 @@ pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
         }
     }
     if !parts.picture.is_empty() {
-        picture::draw(&screen.members, shared, canvas, parts.picture);
+        picture::draw(&screen.members, true, shared, canvas, parts.picture);
     }
     member_table::draw(&screen.members, shared, canvas, parts.members);
     if !parts.time_axis.is_empty() {
@@ -121,8 +122,8 @@ pub fn draw(screen: &ClusterScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
 }
 
 /// The health sentence and all other problems, wrapped to `width`.
-fn health_lines(screen: &ClusterScreen, shared: &Shared, width: usize) -> Vec<Vec<Piece>> {
-    let (health, label) = screen.health(shared);
+fn health_lines(shared: &Shared, width: usize) -> Vec<Vec<Piece>> {
+    let (health, label) = shared.health();
     let (tone, glyph) = health_style(health.state);
     let label = format!("{glyph} {label}  ");
     let mut lines = Vec::new();
@@ -131,19 +132,29 @@ fn health_lines(screen: &ClusterScreen, shared: &Shared, width: usize) -> Vec<Ve
         let head = if index == 0 { label.clone() } else { " ".repeat(label.width()) };
         lines.push(vec![(tone, head), (Tone::Text, part)]);
     }
-    let next_step = screen.next_step.lines(width);
-    let problems = problems(shared, !next_step.is_empty());
+    let mut next_step = super::advice::paragraphs(shared);
+    if next_step.is_empty() {
+        next_step = symptoms(shared);
+    }
+    let problems = circumstances(shared);
     for (tone, problem) in next_step.into_iter().chain(problems).chain(load(shared)) {
         for part in text::wrap(&problem, width) {
             lines.push(vec![(tone, part)]);
         }
     }
-    lines.truncate(HEALTH_LINES_MAX);
+    let rows = usize::from(layout::frame(shared.size).body.height);
+    if lines.len() > rows {
+        lines.truncate(rows.saturating_sub(1));
+        lines.push(vec![(
+            Tone::Key,
+            format!("press {} to read on", shared.key("Cluster", Action::Check)),
+        )]);
+    }
     lines
 }
 
-/// What is wrong besides lost voters, each with what to do about it.
-fn problems(shared: &Shared, is_diagnosed: bool) -> Vec<(Tone, String)> {
+/// What the polls show, until an assessment has found the cause.
+fn symptoms(shared: &Shared) -> Vec<(Tone, String)> {
     let cluster = &shared.cluster;
     let mut found = Vec::new();
     let unreachable = cluster.answers().next().is_none();
@@ -163,17 +174,17 @@ fn problems(shared: &Shared, is_diagnosed: bool) -> Vec<(Tone, String)> {
         found.push((Tone::Dim, again.to_owned()));
     }
     found.extend(findings(shared));
-    if shared.offers_recovery() && !cluster.is_recovering() && !is_diagnosed {
-        found.push((
-            Tone::Accent,
-            "`:recover` starts what is only stopped, or makes a new cluster from the best survivor"
-                .to_owned(),
-        ));
-    }
-    found.extend(cluster.has_v2_keys.then(|| (Tone::Warn, V2_KEYS.to_owned())));
+    found.extend(super::advice::unchecked(shared));
     for plan in &cluster.saved_plans {
         found.push((Tone::Accent, format!("{}: not finished, `:continue` opens it", plan.title)));
     }
+    found
+}
+
+/// What else acts on the cluster, or is not shown of it.
+fn circumstances(shared: &Shared) -> Vec<(Tone, String)> {
+    let cluster = &shared.cluster;
+    let mut found = Vec::from_iter(cluster.has_v2_keys.then(|| (Tone::Warn, V2_KEYS.to_owned())));
     if cluster.supervisor_gone {
         let up = advice::up(&shared.session.title);
         let text = format!("no node is running: leave (q), and {up} starts them again");

@@ -10,7 +10,9 @@ use crate::commands::{Command, Outbox};
 use crate::keymap::action::Action;
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Msg, RequestId};
+use crate::values::difference;
 use crate::widgets::canvas::Canvas;
+use crate::widgets::layout;
 use crate::widgets::table::{Table, Tabular};
 use crate::widgets::theme::Tone;
 use client::key_range::KeyRange;
@@ -27,6 +29,11 @@ pub struct CompareScreen {
     compared: Compared,
     found: Vec<DifferentKey>,
     table: Table<DifferentKey>,
+    /// The difference of the selected key's values, and that key with the width.
+    lines: Vec<(Tone, String)>,
+    lines_of: Option<(String, u16)>,
+    scroll: usize,
+    is_value_long: bool,
 }
 
 impl CompareScreen {
@@ -102,8 +109,13 @@ impl Screen for CompareScreen {
     }
 
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
+        let page = layout::inner_rows(view::parts(shared.size).values);
         match action {
             Action::PutBack => self.put_back(shared, out),
+            Action::PageUp => self.scroll = self.scroll.saturating_sub(page),
+            Action::PageDown => {
+                self.scroll = (self.scroll + page).min(self.lines.len().saturating_sub(page))
+            }
             Action::Refresh => self.begin(out, self.comparison.clone()),
             Action::Back => {
                 out.send(Effect::StopComparing);
@@ -111,6 +123,28 @@ impl Screen for CompareScreen {
             }
             _ => {}
         }
+    }
+
+    fn pages_scroll_pane(&self) -> bool {
+        self.is_value_long
+    }
+
+    fn updated(&mut self, shared: &Shared, _out: &mut Outbox, _is_shown: bool) {
+        let Some(key) = self.table.current() else { return };
+        let wanted = Some((key.name.clone(), shared.size.0));
+        if self.lines_of == wanted {
+            return;
+        }
+        let excerpts = [&key.here, &key.there].map(|text| text::unescape(text).unwrap_or_default());
+        let [here, there] = key.values.as_deref().unwrap_or(&excerpts);
+        let here = Some(here).filter(|_| key.difference != Difference::OnlyThere);
+        let there = Some(there).filter(|_| key.difference != Difference::OnlyHere);
+        self.lines = difference::lines(there, here, usize::from(shared.size.0).saturating_sub(4));
+        self.lines_of = wanted;
+        let hidden =
+            self.lines.len().saturating_sub(layout::inner_rows(view::parts(shared.size).values));
+        self.scroll = difference::beginning(&self.lines).min(hidden);
+        self.is_value_long = hidden > 0;
     }
 
     fn receive(&mut self, shared: &Shared, _out: &mut Outbox, msg: Msg) -> Option<Msg> {

@@ -21,6 +21,7 @@ pub fn compared() -> Scene {
     });
     let id = id.expect("a comparison");
     let key = |name: &str, difference, here: &str, there: &str| DifferentKey {
+        values: None,
         name: name.into(),
         difference,
         here: here.into(),

@@ -12,13 +12,13 @@ use ratatui::layout::Rect;
 pub struct Parts {
     numbers: Rect,
     pub list: Rect,
-    values: Rect,
+    pub values: Rect,
 }
 
 pub fn parts(size: (u16, u16)) -> Parts {
     let body = layout::frame(size).body;
     let numbers = Rect { height: 2.min(body.height), ..body };
-    let below = (body.height / 3).min(12);
+    let below = (body.height * 2 / 5).min(16);
     let list = Rect { y: numbers.bottom(), height: body.height - numbers.height - below, ..body };
     Parts { numbers, list, values: Rect { y: list.bottom(), height: below, ..body } }
 }
@@ -93,7 +93,11 @@ pub fn draw(screen: &CompareScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     };
     let look = Look { title: "Differences", empty, ..Look::default() };
     screen.table.draw(canvas, parts.list, &look, shared.now);
-    let title = [(Tone::Title, "Values from the first difference on".to_owned())];
+    let mut title = vec![(Tone::Title, "Value".to_owned())];
+    if screen.table.current().is_some_and(|key| key.difference == Difference::Changed) {
+        title.extend([(Tone::Good, "  + here".to_owned()), (Tone::Bad, "  - there".to_owned())]);
+    }
+    title.extend(screen.is_value_long.then(|| (Tone::Dim, "  the page keys scroll".to_owned())));
     let inner = canvas.frame(parts.values, &title, false);
     let Some(key) = screen.table.current() else { return };
     let is_secret = |prefix: &Vec<u8>| shared.masks(&[prefix, key.name.as_bytes()].concat());
@@ -101,16 +105,5 @@ pub fn draw(screen: &CompareScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
         canvas.put(inner.x + 1, inner.y, inner.width.saturating_sub(2), MASKED, Tone::Dim);
         return;
     }
-    let half = inner.height / 2;
-    for (y, name, tone, value) in [
-        (inner.y, "here  ", Tone::Good, &key.here),
-        (inner.y + half, "there ", Tone::Bad, &key.there),
-    ] {
-        let used = canvas.put(inner.x + 1, y, inner.width.saturating_sub(2), name, Tone::Dim);
-        let room = inner.width.saturating_sub(used + 2).max(1);
-        let lines = text::chop(value, usize::from(room));
-        for (row, line) in lines.iter().take(usize::from(half)).enumerate() {
-            canvas.put(inner.x + 1 + used, y + row as u16, room, line, tone);
-        }
-    }
+    canvas.lines(inner, &screen.lines[screen.scroll..]);
 }

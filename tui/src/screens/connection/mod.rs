@@ -3,6 +3,7 @@
 //! What is typed is saved first and tested then, so that a test never concerns anything else than what
 //! is opened later.
 
+mod fields;
 #[cfg(test)]
 pub mod tests;
 mod view;
@@ -13,85 +14,14 @@ use crate::commands::{ClusterCommand, Command, Outbox};
 use crate::keymap::Mode;
 use crate::keymap::action::Action;
 use crate::keymap::key::{Code, Key};
-use crate::messages::clusters::{ContextFields, Place};
+use crate::messages::clusters::{ContextFields, Place, ReachBy};
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::text_input::TextInput;
 use client::Failure;
+use fields::{FIELDS, Kind, WAYS};
 use operations::connection_test::ConnectionTest;
-
-/// A line to type into.
-struct Field {
-    label: &'static str,
-    /// Shown in place of an empty text: what that means.
-    empty: &'static str,
-    help: &'static str,
-    text: fn(&mut ContextFields) -> &mut String,
-}
-
-const FIELDS: [Field; 10] = [
-    Field {
-        label: "Name",
-        empty: "your name for the cluster, like prod",
-        help: "Letters, digits and -_.@",
-        text: |it| &mut it.name,
-    },
-    Field {
-        label: "Addresses",
-        empty: "https://10.0.0.1:2379",
-        help: "Client URLs of the members, separated by commas. One is enough: it names the others.",
-        text: |it| &mut it.endpoints,
-    },
-    Field {
-        label: "CA certificate",
-        empty: "the CAs that this machine trusts",
-        help: "File with the CA certificate that signed the members' certificates (PEM)",
-        text: |it| &mut it.cacert,
-    },
-    Field {
-        label: "Certificate",
-        empty: "none",
-        help: "File with a client certificate, if the members require one (PEM)",
-        text: |it| &mut it.cert,
-    },
-    Field {
-        label: "Key",
-        empty: "none",
-        help: "File with the private key of the client certificate (PEM)",
-        text: |it| &mut it.key,
-    },
-    Field {
-        label: "User",
-        empty: "none",
-        help: "The etcd user to log in as, if authentication is on",
-        text: |it| &mut it.user,
-    },
-    Field {
-        label: "Password from",
-        empty: "prompt: you are prompted for it",
-        help: "prompt, env:VARIABLE, file:PATH or command:COMMAND. The password is not saved.",
-        text: |it| &mut it.password_from,
-    },
-    Field {
-        label: "Colour",
-        empty: "none",
-        help: "Colour of the name in the header: red, yellow, green, cyan, blue or magenta",
-        text: |it| &mut it.color,
-    },
-    Field {
-        label: "May change it",
-        empty: "no",
-        help: "yes, or no for read-only sessions",
-        text: |it| &mut it.write,
-    },
-    Field {
-        label: "Separator",
-        empty: "/",
-        help: "Character between the parts of a key, which makes directories of them",
-        text: |it| &mut it.separator,
-    },
-];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum Stage {
@@ -111,8 +41,13 @@ pub struct ConnectionScreen {
     inputs: [TextInput; FIELDS.len()],
     /// The field that is typed into.
     at: usize,
-    /// Where the first texts come from.
-    origin: String,
+    /// As they were read, with the suggestions.
+    first: ContextFields,
+    reach_by: ReachBy,
+    /// Whether it was opened to give the same cluster other addresses.
+    is_rerouting: bool,
+    /// The files that begin with what is typed.
+    files: Vec<String>,
     problem: Option<String>,
     /// The request for the texts of the fields.
     reading: Option<RequestId>,
@@ -141,7 +76,7 @@ impl ConnectionScreen {
     }
 
     fn fields(&self) -> ContextFields {
-        let mut fields = ContextFields::default();
+        let mut fields = ContextFields { reach_by: self.reach_by, ..ContextFields::default() };
         for (field, input) in FIELDS.iter().zip(&self.inputs) {
             *(field.text)(&mut fields) = input.text().trim().to_owned();
         }
@@ -149,10 +84,93 @@ impl ConnectionScreen {
     }
 
     fn fill(&mut self, mut fields: ContextFields) {
+        self.reach_by = fields.reach_by;
+        if self.is_rerouting {
+            fields.same_cluster = "yes".to_owned();
+            self.step(2);
+        }
         for (field, input) in FIELDS.iter().zip(&mut self.inputs) {
             *input = TextInput::line((field.text)(&mut fields));
         }
-        self.origin = fields.origin;
+        self.first = fields;
+    }
+
+    pub fn reroute(&mut self, out: &mut Outbox, name: String) {
+        self.begin(out, Some(name));
+        self.is_rerouting = true;
+    }
+
+    /// The numbers of the fields that are shown.
+    fn shown(&self) -> Vec<usize> {
+        let is_shown = |at: &usize| {
+            FIELDS[*at].ways.contains(&self.reach_by)
+                && (FIELDS[*at].kind != Kind::SameCluster || self.saved.is_some())
+        };
+        (0..FIELDS.len()).filter(is_shown).collect()
+    }
+
+    fn step(&mut self, by: isize) {
+        let shown = self.shown();
+        let place = shown.iter().position(|at| *at == self.at).unwrap_or(0);
+        self.at = shown[place.saturating_add_signed(by).min(shown.len() - 1)];
+        self.files.clear();
+    }
+
+    /// The text before the last name in the field, and what that name could be instead.
+    fn suggestions(&self) -> (String, Vec<String>) {
+        let text = self.inputs[self.at].text();
+        let (mut names, last) = match FIELDS[self.at].kind {
+            Kind::SshHosts => (
+                self.first.ssh_names.clone(),
+                text.rsplit([',', ' ', '@']).next().unwrap_or_default(),
+            ),
+            Kind::KubeContext => (self.first.kube_names.clone(), text.as_str()),
+            Kind::YesOrNo | Kind::SameCluster => {
+                (vec!["yes".to_owned(), "no".to_owned()], text.as_str())
+            }
+            _ => (Vec::new(), ""),
+        };
+        match names.iter().position(|name| name == last) {
+            Some(taken) => {
+                names.rotate_left(taken + 1);
+                names.pop();
+            }
+            None => names.retain(|name| name.starts_with(last)),
+        }
+        (text[..text.len() - last.len()].to_owned(), names)
+    }
+
+    fn type_key(&mut self, out: &mut Outbox, key: Key) {
+        self.problem = None;
+        let input = &self.inputs[self.at];
+        let is_at_end = input.column == input.text().chars().count();
+        let way = WAYS.iter().position(|way| *way == self.reach_by).unwrap_or(0);
+        match (FIELDS[self.at].kind, key.code) {
+            (Kind::Way, Code::Right | Code::Char(' ')) => {
+                self.reach_by = WAYS[(way + 1) % WAYS.len()]
+            }
+            (Kind::Way, Code::Left) => self.reach_by = WAYS[(way + WAYS.len() - 1) % WAYS.len()],
+            (Kind::Pem | Kind::Store, Code::Right) if is_at_end => {
+                out.send(Effect::CompleteFile(input.text()))
+            }
+            (_, Code::Right) if is_at_end => {
+                let (before, names) = self.suggestions();
+                if let Some(name) = names.first() {
+                    self.inputs[self.at] = TextInput::line(&(before + name));
+                }
+            }
+            _ => {
+                self.input().press(key);
+            }
+        }
+    }
+
+    /// Text that is typed at the choice is for the field after it.
+    fn input(&mut self) -> &mut TextInput {
+        if FIELDS[self.at].kind == Kind::Way {
+            self.step(1);
+        }
+        &mut self.inputs[self.at]
     }
 
     /// The field that has to do with the step at which the test failed.
@@ -169,8 +187,17 @@ impl ConnectionScreen {
     }
 
     fn save(&mut self, out: &mut Outbox) {
-        // Without these two there is no connection.
-        if let Some(at) = (0..2).find(|at| self.inputs[*at].text().trim().is_empty()) {
+        let is_needed = |at: &usize| match FIELDS[*at].kind {
+            Kind::Name | Kind::SshHosts | Kind::KubeContext => true,
+            Kind::Urls => self.reach_by == ReachBy::Urls,
+            _ => false,
+        };
+        if let Some(at) = self
+            .shown()
+            .into_iter()
+            .filter(is_needed)
+            .find(|at| self.inputs[*at].text().trim().is_empty())
+        {
             self.at = at;
             self.problem = Some(format!("{} is missing", FIELDS[at].label));
             return;
@@ -217,7 +244,7 @@ impl Screen for ConnectionScreen {
         match self.editing() {
             Some(_) => vec![Action::Save, Action::NextField, Action::Cancel],
             None => {
-                vec![Action::Open, Action::ClusterSession, Action::TestConnection, Action::Back]
+                vec![Action::Open, Action::EditConnection, Action::TestConnection, Action::Back]
             }
         }
     }
@@ -227,7 +254,7 @@ impl Screen for ConnectionScreen {
             (Action::Open, Some(name)) => {
                 out.run(Command::Clusters(ClusterCommand::Visit(Place::Context(name))))
             }
-            (Action::ClusterSession, name) => {
+            (Action::EditConnection, name) => {
                 let at = self.field_to_change();
                 self.begin(out, name);
                 self.at = at;
@@ -243,20 +270,17 @@ impl Screen for ConnectionScreen {
     }
 
     fn edit(&mut self, _shared: &Shared, out: &mut Outbox, key: Key, action: Option<Action>) {
-        let last = FIELDS.len() - 1;
+        let last = self.shown().pop().unwrap_or(0);
         match (action, key.code) {
             (Some(Action::Cancel), _) => out.run(Command::Return),
             // What is typed while a file is read or written would be lost or not saved.
             _ if !self.is_ready() => {}
             (Some(Action::Save), _) => self.save(out),
             (None, Code::Enter) if self.at == last => self.save(out),
-            (Some(Action::NextField), _) => self.at = (self.at + 1) % FIELDS.len(),
-            (None, Code::Enter | Code::Down) => self.at = (self.at + 1).min(last),
-            (None, Code::Up | Code::BackTab) => self.at = self.at.saturating_sub(1),
-            (None, _) => {
-                self.problem = None;
-                self.inputs[self.at].press(key);
-            }
+            (Some(Action::NextField), _) if self.at == last => self.at = 0,
+            (Some(Action::NextField), _) | (None, Code::Enter | Code::Down) => self.step(1),
+            (None, Code::Up | Code::BackTab) => self.step(-1),
+            (None, _) => self.type_key(out, key),
             _ => {}
         }
     }
@@ -264,7 +288,7 @@ impl Screen for ConnectionScreen {
     fn paste(&mut self, text: &str) {
         if self.is_ready() {
             self.problem = None;
-            self.inputs[self.at].paste(text);
+            self.input().paste(text);
         }
     }
 
@@ -285,6 +309,14 @@ impl Screen for ConnectionScreen {
             }
             Msg::Reply(id, outcome) if waits_for == Some(id) => {
                 self.on_reply(out, outcome);
+                None
+            }
+            Msg::Files { typed, path, names }
+                if self.inputs[self.at].text() == typed
+                    && matches!(FIELDS[self.at].kind, Kind::Pem | Kind::Store) =>
+            {
+                self.inputs[self.at] = TextInput::line(&path);
+                self.files = names;
                 None
             }
             other => Some(other),

@@ -89,11 +89,11 @@ fn a_connection_is_saved_then_tested_then_opened() {
 fn enter_goes_through_the_fields_and_saves_at_the_end() {
     let mut scene = typing();
     scene.write("x");
-    for _ in 0..8 {
+    for _ in 0..9 {
         scene.press(&["enter"]);
         assert_eq!(scene.effects, []);
     }
-    scene.write("yes").press(&["enter", "enter"]);
+    scene.write("yes").press(&["enter", "enter", "enter"]);
     assert!(
         matches!(&scene.effects[..], [Effect::SaveContext { fields, .. }] if fields.write == "yes")
     );
@@ -124,4 +124,26 @@ fn after_a_failed_test_the_cursor_is_on_the_field_to_change() {
     scene.answer(reading, Ok(Reply::Context(Box::default())));
     let text = scene.text();
     assert!(text.contains("CA certificate that signed the members"), "{text}");
+}
+
+pub fn by_ssh() -> Scene {
+    let mut scene = home(ClusterList::default());
+    let fields = ContextFields {
+        ssh_names: vec!["cp1".into(), "cp2".into(), "web".into()],
+        ..ContextFields::default()
+    };
+    scene.press(&["c"]).answer(reading, Ok(Reply::Context(Box::new(fields))));
+    scene.write("prod").press(&["tab", "right", "tab"]);
+    scene
+}
+
+#[test]
+fn a_host_is_chosen_from_the_suggestions_and_needs_no_address() {
+    let mut scene = by_ssh();
+    assert!(scene.press(&["ctrl-s"]).text().contains("Hosts is missing"));
+    assert_eq!(scene.write("me@c").press(&["right", "right"]).effects, []);
+    let [Effect::SaveContext { fields, .. }] = &scene.press(&["ctrl-s"]).effects[..] else {
+        panic!()
+    };
+    assert_eq!((fields.reach_by, fields.ssh.as_str()), (super::ReachBy::Ssh, "me@cp2"));
 }

@@ -130,5 +130,5 @@ fn the_last_change_can_be_undone_from_everywhere() {
     let mut scene = Scene::remote(3, true);
     scene.press(&["U"]);
     assert_eq!((scene.effects.len(), scene.screen()), (0, "Cluster"));
-    assert!(scene.toast().contains("read-only"));
+    assert!(scene.offers_write_access());
 }

@@ -1,25 +1,16 @@
 //! Two versions of a key, line by line.
-//!
-//! JSON is compared as it is shown, one field a line, and what is not text as a hex dump.
 
 use crate::cluster::shared::Shared;
 use crate::commands::Outbox;
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Reply, RequestId};
-use crate::values::{Document, Form};
+use crate::values::difference;
 use crate::widgets::theme::Tone;
 use client::{Failure, FailureKind};
 use operations::history::KeyVersion;
-use text::diff::{self, Line};
 
 /// Values that are kept, so that the cursor can go back and forth.
 const VALUES_KEPT: usize = 8;
-/// Only the beginning of longer values is compared.
-const LINES_MOST: usize = 10_000;
-/// For eight bytes in a line.
-const HEX_COLUMNS: usize = 50;
-/// Equal lines above the first difference.
-const CONTEXT: usize = 3;
 
 #[derive(Debug, Default)]
 pub struct Comparison {
@@ -65,10 +56,9 @@ impl Comparison {
             return;
         }
         let value = |revision: Option<i64>| revision.and_then(|it| self.value(it));
-        self.lines = lines(value(shown.1), value(shown.0), columns);
+        self.lines = difference::lines(value(shown.1), value(shown.0), columns);
         self.shown = Some(shown);
-        let first = self.lines.iter().position(|(tone, _)| *tone != Tone::Text);
-        self.scroll = first.unwrap_or(0).saturating_sub(CONTEXT);
+        self.scroll = difference::beginning(&self.lines);
     }
 
     fn read(&mut self, shared: &Shared, out: &mut Outbox, version: &KeyVersion) {
@@ -110,37 +100,4 @@ impl Comparison {
         let most = self.lines.len().saturating_sub(height) as i64;
         self.scroll = (self.scroll as i64 + by).clamp(0, most) as usize;
     }
-}
-
-/// The differences in rows of at most `columns`. With one value only, its lines.
-fn lines(old: Option<&Vec<u8>>, new: Option<&Vec<u8>>, columns: usize) -> Vec<(Tone, String)> {
-    let values = [old, new].into_iter().flatten();
-    let is_binary = |value: &Vec<u8>| Document::new(value, Form::Decoded, 1).extension() == "bin";
-    let form = if values.clone().any(is_binary) { Form::Hex } else { Form::Decoded };
-    let is_pair = values.count() == 2;
-    let decoded = |value: Option<&Vec<u8>>| value.map_or_else(Vec::new, |it| decode(it, form));
-    let (old, new) = (decoded(old), decoded(new));
-    let mut rows = Vec::new();
-    for line in diff::compare(&old, &new) {
-        let (tone, sign, line) = match line {
-            Line::Removed(at) if !is_pair => (Tone::Text, "  ", &old[at]),
-            Line::Added(at) if !is_pair => (Tone::Text, "  ", &new[at]),
-            Line::Same { new: at, .. } => (Tone::Text, "  ", &new[at]),
-            Line::Removed(at) => (Tone::Bad, "- ", &old[at]),
-            Line::Added(at) => (Tone::Good, "+ ", &new[at]),
-        };
-        for part in text::chop(line, columns.saturating_sub(2).max(1)) {
-            rows.push((tone, format!("{sign}{part}")));
-        }
-    }
-    rows
-}
-
-/// The lines of a value, formatted: one field a line.
-fn decode(value: &[u8], form: Form) -> Vec<String> {
-    let columns = if form == Form::Hex { HEX_COLUMNS } else { usize::MAX };
-    let mut document = Document::new(value, form, columns);
-    document.load(LINES_MOST);
-    let lines = document.rows().iter().take(LINES_MOST);
-    lines.map(|pieces| pieces.iter().map(|(_, text)| text.as_str()).collect()).collect()
 }

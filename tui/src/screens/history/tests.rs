@@ -145,7 +145,7 @@ fn the_versions_are_read_again_when_one_turns_out_to_be_compacted() {
 fn a_read_only_session_puts_nothing_back() {
     let mut scene = shown(true);
     scene.press(&["down", "u"]);
-    assert!(edits(&scene).is_empty() && scene.toast().contains(":write"), "{}", scene.toast());
+    assert!(edits(&scene).is_empty() && scene.offers_write_access());
 }
 
 #[test]

@@ -44,6 +44,8 @@ pub struct HomeScreen {
     removing: Option<RequestId>,
     /// Whether the cursor was put on the cluster of this session.
     is_placed: bool,
+    /// The context for whose new hosts the prompt asks.
+    restoring: Option<String>,
 }
 
 impl HomeScreen {
@@ -112,6 +114,15 @@ impl HomeScreen {
     }
 }
 
+fn new_hosts(context: String, text: &str) -> Result<Place, String> {
+    match operations::request::list(text) {
+        hosts if hosts.is_empty() => {
+            Err("name the hosts on which a backup is to be restored".to_owned())
+        }
+        hosts => Ok(Place::NewHosts { context, hosts }),
+    }
+}
+
 /// `NAME` or `NAME NODES`.
 fn new_cluster(text: &str) -> Result<Place, String> {
     let usage = || format!("write a name and a number of nodes up to {NODES_MOST}, such as lab 3");
@@ -150,7 +161,12 @@ impl Screen for HomeScreen {
     }
 
     fn hints(&self, _shared: &Shared) -> Vec<Action> {
-        let on_contexts = [Action::ClusterSession, Action::TestConnection, Action::RemoveContext];
+        let on_contexts = [
+            Action::EditConnection,
+            Action::TestConnection,
+            Action::RemoveContext,
+            Action::Restore,
+        ];
         match self.table.current().map(|row| &row.place) {
             Some(Place::Context(_)) => [vec![Action::Open], on_contexts.to_vec()].concat(),
             Some(_) => vec![Action::Open],
@@ -171,10 +187,19 @@ impl Screen for HomeScreen {
             }
             Action::Back => out.run(Command::Return),
             Action::Refresh => self.request_list(out),
-            Action::NewCluster => self.ask_for_name(out),
+            Action::NewCluster => {
+                self.restoring = None;
+                self.ask_for_name(out);
+            }
+            Action::Restore => {
+                self.restoring = self.context(out);
+                if let Some(name) = &self.restoring {
+                    out.prompt(format!(" new hosts for {name}: "), "");
+                }
+            }
             Action::Connect => out.run(Command::Clusters(ClusterCommand::Edit(None))),
             Action::Learn => out.run(Command::Clusters(ClusterCommand::Visit(Place::Learn))),
-            Action::ClusterSession => {
+            Action::EditConnection => {
                 if let Some(name) = self.context(out) {
                     out.run(Command::Clusters(ClusterCommand::Edit(Some(name))));
                 }
@@ -195,7 +220,10 @@ impl Screen for HomeScreen {
         out: &mut Outbox,
         text: &str,
     ) -> Result<(), String> {
-        let place = new_cluster(text)?;
+        let place = match self.restoring.clone() {
+            Some(context) => new_hosts(context, text)?,
+            None => new_cluster(text)?,
+        };
         if let Place::New { name, .. } = &place
             && self.list.local.iter().any(|known| known.name == *name)
         {
@@ -278,6 +306,14 @@ impl Screen for HomeScreen {
         let about = "connect to a cluster that runs elsewhere";
         let connect = Entry::new("connect", about, Command::Clusters(ClusterCommand::Edit(None)));
         [list, connect].into_iter().chain(contexts).chain(local).collect()
+    }
+
+    fn complete(&mut self, _: &Shared, out: &mut Outbox, word: &str, text: &str) -> bool {
+        let takes_host = word.is_empty() && self.restoring.is_some();
+        if takes_host {
+            out.send(Effect::CompleteHost(text.to_owned()));
+        }
+        takes_host
     }
 
     fn ages(&self) -> bool {

@@ -241,7 +241,8 @@ mod tests {
         assert_eq!(source(&scene), Some(rename));
         let mut scene = Scene::remote(3, true);
         scene.keys().press(&["down", "M"]);
-        assert!(scene.toast().contains("read-only"));
+        assert!(scene.offers_write_access());
+        scene.press(&["esc"]);
         scene.press(&["x", "ctrl-u"]).write("/tmp/x.yaml").press(&["enter"]);
         assert_eq!(source(&scene), Some(EditSource::Export(ranges, "/tmp/x.yaml".into())));
     }

@@ -138,12 +138,9 @@ impl Tree {
         let read_at = if listing.reading_at == 0 { revision } else { listing.reading_at };
         listing.children.extend(children);
         listing.next = next;
-        if prefix == self.root
-            && listing.next.is_none()
-            && std::mem::take(&mut self.unfold_single)
-            && let [Child::Directory(only)] = listing.children.as_slice()
-        {
-            self.open.insert(only.clone());
+        if self.unfolding.as_deref() == Some(prefix) {
+            self.unfolding = self.only_directory(prefix).cloned();
+            self.open.extend(self.unfolding.clone());
         }
         let missed: Vec<Change> =
             self.recent.iter().filter(|it| it.meta.mod_revision > read_at).cloned().collect();

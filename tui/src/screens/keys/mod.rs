@@ -8,6 +8,8 @@ mod editor_tests;
 mod editor_view;
 mod listing;
 pub mod marks;
+#[cfg(test)]
+pub mod name_tests;
 mod navigation;
 mod palette;
 mod past;
@@ -56,6 +58,9 @@ pub struct KeysScreen {
     pub pane: ValuePane,
     /// Whether keys scroll the value and not the tree.
     pub focus_value: bool,
+    /// Whether it has the whole screen, and what is searched for in it then.
+    is_value_alone: bool,
+    sought_in_value: String,
     /// Whether the tree has been loaded: that begins when the screen is opened.
     started: bool,
     pub marks: Marks,
@@ -73,6 +78,7 @@ pub struct KeysScreen {
 enum PromptFor {
     #[default]
     Search,
+    SearchInValue,
     Prefix,
     /// To which the value is saved.
     File,
@@ -94,7 +100,7 @@ impl KeysScreen {
     fn start(&mut self, shared: &Shared, out: &mut Outbox) {
         if !self.started {
             self.started = true;
-            self.tree.unfold_single = true;
+            self.tree.unfolding = Some(self.tree.root.clone());
             self.tree.reset(shared, out);
         }
     }
@@ -156,6 +162,17 @@ impl Screen for KeysScreen {
                 false => vec![Action::Save, Action::EditOutside, Action::Cancel],
             };
         }
+        if self.is_value_alone {
+            return vec![
+                Action::Back,
+                Action::Filter,
+                Action::Edit,
+                Action::Format,
+                Action::CopyValue,
+                Action::History,
+                Action::SaveValue,
+            ];
+        }
         if shared.session.store().is_some() && self.tree.past.is_none() {
             return vec![
                 Action::TimeAxis,
@@ -188,18 +205,28 @@ impl Screen for KeysScreen {
                 Action::Open,
             ];
         }
-        let mut hints = vec![Action::Open, Action::Filter, Action::History];
-        if !shared.session.read_only {
+        let mut hints = Vec::new();
+        if shared.session.file.is_none() {
             hints.extend([Action::Edit, Action::New, Action::Delete]);
         }
+        hints.extend([Action::Open, Action::Filter, Action::History]);
         hints.extend([Action::Changes, Action::Past, Action::Format, Action::Jump, Action::Flat]);
         hints.extend([Action::EditOutside, Action::CopyValue, Action::SaveValue, Action::Parent]);
         hints.push(Action::DiskUsage);
         hints
     }
 
+    fn writes(&self, action: Action) -> bool {
+        action.writes() || matches!(action, Action::Edit | Action::EditOutside)
+    }
+
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
-        let height = layout::inner_rows(view::parts(shared.size).tree);
+        let parts = self.parts(shared.size);
+        let height = if self.focus_value {
+            self.pane.value_rows(parts.value)
+        } else {
+            layout::inner_rows(parts.tree)
+        };
         let page = height.saturating_sub(1).max(1) as i64;
         let end = i64::from(i32::MAX);
         if self.refuses_in_past(out, action) {
@@ -225,7 +252,7 @@ impl Screen for KeysScreen {
                 self.tree.flat ^= true;
                 self.tree.reset(shared, out);
             }
-            Action::Format => self.pane.next_form(view::parts(shared.size).value),
+            Action::Format => self.pane.next_form(parts.value),
             Action::Refresh => {
                 self.tree.reset(shared, out);
                 self.pane.read(shared, out);
@@ -349,10 +376,14 @@ impl Screen for KeysScreen {
             return;
         }
         self.follow_revision();
-        let parts = view::parts(shared.size);
+        self.is_value_alone &= self.focus_value && self.tree.current_key().is_some();
+        if !self.is_value_alone {
+            self.sought_in_value.clear();
+        }
+        let parts = self.parts(shared.size);
         let height = layout::inner_rows(parts.tree).max(1);
         self.tree.load_visible(shared, out, height);
-        self.pane.sought = self.tree.scan.as_ref().and_then(|scan| scan.search.in_values.clone());
+        self.pane.sought = self.sought();
         let row = self.tree.current().map(|row| &row.kind);
         self.pane.follow(shared, out, row, parts.value);
         self.totals.load(shared, out, &self.tree, height);
@@ -383,6 +414,7 @@ impl Screen for KeysScreen {
                 KeySearch::parse(text)?;
                 self.find(shared, out, text);
             }
+            PromptFor::SearchInValue => self.search_value(out, text),
             PromptFor::Prefix => self.show_prefix(shared, out, text::unescape(text)?),
             PromptFor::File => self.save_value(out, text)?,
             PromptFor::Revision => self.revision_entered(shared, out, text)?,

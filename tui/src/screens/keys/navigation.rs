@@ -1,7 +1,7 @@
 //! Moving in the tree: opening and closing directories, and showing another prefix.
 
+use super::KeysScreen;
 use super::tree::RowKind;
-use super::{KeysScreen, view};
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Outbox};
 use crate::messages::effect::Effect;
@@ -18,7 +18,7 @@ impl KeysScreen {
 
     pub(super) fn step(&mut self, shared: &Shared, rows: i64) {
         if self.focus_value {
-            self.pane.scroll(rows, view::parts(shared.size).value);
+            self.pane.scroll(rows, self.parts(shared.size).value);
         } else {
             let cursor = self.tree.list.cursor;
             let mut below = self.tree.rows.iter().skip(cursor).take(rows.max(0) as usize);
@@ -31,7 +31,7 @@ impl KeysScreen {
         }
     }
 
-    /// Folds or unfolds a directory, or goes on to the value of a key.
+    /// Folds or unfolds a directory, or shows the value of a key on the whole screen.
     pub(super) fn open(&mut self, shared: &Shared, out: &mut Outbox) {
         let Some(row) = self.tree.current().cloned() else { return };
         match row.kind {
@@ -39,11 +39,16 @@ impl KeysScreen {
                 if open {
                     self.tree.open.remove(&prefix);
                 } else {
+                    self.tree.unfolding = Some(prefix.clone());
                     self.tree.open.insert(prefix);
                 }
                 self.tree.rebuild();
             }
-            RowKind::Key(_) => self.focus_value = true,
+            RowKind::Key(_) if self.is_value_alone => self.find_in_value(out),
+            RowKind::Key(_) => {
+                self.focus_value = true;
+                self.is_value_alone = true;
+            }
             RowKind::More { prefix } | RowKind::Failed { prefix, .. } => {
                 if let Some(listing) = self.tree.listings.get_mut(&prefix) {
                     listing.failure = None;
@@ -118,7 +123,7 @@ impl KeysScreen {
         self.started = true;
         let tree = &mut self.tree;
         let searching = tree.scan.take().is_some();
-        tree.unfold_single = true;
+        tree.unfolding = Some(prefix.clone());
         tree.root = prefix;
         tree.rows.clear();
         (tree.list.cursor, tree.list.offset) = (0, 0);

@@ -8,7 +8,7 @@ use crate::messages::key_search::KeySearch;
 use crate::messages::msg::{Change, Child, RequestId, ScanProgress};
 use crate::widgets::list::List;
 use client::Failure;
-use client::key_range::{KeyRange, next_level};
+use client::key_range::{KeyRange, next_level, parent};
 use client::keys::KeyMeta;
 use operations::time::Now;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -162,8 +162,8 @@ pub struct Tree {
     /// When keys changed on the screen, for marking them.
     pub changed: HashMap<Vec<u8>, Now>,
     pub scan: Option<Scan>,
-    /// Whether a directory that is the only child of the root is unfolded when it is loaded.
-    pub unfold_single: bool,
+    /// If this directory turns out to contain only another one, that is unfolded too.
+    pub unfolding: Option<Vec<u8>>,
     /// The row to put the cursor on when it is loaded.
     pub wanted: Option<RowName>,
 }
@@ -221,13 +221,44 @@ impl Tree {
         // A cursor on `More` stays in place: the rows that were loaded there are what the user
         // wants.
         if let Some(kept) = kept.filter(|(kind, _)| *kind != MORE)
-            && self.current().map(row_name).as_ref() != Some(&kept)
-            && let Some(at) = self.rows.iter().position(|row| row_name(row) == kept)
+            && let Some(at) = std::iter::once(self.list.cursor)
+                .chain(0..self.rows.len())
+                .find(|at| self.rows.get(*at).is_some_and(|row| self.is_named(row, &kept)))
         {
             self.list.cursor = at;
             self.wanted = None;
         }
         self.list.clamp(self.rows.len());
+    }
+
+    fn is_named(&self, row: &TreeRow, (kind, name): &RowName) -> bool {
+        match &row.kind {
+            RowKind::Directory { prefix, .. } => {
+                *kind == 0
+                    && prefix.starts_with(name)
+                    && name.starts_with(self.head_of_chain(prefix))
+            }
+            RowKind::Key(meta) => *kind == 1 && meta.key == *name,
+            RowKind::More { .. } | RowKind::Failed { .. } => false,
+        }
+    }
+
+    /// The directory that is all that this one contains. The two share a row.
+    pub fn only_directory(&self, prefix: &[u8]) -> Option<&Vec<u8>> {
+        match &self.listings.get(prefix).filter(|listing| listing.next.is_none())?.children[..] {
+            [Child::Directory(only)] => Some(only),
+            _ => None,
+        }
+    }
+
+    /// The first of the directories that share the row of this one.
+    pub fn head_of_chain<'a>(&self, mut prefix: &'a [u8]) -> &'a [u8] {
+        while parent(prefix).len() > self.root.len()
+            && self.only_directory(parent(prefix)).is_some()
+        {
+            prefix = parent(prefix);
+        }
+        prefix
     }
 
     fn flatten(&self, prefix: &[u8], depth: u16, rows: &mut Vec<TreeRow>) {
@@ -238,6 +269,12 @@ impl Tree {
                     rows.push(TreeRow { depth, kind: RowKind::Key(meta.clone()) });
                 }
                 Child::Directory(directory) => {
+                    let mut directory = directory;
+                    while self.open.contains(directory)
+                        && let Some(only) = self.only_directory(directory)
+                    {
+                        directory = only;
+                    }
                     let open = self.open.contains(directory);
                     let kind = RowKind::Directory { prefix: directory.clone(), open };
                     rows.push(TreeRow { depth, kind });

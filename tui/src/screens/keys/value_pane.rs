@@ -9,6 +9,7 @@ use crate::commands::Outbox;
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Reply, RequestId};
 use crate::values::{Document, Form, Needle};
+use crate::widgets::canvas::fit_middle;
 use crate::widgets::layout;
 use client::Failure;
 use client::keys::KeyMeta;
@@ -37,14 +38,11 @@ pub struct ValuePane {
     pub scroll: usize,
     /// The text for which values are searched.
     pub sought: Option<Needle>,
+    /// Where it was found last.
+    pub found_row: Option<usize>,
     pub reading_lease: Option<RequestId>,
     /// Seconds left and seconds granted, and when that was true.
     pub lease: Option<(i64, i64, Now)>,
-}
-
-/// Lines of the pane that hold the value, below the metadata.
-pub fn value_rows(area: Rect) -> usize {
-    layout::inner_rows(area).saturating_sub(metadata_lines(area))
 }
 
 /// Lines of the metadata: fewer in a low pane, so that the value is visible as well.
@@ -56,7 +54,21 @@ fn value_columns(area: Rect) -> usize {
     usize::from(area.width.saturating_sub(4)).max(1)
 }
 
+/// A whole key, unless that would take more than a third of the pane.
+pub fn name_lines(key: &[u8], area: Rect) -> Vec<String> {
+    let columns = value_columns(area);
+    let name = fit_middle(&text::escape(key), columns * (layout::inner_rows(area) / 3).max(1));
+    text::chop(&name, columns).into_iter().map(str::to_owned).collect()
+}
+
 impl ValuePane {
+    /// Lines of the pane that hold the value, below the metadata.
+    pub fn value_rows(&self, area: Rect) -> usize {
+        let further =
+            name_lines(self.key.as_deref().unwrap_or_default(), area).len().saturating_sub(1);
+        layout::inner_rows(area).saturating_sub(metadata_lines(area) + further)
+    }
+
     /// Shows the row under the cursor in an area of this size.
     pub fn follow(&mut self, shared: &Shared, out: &mut Outbox, row: Option<&RowKind>, area: Rect) {
         if self.columns != value_columns(area) {
@@ -145,12 +157,15 @@ impl ValuePane {
         }
     }
 
-    /// Scrolls to the text that the user searches for.
-    fn show_sought(&mut self) {
-        if let Some(needle) = &self.sought {
-            let row = self.document.find(|row| needle.columns(row).is_some());
-            self.scroll = row.unwrap_or_default().saturating_sub(ROWS_ABOVE_SOUGHT);
-        }
+    /// Scrolls to the next row with the text that the user searches for, or to the first one again.
+    pub fn show_sought(&mut self) -> Option<usize> {
+        let needle = self.sought.as_ref()?;
+        let after = self.found_row.map_or(0, |row| row + 1);
+        self.found_row = [after, 0]
+            .into_iter()
+            .find_map(|from| self.document.find(from, |row| needle.columns(row).is_some()));
+        self.scroll = self.found_row?.saturating_sub(ROWS_ABOVE_SOUGHT);
+        self.found_row
     }
 
     /// Reads the time to live, which only the leader knows.
@@ -199,7 +214,7 @@ impl ValuePane {
     pub fn scroll(&mut self, lines: i64, area: Rect) {
         let wanted = (self.scroll as i64).saturating_add(lines).max(0) as usize;
         // There may be fewer rows.
-        self.document.load(wanted.saturating_add(value_rows(area)));
-        self.scroll = wanted.min(self.document.rows().len().saturating_sub(value_rows(area)));
+        self.document.load(wanted.saturating_add(self.value_rows(area)));
+        self.scroll = wanted.min(self.document.rows().len().saturating_sub(self.value_rows(area)));
     }
 }

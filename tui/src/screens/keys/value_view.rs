@@ -3,15 +3,15 @@
 use super::KeysScreen;
 use super::totals::size_text;
 use super::tree::{RowKind, TreeRow};
-use super::value_pane::{ValuePane, metadata_lines};
+use super::value_pane::{ValuePane, metadata_lines, name_lines};
 use crate::cluster::shared::{MASKED, Shared};
 use crate::messages::totals::{Size, Total};
-use crate::widgets::canvas::{Canvas, Piece};
+use crate::widgets::canvas::{Canvas, Piece, fit_middle};
 use crate::widgets::hit::Hit;
 use crate::widgets::theme::Tone;
 use client::Failure;
 use operations::time::Now;
-use ratatui::layout::Rect;
+use ratatui::layout::{Margin, Rect};
 use unicode_width::UnicodeWidthStr;
 
 /// The keys that find out more about a directory.
@@ -58,10 +58,10 @@ pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>, area:
         }
         return;
     }
-    if pane.key.is_none() {
-        return;
-    }
-    let lines = metadata(pane, shared.now, metadata_lines(area));
+    let Some(key) = &pane.key else { return };
+    let mut lines =
+        Vec::from_iter(name_lines(key, area).into_iter().map(|part| vec![(Tone::Title, part)]));
+    lines.extend(metadata(pane, shared.now, metadata_lines(area)));
     let mut y = inner.y;
     for pieces in &lines {
         canvas.line(inner.x + 1, y, inner.width.saturating_sub(2), pieces);
@@ -92,7 +92,11 @@ fn directory(
 ) -> Vec<Vec<Piece>> {
     let height = usize::from(area.height);
     let hints = (height.saturating_sub(2) / 3).min(DIRECTORY_KEYS.len());
-    let mut lines = vec![vec![(Tone::Directory, text::escape(prefix))]];
+    let mut lines = Vec::from_iter(
+        name_lines(prefix, area.outer(Margin::new(1, 1)))
+            .into_iter()
+            .map(|part| vec![(Tone::Directory, part)]),
+    );
     match total {
         None => lines.push(vec![(Tone::Dim, "counting …".to_owned())]),
         Some(Err(failure)) => lines.push(vec![(Tone::Bad, failure.text.clone())]),
@@ -102,7 +106,7 @@ fn directory(
                 size => (Tone::Text, format!(", {} of values", size_text(size))),
             };
             lines.extend([vec![(Tone::Text, text::keys(total.keys)), size], Vec::new()]);
-            let room = (usize::from(area.width), height.saturating_sub(hints + 4));
+            let room = (usize::from(area.width), height.saturating_sub(hints + lines.len() + 1));
             lines.extend(first_keys(shared, prefix, total, room));
         }
     }
@@ -126,7 +130,7 @@ fn first_keys(
     let column = shown.iter().map(|it| name(&it.key).width()).max().unwrap_or(0).min(width * 3 / 5);
     let mut lines = Vec::new();
     for glimpse in shown {
-        let name = text::fit(&name(&glimpse.key), column);
+        let name = fit_middle(&name(&glimpse.key), column);
         let pad = " ".repeat(column.saturating_sub(name.width()) + 2);
         let value = match &glimpse.text {
             _ if shared.masks(&glimpse.key) => "••••••",
@@ -142,20 +146,16 @@ fn first_keys(
     lines
 }
 
-/// Name, revisions and lease, in at most `lines` lines.
+/// Revisions and lease, in fewer than `lines` lines.
 fn metadata(pane: &ValuePane, now: Now, lines: usize) -> Vec<Vec<Piece>> {
     let label = |name: &str| (Tone::Dim, format!("{name} "));
-    let key = pane.key.as_deref().map(text::escape).unwrap_or_default();
-    let name = vec![(Tone::Title, key)];
     let status = |tone: Tone, line: String| vec![vec![(tone, line)]];
     let Some((meta, bytes)) = &pane.found else {
-        let mut all = vec![name];
-        all.extend(match (&pane.failure, pane.gone) {
+        return match (&pane.failure, pane.gone) {
             (Some(failure), _) => status(Tone::Bad, failure.text.clone()),
             (None, true) => status(Tone::Warn, "this key does not exist".to_owned()),
             (None, false) => status(Tone::Dim, "reading …".to_owned()),
-        });
-        return all;
+        };
     };
     let size = text::size(bytes.len() as i64);
     let cut = if pane.document.is_cut { " (beginning shown)" } else { "" };
@@ -177,9 +177,9 @@ fn metadata(pane: &ValuePane, now: Now, lines: usize) -> Vec<Vec<Piece>> {
     };
     if lines < 5 {
         let second = trouble.map_or_else(|| [numbers, size, lease].concat(), |piece| vec![piece]);
-        return vec![name, second];
+        return vec![second];
     }
-    vec![name, numbers, size, lease, trouble.into_iter().collect()]
+    vec![numbers, size, lease, trouble.into_iter().collect()]
 }
 
 fn lease_pieces(pane: &ValuePane, now: Now, lease: i64) -> Vec<Piece> {

@@ -4,7 +4,7 @@ use super::totals::size_text;
 use super::tree::{Live, RowKind, Scan, Tree, TreeRow};
 use super::{KeysScreen, value_view};
 use crate::cluster::shared::Shared;
-use crate::widgets::canvas::{Canvas, Piece};
+use crate::widgets::canvas::{Canvas, Piece, fit_middle};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
@@ -26,6 +26,18 @@ pub struct Parts {
     pub value: Rect,
 }
 
+impl KeysScreen {
+    /// A value that is alone covers the tree.
+    pub(super) fn parts(&self, size: (u16, u16)) -> Parts {
+        let parts = parts(size);
+        if self.is_value_alone {
+            Parts { value: parts.tree.union(parts.value), ..parts }
+        } else {
+            parts
+        }
+    }
+}
+
 pub fn parts(size: (u16, u16)) -> Parts {
     let body = layout::frame(size).body;
     let path = Rect { height: 1.min(body.height), ..body };
@@ -41,9 +53,11 @@ pub fn parts(size: (u16, u16)) -> Parts {
 }
 
 pub fn draw(screen: &KeysScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
-    let parts = parts(shared.size);
+    let parts = screen.parts(shared.size);
     path(screen, shared, canvas, parts.path);
-    tree(screen, shared, canvas, parts.tree);
+    if !screen.is_value_alone {
+        tree(screen, shared, canvas, parts.tree);
+    }
     value_view::draw(screen, shared, canvas, parts.value);
 }
 
@@ -226,7 +240,8 @@ fn draw_row(tree: &Tree, canvas: &mut Canvas<'_>, line: Rect, row: &TreeRow) {
     match &row.kind {
         RowKind::Directory { prefix, open } => {
             let glyph = if *open { "▾ " } else { "▸ " };
-            let name = text::escape(&prefix[parent_length(tree, prefix)..]);
+            let name = text::escape(&prefix[parent_length(tree, tree.head_of_chain(prefix))..]);
+            let name = fit_middle(&name, usize::from(room.saturating_sub(2)));
             canvas.line(x, line.y, room, &[(Tone::Dim, glyph.into()), (Tone::Directory, name)]);
         }
         RowKind::Key(meta) => {
@@ -236,11 +251,13 @@ fn draw_row(tree: &Tree, canvas: &mut Canvas<'_>, line: Rect, row: &TreeRow) {
             let from = if from == meta.key.len() { 0 } else { from };
             let tone =
                 if tree.changed.contains_key(&meta.key) { Tone::Changed } else { Tone::Text };
-            let mut pieces =
-                vec![(Tone::Dim, "  ".to_owned()), (tone, text::escape(&meta.key[from..]))];
-            if meta.lease != 0 {
-                pieces.push((Tone::Dim, " ttl".to_owned()));
-            }
+            let lease = if meta.lease == 0 { "" } else { " ttl" };
+            let name = fit_middle(
+                &text::escape(&meta.key[from..]),
+                usize::from(room).saturating_sub(2 + lease.len()),
+            );
+            let pieces =
+                [(Tone::Dim, "  ".to_owned()), (tone, name), (Tone::Dim, lease.to_owned())];
             canvas.line(x, line.y, room, &pieces);
         }
         RowKind::More { prefix } => {

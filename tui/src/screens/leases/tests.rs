@@ -106,8 +106,7 @@ fn marked_leases_are_revoked_together_and_their_locks_go_to_others() {
 fn a_read_only_session_says_so_before_it_asks() {
     let mut scene = Scene::remote(3, true);
     scene.leases().press(&["x"]);
-    assert!(!scene.asks());
-    assert!(scene.toast().contains("read-only"));
+    assert!(scene.offers_write_access());
 }
 
 #[test]
@@ -180,7 +179,7 @@ fn resigning_deletes_only_the_key_of_the_holder() {
     assert!(text.contains("The lock deploy goes to lease 20"), "{text}");
     let delete = KeyEdit { key: "deploy/30".into(), expect: 1_100 + 0x30, new: None };
     assert_eq!(scene.press(&["right", "enter"]).edits(), [delete]);
-    assert!(!Scene::remote(3, true).leases().press(&["r"]).asks());
+    assert!(Scene::remote(3, true).leases().press(&["r"]).offers_write_access());
 }
 
 #[test]

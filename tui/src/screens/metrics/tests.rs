@@ -160,7 +160,7 @@ fn a_page_elsewhere_belongs_to_the_member_that_it_names() {
 #[test]
 fn the_screen_cluster_opens_the_explanation_of_its_member() {
     let mut scene = measured(0.1);
-    scene.press(&["1", "enter"]);
+    scene.press(&["1", "enter", "enter"]);
     assert_eq!(scene.screen(), "Metrics");
     let text = scene.text();
     assert!(text.contains("Syncing its log to disk takes"), "{text}");

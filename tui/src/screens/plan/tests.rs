@@ -180,11 +180,11 @@ fn a_step_that_would_stop_writes_is_confirmed_again_if_the_facts_change() {
 }
 
 #[test]
-fn esc_ends_after_the_step_and_asked_again_does_not_wait_for_it() {
+fn a_stop_ends_after_the_step_and_asked_again_does_not_wait_for_it() {
     let mut scene = compacted();
     scene.press(&["a"]);
     let sent = asked(&scene);
-    scene.press(&["esc"]);
+    scene.press(&["esc", "right", "enter"]);
     scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
     answer(&mut scene, Ok(Answer::Status(small(2, 1))));
     assert_eq!(requests(&scene), [], "n3 is not begun");
@@ -194,10 +194,40 @@ fn esc_ends_after_the_step_and_asked_again_does_not_wait_for_it() {
     assert!(scene.text().contains("✓ 2  defragment n2"), "it goes on where it was");
     scene.press(&["enter"]);
     let sent = asked(&scene);
-    scene.press(&["esc", "esc"]);
+    scene.press(&["x", "x"]);
     assert!(scene.text().contains("did not wait for the result"));
     scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
     assert_eq!(requests(&scene), [], "the late answer is for nobody");
+}
+
+pub fn running() -> Scene {
+    let mut scene = compacted();
+    scene.press(&["y"]);
+    scene
+}
+
+#[test]
+fn a_running_plan_goes_on_behind_other_screens_and_quitting_asks() {
+    let mut scene = running();
+    let sent = asked(&scene);
+    assert!(scene.text().contains("★ leader"), "the members stand above the steps");
+    assert_eq!(scene.press(&["esc", "enter", "2"]).screen(), "Keys");
+    assert!(scene.text().lines().next().unwrap().contains(" defragment n2"));
+    for key in ["q", "ctrl-c"] {
+        let words = scene.press(&[key]).words();
+        assert!(
+            scene.effects.is_empty()
+                && words.contains("is not finished")
+                && words.contains("To resume"),
+            "{words}"
+        );
+        scene.press(&["esc"]);
+    }
+    assert_eq!(scene.press(&["ctrl-z"]).effects, []);
+    scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
+    answer(&mut scene, Ok(Answer::Status(small(2, 1))));
+    assert_eq!(requests(&scene), [Maintenance::Defragment { endpoint: url(3) }]);
+    assert_eq!(scene.press(&[">"]).screen(), "Plan");
 }
 
 /// It may also be raised while the plan is open.
@@ -258,7 +288,8 @@ fn a_read_only_session_shows_the_plan_and_runs_nothing() {
     for key in ["enter", "a"] {
         scene.press(&[key]);
         assert_eq!(requests(&scene), []);
-        assert!(scene.toast().contains("read-only"));
+        assert!(scene.offers_write_access());
+        scene.press(&["esc"]);
         scene.now = scene.now.plus_ms(500);
     }
 }

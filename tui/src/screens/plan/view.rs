@@ -1,64 +1,130 @@
-//! Draws a plan: why, the steps, and the step under the cursor with its effect and its command.
+//! Draws a plan: the members, the steps, and the step under the cursor or what is left to the user.
 
-use super::OpenPlan;
+use super::{OpenPlan, PlanScreen};
 use crate::cluster::shared::Shared;
-use crate::screens::cluster::health_style;
-use crate::widgets::canvas::{Canvas, Piece};
+use crate::keymap::action::Action;
+use crate::screens::cluster::{cards_height, draw_cards, health_style};
+use crate::widgets::canvas::{Canvas, Piece, paragraphs};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use operations::cluster::quorum::Severity;
-use operations::plans::{Check, Row, State, Status};
+use operations::cluster::saved_plan::StepId;
+use operations::plans::{Check, State, Status};
 use ratatui::layout::Rect;
 use unicode_width::UnicodeWidthStr;
 
 /// Rows of the list that stay visible, whatever else there is to say.
 const STEPS_LEAST: usize = 3;
-/// The same for the lines about one step.
-const DETAILS_LEAST: usize = 10;
 /// The narrowest column in which the text of a step is wrapped.
 const WRAPPED_LEAST: usize = 24;
 /// The indent of a text below the name of its step.
 const BELOW: usize = 8;
 
-pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
-    let body = layout::frame(shared.size).body;
-    let rows = &open.driver.runner().rows;
-    let mut title = vec![(Tone::Title, open.driver.plan().title(&shared.situation()))];
+pub fn draw(screen: &PlanScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
+    let mut body = layout::frame(shared.size).body;
+    let width = usize::from(body.width.saturating_sub(4));
+    let Some(open) = &screen.open else {
+        let title = screen.queue.request.as_ref().map_or("Plan".to_owned(), ToString::to_string);
+        let inner = canvas.frame(body, &[(Tone::Title, title)], true);
+        return canvas.lines(inner, &paragraphs(&[without_plan(screen, shared)], width));
+    };
+    let count = open.driver.runner().rows.len();
+    let is_untouched = open.driver.is_untouched();
+    let mut facts = paragraphs(&facts(screen, open, shared), width);
+    let mut details = paragraphs(&details(open, shared, screen.shows_commands), width);
+    // Before it runs, the plan itself matters most.
+    let needed = if is_untouched { facts.len() + count + 1 } else { STEPS_LEAST.min(count) }
+        + details.len()
+        + 1;
+    let cards = cards_height(shared);
+    if cards > 0 && cards + needed <= layout::inner_rows(body) {
+        draw_cards(shared, canvas, layout::take(&mut body, cards));
+    }
+    let mut title =
+        vec![(Tone::Title, text::capitalized(&open.driver.plan().title(&shared.situation())))];
     title.extend(progress(open));
-    let inner = canvas.frame(body, &title, true);
-    let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
-    let width = usize::from(inner.width);
-    let facts = open.driver.plan().facts(&shared.situation()).into_iter();
-    let mut facts: Vec<Piece> = facts.map(|(level, text)| (level.into(), text)).collect();
-    let warnings = open.driver.runner().findings().iter().filter(|it| it.status == Status::Warning);
-    facts.extend(warnings.map(|it| (Tone::Warn, format!("! {}", it.text))));
-    let facts = paragraphs(&facts, width);
-    let mut details = paragraphs(&details(open, shared), width);
-    let height = usize::from(inner.height);
-    // A long script does not push the steps out of view.
-    let room = height.saturating_sub(facts.len() + rows.len() + 2).max(DETAILS_LEAST);
+    let mut inner = canvas.frame(body, &title, true);
+    let room = usize::from(inner.height).saturating_sub(STEPS_LEAST.min(count) + 1);
     if details.len() > room {
-        details.truncate(room - 1);
-        details.push((Tone::Dim, "… press c to copy all commands".to_owned()));
+        details.truncate(room.saturating_sub(1));
+        details.push((
+            Tone::Dim,
+            format!("… press {} to copy all commands", shared.key("Plan", Action::CopyCommand)),
+        ));
     }
-    // Each part is followed by an empty line if there is room.
-    let spaced = |lines: usize| lines + usize::from(lines > 0 && height > 16);
-    let steps = rows.len().min(height.saturating_sub(details.len() + 1).max(STEPS_LEAST));
-    let facts_height = height.saturating_sub(steps + details.len() + 1).min(facts.len());
+    facts.truncate(room.saturating_sub(details.len()));
+    let gap = usize::from(
+        !facts.is_empty() && facts.len() + count + details.len() + 2 <= inner.height.into(),
+    );
+    canvas.lines(layout::take(&mut inner, facts.len() + gap), &facts);
+    let list = Rect {
+        x: inner.x + 1,
+        width: width as u16,
+        height: inner.height.saturating_sub(details.len() as u16 + 1),
+        ..inner
+    };
+    layout::take(&mut inner, draw_steps(open, shared, canvas, list) + 1);
+    canvas.lines(inner, &details);
+}
+
+fn without_plan(screen: &PlanScreen, shared: &Shared) -> Piece {
+    let text = match (&screen.queue.failure, &screen.queue.request) {
+        (Some(why), _) => return (Tone::Bad, format!("✗ {why}")),
+        _ if screen.queue.is_empty() => "no plan is open",
+        (_, Some(request)) if request.backup().is_some() && !shared.is_reconnecting => {
+            "reading the backup …"
+        }
+        _ => "querying the members and their hosts …",
+    };
+    (Tone::Dim, text.to_owned())
+}
+
+/// What stands above the steps.
+fn facts(screen: &PlanScreen, open: &OpenPlan, shared: &Shared) -> Vec<Piece> {
+    let mut facts = Vec::new();
+    if let Some(backup) =
+        screen.queue.preparation.backup.as_ref().filter(|_| open.driver.is_untouched())
+    {
+        facts.extend(backup.doubt.iter().map(|doubt| (Tone::Bad, format!("▲ {doubt}"))));
+        facts.extend(backup.notes.iter().map(|note| (Tone::Text, note.clone())));
+    }
+    facts.extend(
+        screen
+            .queue
+            .later
+            .iter()
+            .map(|request| (Tone::Text, format!("A further plan follows: {request}"))),
+    );
+    if open.is_done() {
+        return facts;
+    }
+    let warnings =
+        open.driver.runner().findings().iter().filter(|finding| finding.status == Status::Warning);
+    facts.extend(warnings.map(|finding| (Tone::Warn, format!("! {}", finding.text))));
+    if !open.driver.is_busy() {
+        facts.extend(
+            open.driver
+                .plan()
+                .facts(&shared.situation())
+                .into_iter()
+                .map(|(level, text)| (level.into(), text)),
+        );
+    }
+    facts
+}
+
+/// Returns the rows that it has used.
+fn draw_steps(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>, inner: Rect) -> usize {
+    let width = usize::from(inner.width);
+    let spare = usize::from(inner.height);
     let mut y = inner.y;
-    for (tone, line) in facts.iter().take(facts_height) {
-        canvas.put(inner.x, y, inner.width, line, *tone);
-        y += 1;
-    }
-    y += (spaced(facts_height) - facts_height) as u16;
-    let spare = usize::from(inner.bottom().saturating_sub(y)).saturating_sub(details.len() + 1);
     let fits = |lines: &Vec<Vec<_>>| lines.iter().map(Vec::len).sum::<usize>() <= spare;
     let whole = [Shape::Beside(width), Shape::Below(width)].map(|it| step_lines(open, shared, it));
     let lines =
         whole.into_iter().find(fits).unwrap_or_else(|| step_lines(open, shared, Shape::Cut));
-    let first = open.list.first_visible(rows.len(), steps);
-    for (index, lines) in lines.iter().enumerate().skip(first).take(steps) {
+    let first = open.list.cursor.saturating_sub(spare / 2).min(lines.len().saturating_sub(spare));
+    for (index, lines) in lines.iter().enumerate().skip(first).take(spare) {
         for pieces in lines.iter().take(usize::from(inner.bottom().saturating_sub(y))) {
             let line = Rect { y, height: 1, ..inner };
             canvas.line(line.x, y, line.width, pieces);
@@ -69,13 +135,7 @@ pub fn draw(open: &OpenPlan, shared: &Shared, canvas: &mut Canvas<'_>) {
             y += 1;
         }
     }
-    y += 1;
-    for (tone, line) in details {
-        if y < inner.bottom() {
-            canvas.put(inner.x, y, inner.width, &line, tone);
-        }
-        y += 1;
-    }
+    usize::from(y - inner.y)
 }
 
 /// Where the text of a step stands: wrapped to a width beside its name or below it, or cut.
@@ -89,12 +149,12 @@ enum Shape {
 /// The lines of each step.
 fn step_lines(open: &OpenPlan, shared: &Shared, shape: Shape) -> Vec<Vec<Vec<Piece>>> {
     let rows = &open.driver.runner().rows;
-    let names: Vec<String> = rows.iter().map(|row| row.step.title(&shared.situation())).collect();
+    let names: Vec<String> = rows.iter().map(|row| row.step.label(&shared.situation())).collect();
     let widest = names.iter().map(|name| name.width()).max().unwrap_or(0);
-    let lines = |(index, row): (usize, &Row)| {
+    let lines = |index: usize| {
         let name = format!("{:>2}  {:<widest$}  ", index + 1, names[index]);
         let beside = 2 + name.width();
-        let (tone, glyph, result) = state(row, shared);
+        let (tone, glyph, result) = state(open, index, shared);
         let (indent, parts) = match shape {
             Shape::Beside(width) | Shape::Below(width) if beside + result.width() <= width => {
                 (beside, vec![result])
@@ -117,7 +177,7 @@ fn step_lines(open: &OpenPlan, shared: &Shared, shape: Shape) -> Vec<Vec<Vec<Pie
         let rest = parts.map(|part| vec![(Tone::Text, " ".repeat(indent)), (tone, part)]);
         std::iter::once(first).chain(rest).collect()
     };
-    rows.iter().enumerate().map(lines).collect()
+    (0..rows.len()).map(lines).collect()
 }
 
 /// How far it is, for the title.
@@ -136,10 +196,10 @@ fn progress(open: &OpenPlan) -> Option<Piece> {
 }
 
 /// Colour, symbol and result of a step.
-fn state(row: &Row, shared: &Shared) -> (Tone, &'static str, String) {
-    match &row.state {
+fn state(open: &OpenPlan, index: usize, shared: &Shared) -> (Tone, &'static str, String) {
+    match &open.driver.runner().rows[index].state {
         State::Waiting => {
-            let (tone, text) = outlook(row, shared);
+            let (tone, text) = outlook(open, index, shared);
             (tone, "·", text)
         }
         State::Running(since, progress) => {
@@ -153,9 +213,15 @@ fn state(row: &Row, shared: &Shared) -> (Tone, &'static str, String) {
 }
 
 /// What is to be said about the step under the cursor, and the setting.
-fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
-    let mut lines = Vec::new();
-    if let Some((name, value)) = open.driver.plan().setting(&shared.situation()) {
+fn details(open: &OpenPlan, shared: &Shared, shows_commands: bool) -> Vec<(Tone, String)> {
+    let mut lines =
+        if open.is_done() && !shows_commands { duties(open, shared) } else { Vec::new() };
+    if let Some((name, value)) = open
+        .driver
+        .plan()
+        .setting(&shared.situation())
+        .filter(|_| !open.driver.is_busy() && !open.is_done())
+    {
         lines.push((Tone::Text, format!("{name}: {value}  (press e to change it)")));
     }
     let Some(row) = open.driver.runner().rows.get(open.list.cursor) else { return lines };
@@ -163,7 +229,7 @@ fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
     match &row.state {
         State::Skipped(why) => lines.push((Tone::Warn, format!("{number}: {why}"))),
         State::Waiting => {
-            let (tone, text) = outlook(row, shared);
+            let (tone, text) = outlook(open, open.list.cursor, shared);
             lines.push((tone, format!("{number}: {text}")));
         }
         State::Running(_, progress) => lines.push((Tone::Accent, format!("{number}: {progress}"))),
@@ -177,8 +243,10 @@ fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
             lines.push((Tone::Text, "Press enter to try again, or s to skip this step".to_owned()));
         }
     }
-    if let Some(refusal) = shared.session.write_refusal().filter(|_| row.step.writes()) {
-        lines.push((Tone::Warn, refusal.to_owned()));
+    if !shows_commands
+        && (matches!(row.state, State::Done(_)) || !row.step.needs_user(&shared.situation()))
+    {
+        return lines;
     }
     let commands = row.commands(&shared.situation());
     let prompt = |command: &str| if command.starts_with(['#', ' ']) { "" } else { "$ " };
@@ -188,9 +256,28 @@ fn details(open: &OpenPlan, shared: &Shared) -> Vec<(Tone, String)> {
     lines
 }
 
+/// The result of a plan that is done, and what its steps have left to the user.
+fn duties(open: &OpenPlan, shared: &Shared) -> Vec<Piece> {
+    let result = open.driver.plan().result(&shared.situation());
+    let mut lines = Vec::from_iter(result.into_iter().map(|text| (Tone::Text, text)));
+    for (index, row) in
+        open.driver.runner().rows.iter().enumerate().filter(|(index, _)| *index != open.list.cursor)
+    {
+        if let (State::Skipped(text), _)
+        | (State::Done(text), StepId::UpdateContext | StepId::Retire(_)) =
+            (&row.state, row.step.id())
+        {
+            lines.push((Tone::Warn, format!("{}: {text}", index + 1)));
+        }
+    }
+    lines
+}
+
 /// The effect of a step on clients, before it runs.
-fn outlook(row: &Row, shared: &Shared) -> (Tone, String) {
-    match row.step.check(&shared.situation()) {
+fn outlook(open: &OpenPlan, index: usize, shared: &Shared) -> (Tone, String) {
+    match open.driver.runner().outlook(index, &shared.situation()) {
+        // The step that runs changes what the later ones would find.
+        _ if open.driver.is_busy() => (Tone::Dim, String::new()),
         Check::Ready(effect) => {
             let tone = match effect.severity {
                 Severity::Harmless => Tone::Text,
@@ -202,12 +289,4 @@ fn outlook(row: &Row, shared: &Shared) -> (Tone, String) {
         Check::Done(why) => (Tone::Dim, why),
         Check::Blocked(why) | Check::LeftOut(why) => (Tone::Warn, why),
     }
-}
-
-fn paragraphs(lines: &[(Tone, String)], width: usize) -> Vec<Piece> {
-    let wrapped = |(tone, line): &(Tone, String)| {
-        let tone = *tone;
-        text::wrap(line, width).into_iter().map(move |part| (tone, part))
-    };
-    lines.iter().flat_map(wrapped).collect()
 }

@@ -2,82 +2,35 @@
 //!
 //! Invariant: a session shows one restored state. Another time ends it, and the program starts the next.
 
+pub mod axis;
 #[cfg(test)]
 pub mod tests;
-mod view;
+pub mod view;
 
 use super::Screen;
-use crate::cluster::shared::{Shared, StoreView};
+use crate::cluster::shared::Shared;
 use crate::commands::{ClusterCommand, Command, Entry, Outbox};
 use crate::keymap::action::Action;
 use crate::messages::effect::AfterRestore;
 use crate::widgets::canvas::Canvas;
-use crate::widgets::table::{Table, Tabular};
+use crate::widgets::layout;
+use crate::widgets::table::Tabular;
 use crate::widgets::theme::Tone;
+use axis::Axis;
 use operations::edits::{Comparison, EditRequest};
 use protocol::time_axis::{PointKind, Removed};
 use ratatui::layout::Rect;
-use text::order::Order as _;
-use view::{Line, Scale};
+use view::Line;
 
 #[derive(Debug, Default)]
 pub struct TimeScreen {
-    /// The newest first.
-    table: Table<Line>,
+    axis: Axis,
     has_begun: bool,
-    /// How often the shown time span is halved.
-    zoom: u32,
 }
 
 impl TimeScreen {
-    fn select(&mut self, shared: &Shared, id: Option<usize>) {
-        id.map(|id| self.table.select(&id, shared.now));
-    }
-
-    fn load(&mut self, shared: &Shared, store: &StoreView) {
-        let lines = store.points.iter().rev().enumerate().map(|(id, it)| Line::new(id, it, shared));
-        self.table.set(lines.collect(), shared.now);
-        let is_shown = |it: &&Line| {
-            (it.point.timeline, it.point.revision) <= (store.timeline, store.revision)
-                && !matches!(it.point.kind, PointKind::Gap { .. })
-        };
-        self.select(shared, self.table.rows().iter().find(is_shown).map(|it| it.id));
-    }
-
-    /// Moves to the nearest point in another column of the axis.
-    fn step(&mut self, shared: &Shared, back: bool) {
-        let (Some(current), rows) = (self.table.current(), self.table.rows()) else { return };
-        let scale = Scale::of(self, shared.size);
-        let is_elsewhere =
-            |it: &&Line| scale.column(it.point.unix_ms) != scale.column(current.point.unix_ms);
-        let next = if back {
-            rows[current.id..].iter().find(is_elsewhere)
-        } else {
-            rows[..current.id].iter().rfind(is_elsewhere)
-        };
-        self.select(shared, next.map(|it| it.id));
-    }
-
-    /// Moves to the largest deletion, and from one to the next smaller.
-    fn next_deletion(&mut self, shared: &Shared, out: &mut Outbox) {
-        let size = |it: &Line| {
-            if let PointKind::BeforeDeletion { keys, .. } = it.point.kind {
-                Some((keys, it.id))
-            } else {
-                None
-            }
-        };
-        let mut all: Vec<_> = self.table.rows().iter().filter_map(size).collect();
-        all.order_by_key(|it| std::cmp::Reverse(it.0));
-        let current = self.table.current().and_then(size);
-        match all.iter().skip_while(|it| Some(**it) != current).nth(1).or(all.first()) {
-            Some((_, id)) => self.select(shared, Some(*id)),
-            None => out.notify(Tone::Text, "this backup has no unusual deletion"),
-        }
-    }
-
     fn put_back(&self, shared: &Shared, out: &mut Outbox) {
-        if let Some(Line { point, .. }) = self.table.current()
+        if let Some(Line { point, .. }) = self.axis.table.current()
             && let PointKind::BeforeDeletion { removed: Removed::Namespace(name), .. } = &point.kind
         {
             match shared.session.destination() {
@@ -96,7 +49,7 @@ impl TimeScreen {
     fn show(&self, shared: &Shared, out: &mut Outbox, next: AfterRestore) {
         let compare = next == AfterRestore::Compare;
         let (Some(Line { point, .. }), Some(store)) =
-            (self.table.current(), shared.session.store())
+            (self.axis.table.current(), shared.session.store())
         else {
             return;
         };
@@ -147,7 +100,7 @@ impl Screen for TimeScreen {
     }
 
     fn draw(&self, shared: &Shared, canvas: &mut Canvas<'_>) {
-        view::draw(self, shared, canvas);
+        view::draw(&self.axis, shared, canvas, layout::frame(shared.size).body);
     }
 
     fn hints(&self, _shared: &Shared) -> Vec<Action> {
@@ -166,7 +119,7 @@ impl Screen for TimeScreen {
     }
 
     fn table(&mut self, shared: &Shared) -> Option<(&mut dyn Tabular, Rect)> {
-        Some((&mut self.table, view::parts(shared.size).1))
+        Some((&mut self.axis.table, view::parts(layout::frame(shared.size).body).1))
     }
 
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
@@ -174,20 +127,16 @@ impl Screen for TimeScreen {
             Action::Open => self.show(shared, out, AfterRestore::Keys),
             Action::Compare => self.show(shared, out, AfterRestore::Compare),
             Action::PutBack => self.put_back(shared, out),
-            Action::ZoomIn => self.zoom += u32::from(Scale::of(self, shared.size).can_zoom_in()),
-            Action::ZoomOut => self.zoom = self.zoom.saturating_sub(1),
-            Action::Earlier | Action::Later => self.step(shared, action == Action::Earlier),
-            Action::NextDeletion => self.next_deletion(shared, out),
             Action::GoToTime => out.prompt("time (03:12, 10 min ago) or revision: ", ""),
             Action::Back => out.run(Command::Show("Keys")),
-            _ => {}
+            _ => self.axis.act(shared, out, action),
         }
     }
 
     fn updated(&mut self, shared: &Shared, out: &mut Outbox, _is_shown: bool) {
         let Some(store) = shared.session.store() else { return };
-        if self.table.rows().is_empty() {
-            self.load(shared, store);
+        if self.axis.table.rows().is_empty() {
+            self.axis.load(shared, &store.points, (store.timeline, store.revision));
         }
         if shared.cluster.revision().is_none() || std::mem::replace(&mut self.has_begun, true) {
             return;

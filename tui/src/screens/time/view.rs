@@ -1,9 +1,8 @@
-//! Draws the page Time: the axis, and below it the list of its points.
+//! Draws a time axis, and below it the list of its points.
 
-use super::TimeScreen;
+use super::axis::Axis;
 use crate::cluster::shared::Shared;
 use crate::widgets::canvas::Canvas;
-use crate::widgets::layout;
 use crate::widgets::table::{Column, Look, Row};
 use crate::widgets::theme::Tone;
 use operations::time::date_and_second;
@@ -96,11 +95,11 @@ pub struct Scale {
 
 impl Scale {
     /// The zoomed span lies around the cursor.
-    pub fn of(screen: &TimeScreen, size: (u16, u16)) -> Self {
-        let times = || screen.table.rows().iter().map(|line| line.point.unix_ms);
+    pub fn of(points: &Axis, size: (u16, u16)) -> Self {
+        let times = || points.table.rows().iter().map(|line| line.point.unix_ms);
         let (first, last) = (times().min().unwrap_or(0), times().max().unwrap_or(0));
-        let span = (last - first) >> screen.zoom;
-        let cursor = screen.table.current().map_or(last, |line| line.point.unix_ms);
+        let span = (last - first) >> points.zoom;
+        let cursor = points.table.current().map_or(last, |line| line.point.unix_ms);
         let from_ms = cursor.saturating_sub(span / 2).clamp(first, last - span);
         Self {
             from_ms,
@@ -151,26 +150,25 @@ impl Scale {
 }
 
 /// The axis, which a low terminal lacks, and the list.
-pub fn parts(size: (u16, u16)) -> (Rect, Rect) {
-    let body = layout::frame(size).body;
+pub fn parts(body: Rect) -> (Rect, Rect) {
     let axis = Rect { height: if body.height < 12 { 0 } else { 6 }, ..body };
     (axis, Rect { y: axis.bottom(), height: body.height - axis.height, ..body })
 }
 
-pub fn draw(screen: &TimeScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
-    let (axis, list) = parts(shared.size);
-    screen.table.draw(
+pub fn draw(points: &Axis, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect) {
+    let (axis, list) = parts(area);
+    points.table.draw(
         canvas,
         list,
         &Look { title: "Points in time", ..Look::default() },
         shared.now,
     );
-    draw_axis(screen, shared, canvas, axis);
+    draw_axis(points, shared, canvas, axis);
 }
 
-fn draw_axis(screen: &TimeScreen, shared: &Shared, canvas: &mut Canvas<'_>, axis: Rect) {
-    let (lines, offset_s) = (screen.table.rows(), shared.session.utc_offset_s);
-    let scale = Scale::of(screen, shared.size);
+fn draw_axis(points: &Axis, shared: &Shared, canvas: &mut Canvas<'_>, axis: Rect) {
+    let (lines, offset_s) = (points.table.rows(), shared.session.utc_offset_s);
+    let scale = Scale::of(points, shared.size);
     let [from, until] = [scale.from_ms, scale.until_ms].map(|it| date_and_second(it, offset_s));
     let inner = canvas.frame(
         axis,
@@ -233,5 +231,5 @@ fn draw_axis(screen: &TimeScreen, shared: &Shared, canvas: &mut Canvas<'_>, axis
     for line in visible().filter(|it| it.point.kind == PointKind::Snapshot) {
         put(scale.column(line.point.unix_ms), 2, "●", Tone::Good);
     }
-    screen.table.current().map(|it| put(scale.column(it.point.unix_ms), 3, "▲", Tone::Title));
+    points.table.current().map(|it| put(scale.column(it.point.unix_ms), 3, "▲", Tone::Title));
 }

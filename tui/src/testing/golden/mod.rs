@@ -5,6 +5,7 @@
 
 mod drills;
 mod keys;
+mod repairs;
 
 use crate::app::runtime::plain_text;
 use crate::app::{draw as draw_frame, draw_opening};

@@ -32,6 +32,10 @@ impl Step for Verify {
         format!("read how {} runs", self.0.name)
     }
 
+    fn label(&self, _seen: &Situation<'_>) -> String {
+        format!("inspect the host of {}", self.0.name)
+    }
+
     fn check(&self, _seen: &Situation<'_>) -> Check {
         harmless("checks that the process and the data directory on its host belong to this member")
     }

@@ -140,7 +140,7 @@ impl Plan for Replace {
 
     fn facts(&self, seen: &Situation<'_>) -> Vec<(Level, String)> {
         let effect = format!(
-            "{} is removed for good and its data is of no use any more. The new member gets all data from the leader.",
+            "{} is removed for good, and its data is not used again. The new member gets all data from the leader.",
             self.old_name()
         );
         let mut facts = vec![margin(seen), (Level::Text, effect)];

@@ -420,6 +420,10 @@ impl Step for UpdatePeerUrls {
         format!("reach {} at {}", name(&self.member), self.urls.join(", "))
     }
 
+    fn label(&self, _seen: &Situation<'_>) -> String {
+        format!("change the peer URLs of {} to {}", name(&self.member), self.urls.join(", "))
+    }
+
     fn check(&self, seen: &Situation<'_>) -> Check {
         if self.urls == self.member.peer_urls {
             return Check::Blocked("these are its URLs now: e changes them".to_owned());

@@ -33,6 +33,10 @@ impl Step for TestRead {
         format!("read through {}", self.0.label())
     }
 
+    fn label(&self, _seen: &Situation<'_>) -> String {
+        format!("test a read at {}", self.0.label())
+    }
+
     fn check(&self, seen: &Situation<'_>) -> Check {
         match self.0.find(seen) {
             Some(member) if !member.learner => Check::Ready(Consequence::new(

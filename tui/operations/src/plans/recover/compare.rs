@@ -62,7 +62,7 @@ fn discarded(backup: i64, present: i64) -> String {
         String::new()
     };
     format!(
-        "the backup ends at revision {}{now}: all writes that are not in the backup are discarded",
+        "all writes that are not in the backup are discarded: the backup ends at revision {}{now}",
         number(backup)
     )
 }
@@ -309,29 +309,29 @@ impl Found {
             }
             (Some(file), ..) => {
                 format!(
-                    "{source} is restored from {}: every write after that snapshot is lost",
+                    "every write after the snapshot is lost: {source} is restored from {}",
                     file.display()
                 )
             }
             (None, ..) if self.logs.is_forked() => format!(
-                "the survivors have different histories: all writes that {source} does not have will be lost ({})",
+                "all writes that {source} does not have will be lost: the survivors have different histories ({})",
                 describe(&self.sides())
             ),
             (None, ..) if let apart @ [_, ..] = &self.logs.apart_from(source)[..] => format!(
-                "the log of {} is too far from that of {source} to show that they have one history: all writes that {source} does not have will be lost",
+                "all writes that {source} does not have will be lost: the log of {} is too far from that of {source} to show that they have one history",
                 text::listed(apart)
             ),
             (None, 1.., _) => format!(
-                "the data of {source} is used: at least {} that another survivor has will be lost",
+                "at least {} that another survivor has will be lost: the data of {source} is used",
                 entries(*lacks)
             ),
             (None, 0, _) if !is_confirmed => format!(
-                "{source} has the newest data of {}: a member that could not be read may have newer writes",
+                "a member that could not be read may have newer writes: {source} has the newest data of {}",
                 those(true).join(", ")
             ),
-            (None, 0, []) => format!("{source} has the newest data: no acknowledged write is lost"),
+            (None, 0, []) => format!("no acknowledged write is lost: {source} has the newest data"),
             (None, 0, unread) => format!(
-                "{source} has the newest data: writes that reached only {} will be lost",
+                "writes that reached only {} will be lost: {source} has the newest data",
                 unread.join(" or ")
             ),
         }
@@ -345,7 +345,7 @@ impl Found {
         recovery.log_ends = Some(self.logs.marks());
         let chosen = self.choose(recovery).map_err(|error| Next::Failed(error.to_string()))?;
         let mut losses = vec![self.lost_writes(recovery, &chosen, recovery.quorum.is_some())];
-        losses.splice(..0, recovery.foreign_origin());
+        losses.splice(..0, recovery.foreign_origin().or(recovery.doubt.clone()));
         let (source, lacks) = chosen;
         if let (Some(why), None) = (cause(&self.unexamined, &source), &recovery.snapshot) {
             losses.push(format!("whether the database of {source} is intact is unknown ({why})"));
@@ -539,16 +539,14 @@ mod tests {
         let tips = [Some((2, 90)), Some((3, 80)), None, Some((3, 70))];
         assert_eq!(
             said(tips, None, "", true).unwrap(),
-            "b has the newest data: writes that reached only c will be lost"
+            "writes that reached only c will be lost: b has the newest data"
         );
         assert!(said(tips, Some("a"), "", true).unwrap().contains("will be lost"));
         assert!(said(tips, None, "b", true).unwrap().starts_with("the data of a is used"));
         assert!(["b", "c", "d"].iter().all(|name| said(tips, Some(name), "b", true).is_err()));
         let ahead = [Some((3, 80)), None, None, Some((3, 83))];
         assert!(
-            said(ahead, None, "", true)
-                .unwrap()
-                .starts_with("the data of a is used: at least 3 log entries"),
+            said(ahead, None, "", true).unwrap().starts_with("at least 3 log entries"),
             "a learner is not chosen"
         );
         assert!(said([None; 4], None, "", true).unwrap_err().contains("snapshot"));

@@ -34,6 +34,7 @@ use crate::cluster::quorum::{Consequence, Severity};
 use crate::cluster::saved_plan::{Choices, Recovery};
 use crate::level::Level;
 use crate::maintenance::lock::Scope;
+use crate::session::Backup;
 use compare::Compare;
 use new_cluster::{OnSource, Phase};
 use rejoin::Rejoin;
@@ -260,11 +261,12 @@ impl Plan for Recover {
             (file, _) if file.contains('/') => (Some(file), None),
             (name, _) => (None, Some(name)),
         };
-        Ok(Argument::Source { snapshot: file.map(Into::into), member: name.map(str::to_owned) })
+        let backup = file.map(|file| Backup { file: file.into(), ..Backup::default() });
+        Ok(Argument::Source { backup, member: name.map(str::to_owned) })
     }
 
     fn set(&mut self, seen: &Situation<'_>, argument: Argument) -> Result<(), PlanError> {
-        let Argument::Source { snapshot, member } = argument else {
+        let Argument::Source { backup, member } = argument else {
             return Err(PlanError::Unexpected);
         };
         let mut recovery = self.shared.0.lock();
@@ -274,7 +276,9 @@ impl Plan for Recover {
         {
             return Err(PlanError::UnknownMember { name, members });
         }
+        let snapshot = backup.as_ref().map(|backup| backup.file.clone());
         if !recovery.has_begun {
+            recovery.doubt = backup.and_then(|backup| backup.doubt);
             (recovery.snapshot, recovery.wanted) = (snapshot, member);
             (recovery.source, recovery.findings) = (None, Vec::new());
         } else if snapshot != recovery.snapshot || member.is_some() && member != recovery.source {

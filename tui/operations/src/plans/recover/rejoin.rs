@@ -82,6 +82,10 @@ impl Step for Rejoin {
         format!("add {} to it", self.name)
     }
 
+    fn label(&self, _seen: &Situation<'_>) -> String {
+        format!("add {} to the new cluster", self.name)
+    }
+
     fn check(&self, seen: &Situation<'_>) -> Check {
         let Recovery { source, has_begun, left_out, .. } = self.shared.get();
         let has_hosts = source.as_ref().is_some_and(|source| is_controlled(seen, source));

@@ -3,7 +3,7 @@
 //!
 //! Invariant: a cluster that serves is saved on this machine before any member is stopped.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::{Recover, Shared};
 use crate::cluster::quorum::{Consequence, Severity};
@@ -16,33 +16,33 @@ use crate::plans::members::new_host::{CheckHost, ClearHost, hosts_in};
 use crate::plans::rules::Intent;
 use crate::plans::step::{Check, Context, Event, Next, Plan, Situation, Step, StepId};
 use crate::plans::survey::Unsurveyed;
+use crate::session::Backup;
 
 #[derive(Debug)]
 pub struct Restore {
     recover: Recover,
     backup: PathBuf,
-    /// The time or revision in a backup store.
-    at: Option<String>,
     hosts: Vec<String>,
     is_resumed: bool,
     obstacle: Option<Unsurveyed>,
 }
 
 impl Restore {
-    pub fn new(seen: &Situation<'_>, backup: &Path, at: Option<String>, hosts: &[String]) -> Self {
+    pub fn new(seen: &Situation<'_>, backup: &Backup, hosts: &[String]) -> Self {
         let recover = Recover::new(seen);
         let mut recovery = recover.shared.0.lock();
         let (is_resumed, mut obstacle) = (recovery.has_begun, None);
         let has_same_hosts = recovery.new_hosts().iter().map(|new| &new.host).eq(hosts);
         if !is_resumed {
-            recovery.snapshot = Some(backup.to_owned());
+            recovery.snapshot = Some(backup.file.clone());
+            recovery.doubt.clone_from(&backup.doubt);
             (recovery.restoration, recovery.is_undoing) = (Some(Restoration::default()), false);
             obstacle = Some(Unsurveyed("reading the backup".to_owned()));
-        } else if recovery.snapshot.as_deref() != Some(backup) || !has_same_hosts {
+        } else if recovery.snapshot.as_ref() != Some(&backup.file) || !has_same_hosts {
             obstacle = Some(Unsurveyed(PlanError::Begun.to_string()));
         }
         drop(recovery);
-        Self { recover, backup: backup.to_owned(), at, hosts: hosts.to_vec(), is_resumed, obstacle }
+        Self { recover, backup: backup.file.clone(), hosts: hosts.to_vec(), is_resumed, obstacle }
     }
 }
 
@@ -56,8 +56,7 @@ impl Plan for Restore {
     }
 
     fn survey(&self) -> Option<Maintenance> {
-        let mut requests =
-            vec![Maintenance::ReadBackup { backup: self.backup.clone(), at: self.at.clone() }];
+        let mut requests = vec![Maintenance::ReadBackup { backup: self.backup.clone() }];
         requests.extend(self.hosts.iter().cloned().map(Maintenance::AddHost));
         if self.is_resumed { None } else { Some(Maintenance::All(requests)) }
     }
@@ -143,13 +142,17 @@ impl Step for SavePresent {
         "save the present state".to_owned()
     }
 
+    fn label(&self, _seen: &Situation<'_>) -> String {
+        "save a snapshot of the present data".to_owned()
+    }
+
     fn check(&self, seen: &Situation<'_>) -> Check {
         if !self.0.get().expects_writes() {
             return Check::Done("the old cluster has been stopped".to_owned());
         }
         if !seen.cluster.has_quorum() {
             return Check::Done(
-                "no cluster is running, so no snapshot is saved; any old data stays on the hosts"
+                "no quorum is known to serve, so no snapshot is saved; any old data stays on the hosts"
                     .to_owned(),
             );
         }

@@ -89,6 +89,10 @@ impl Step for StartStopped {
         "start what is only stopped".to_owned()
     }
 
+    fn label(&self, _seen: &Situation<'_>) -> String {
+        "start the stopped members".to_owned()
+    }
+
     fn check(&self, seen: &Situation<'_>) -> Check {
         if let Some(refusal) = seen.cluster.sites.iter().find_map(Site::recovery_refusal) {
             return Check::Blocked(format!(

@@ -48,6 +48,13 @@ impl Step for Install {
         }
     }
 
+    fn label(&self, seen: &Situation<'_>) -> String {
+        match &self.site {
+            Some(name) => format!("install the certificates of {name}"),
+            None => self.title(seen),
+        }
+    }
+
     fn check(&self, seen: &Situation<'_>) -> Check {
         if self.signed.lock().is_none() {
             return Check::Blocked(NOT_SIGNED.to_owned());

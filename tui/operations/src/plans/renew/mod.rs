@@ -6,7 +6,6 @@
 mod install;
 mod sign;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use client::certificates::Certificate;
@@ -16,17 +15,9 @@ use parking_lot::Mutex;
 use super::on_host::work_directory;
 use super::step::{Plan, Situation, Step};
 use crate::level::Level;
+use crate::request::Renewal;
 use install::{Install, Prove};
 use sign::Sign;
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RenewalOptions {
-    /// The files with the private keys of the authorities.
-    pub key_files: Vec<PathBuf>,
-    /// The names to add: `NAME` for all members, or `MEMBER=NAME`.
-    pub names: Vec<String>,
-    pub days: Option<u32>,
-}
 
 /// A file and its certificate.
 #[derive(Clone, Debug)]
@@ -43,13 +34,13 @@ type Signed = Arc<Mutex<Option<Vec<File>>>>;
 
 #[derive(Debug)]
 pub struct Renew {
-    options: RenewalOptions,
+    options: Renewal,
     signed: Signed,
     work: String,
 }
 
 impl Renew {
-    pub fn new(seen: &Situation<'_>, options: RenewalOptions) -> Self {
+    pub fn new(seen: &Situation<'_>, options: Renewal) -> Self {
         Self { options, signed: Signed::default(), work: work_directory(seen.now) }
     }
 }

@@ -6,18 +6,19 @@ use client::Failure;
 use client::certificates::{Certificate, Renewal};
 use hosts::{Condition, FileRole, Outcome, Task};
 
-use super::{File, RenewalOptions, Signed, sites};
+use super::{File, Signed, sites};
 use crate::certificates::date;
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
+use crate::request;
 
 /// A certificate is backdated by more than this.
 const CLOCKS_DIFFER_BY_S: u64 = 5 * 60;
 
 #[derive(Debug)]
 pub struct Sign {
-    options: RenewalOptions,
+    options: request::Renewal,
     signed: Signed,
     /// The members whose hosts were asked.
     asked: Vec<String>,
@@ -26,7 +27,7 @@ pub struct Sign {
 }
 
 impl Sign {
-    pub fn new(options: RenewalOptions, signed: Signed) -> Self {
+    pub fn new(options: request::Renewal, signed: Signed) -> Self {
         Self { options, signed, asked: Vec::new(), files: Vec::new() }
     }
 
@@ -91,7 +92,7 @@ impl Sign {
         if self.files.iter().all(|file| file.site.is_none()) {
             return Err("no member has a certificate in a file on its host".to_owned());
         }
-        let RenewalOptions { key_files, days, .. } = &self.options;
+        let request::Renewal { ca_key: key_files, days, .. } = &self.options;
         let renewal = |file: &File| {
             Maintenance::Sign(Box::new(Renewal {
                 old: file.certificate.clone(),
@@ -122,7 +123,7 @@ impl Sign {
             None if sharing().next().is_some() => Some(text.clone()),
             _ => None,
         };
-        self.options.names.iter().filter_map(own).collect()
+        self.options.san.iter().filter_map(own).collect()
     }
 
     fn finish(&mut self, answers: Vec<Result<Answer, Failure>>) -> Next {
@@ -171,12 +172,12 @@ impl Step for Sign {
                 "none of the members' hosts can be reached: connect with --ssh".to_owned(),
             );
         }
-        if self.options.key_files.is_empty() {
+        if self.options.ca_key.is_empty() {
             return Check::Blocked(
                 "this needs the private key of the CA: name its file with --ca-key".to_owned(),
             );
         }
-        for (member, _) in self.options.names.iter().filter_map(|text| text.rsplit_once('=')) {
+        for (member, _) in self.options.san.iter().filter_map(|text| text.rsplit_once('=')) {
             if sites(seen).all(|site| site.name != member) {
                 return Check::Blocked(format!(
                     "--san names {member}, which is not a member: `ps` lists them"

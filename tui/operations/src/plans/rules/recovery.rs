@@ -196,32 +196,54 @@ fn assumptions(evidence: &Evidence, recovery: &Recovery) -> Vec<Risk> {
         old.into_iter().filter(|it| recovery.source.as_ref() != Some(&it.name)).collect();
     let may_serve = recovery.may_be_majority(among(&others, |it| it.host().is_none()));
     let could_return = recovery.may_be_majority(among(&others, |it| it.cluster().is_some()));
-    let assumption = |it: &&Witness| {
-        let name = &it.name;
-        let text = match it.host() {
-            _ if Rule::Evidence.is_sabotaged() || recovery.is_idle_place(name) => return None,
-            None if may_serve => format!(
-                "the state of {name} is unknown, and it may be serving together with other unreachable members: this assumes that it is off and stays off"
-            ),
-            None => format!(
-                "the host of {name} cannot be reached: this assumes that {name} is off and stays off"
-            ),
-            Some(_) if it.has_unseen_data() => {
-                format!(
-                    "{name} is stopped, and was neither started nor compared because its data directory is not known. If it has its data, stop here and start it on its host, which may bring the quorum back. Otherwise this assumes that it stays off"
-                )
-            }
-            Some(site) if could_return && site.data.is_some() => {
-                let next = if recovery.keeps(name) { "added again" } else { "cleared" };
-                format!(
-                    "do not start {name} yourself until it is {next}, because it has the old data"
-                )
-            }
-            Some(_) => return None,
-        };
-        Some(Risk { kind: RiskKind::StaysOff(name.clone()), text })
+    let assumption = |member: &Witness| match member.host() {
+        _ if Rule::Evidence.is_sabotaged() || recovery.is_idle_place(&member.name) => None,
+        None if may_serve => Some(Assumption::MayServe),
+        None => Some(Assumption::Unreachable),
+        Some(_) if member.has_unseen_data() => Some(Assumption::UnseenData),
+        Some(site) if could_return && site.data.is_some() => Some(Assumption::OldData),
+        Some(_) => None,
     };
-    others.iter().filter_map(assumption).collect()
+    let risk = |member: &&Witness| {
+        let own = assumption(member)?;
+        let alike = others.iter().filter(|other| assumption(other) == Some(own));
+        let text = own.text(&Vec::from_iter(alike.map(|other| other.name.clone())));
+        Some(Risk { kind: RiskKind::StaysOff(member.name.clone()), text })
+    };
+    others.iter().filter_map(risk).collect()
+}
+
+/// Why a member of the old cluster has to stay off.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Assumption {
+    MayServe,
+    Unreachable,
+    UnseenData,
+    OldData,
+}
+
+impl Assumption {
+    /// One text for all members that it is made about.
+    fn text(self, members: &[String]) -> String {
+        let names = text::listed(members);
+        let off = if members.len() == 1 {
+            "it is off and stays off"
+        } else {
+            "they are off and stay off"
+        };
+        match self {
+            Self::MayServe => format!(
+                "the state of {names} is unknown, and unreachable members may be serving together: make sure that {off}"
+            ),
+            Self::Unreachable => format!("this program cannot reach {names}: make sure that {off}"),
+            Self::UnseenData => format!(
+                "the data directory of {names} is not known, so it was neither started nor compared. If the data is there, stop here and start etcd on it, which may bring the quorum back. Otherwise make sure that {off}"
+            ),
+            Self::OldData => format!(
+                "do not start {names} yourself before this plan has ended, because the old data is still there"
+            ),
+        }
+    }
 }
 
 pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
@@ -233,7 +255,7 @@ pub fn dissolve(evidence: &Evidence, recovery: &Recovery) -> Judgement {
         let (source, losses) =
             (recovery.source.clone().unwrap_or_default(), recovery.losses.clone());
         let text = format!(
-            "this will stop all members, and replace them with a new cluster that starts on {source}; {}",
+            "{}. This will stop all members, and replace them with a new cluster that starts on {source}",
             losses.join("; ")
         );
         risks.push(Risk { kind: RiskKind::NewCluster { source, losses }, text });

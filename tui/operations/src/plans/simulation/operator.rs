@@ -154,7 +154,10 @@ impl Operator {
             Command::Recover { has_snapshot } => (
                 PlanKind::Recover,
                 has_snapshot.then(|| Argument::Source {
-                    snapshot: Some("/monday.db".into()),
+                    backup: Some(crate::session::Backup {
+                        file: "/monday.db".into(),
+                        ..Default::default()
+                    }),
                     member: None,
                 }),
             ),
