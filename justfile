@@ -36,7 +36,7 @@ hosts *FILTER:
     CI=true RUST_TEST_THREADS=$(nproc) ETCD_TUI_SUITES=hosts cargo test --workspace --locked --test it -- {{FILTER}}
 
 # Break real etcd and follow `check` back to health, as root: all faults and 60 seeds, or `just incidents 7`.
-incidents *INCIDENTS="singles 1-60":
+incidents *INCIDENTS="singles ui 1-60":
     .ci/install
     cargo build --locked
     tests/incidents/run target/debug/etcd-tui {{INCIDENTS}}

@@ -172,7 +172,8 @@ class Operator:
             causes.append(step["cause"])
             advice = (step["cause"], step["members"], step.get("command"), self.answers.ever, list(self.entries))
             last, repeats = advice, repeats + 1 if advice == last else 0
-            assert repeats <= WAITS_MAX * (step["cause"] in ("unknown", "slow")), f"the advice for {step['cause']} brings no progress"
+            may_pass = step["cause"] in ("unknown", "slow") or step.get("manual", "").startswith("check again")
+            assert repeats <= WAITS_MAX * may_pass, f"the advice for {step['cause']} brings no progress"
             if words := step.get("command") or self.by_hand(step):
                 with judge.watching():
                     self.answers.judge_repair(words, self.run(words)[0], self.original)
