@@ -252,6 +252,8 @@ impl Connection {
         client.user = None;
         client.password = None;
         let client::Credentials { session, metrics_urls, .. } = self.credentials;
+        // Another cluster may respond now.
+        session.forget_token();
         let credentials = client::Credentials { session, metrics_urls, ..client.trust()? };
         Ok(Self {
             opened_with: self.opened_with,

@@ -145,6 +145,9 @@ class ScreenOperator(Operator):
             return True
         if wrong := re.search(r"includes all keys of (.*?)\.|loss of data, stop (.*?) and move", step):
             self.by_hand({"cause": "second-cluster", "members": [host.name for host in self.named(wrong[0])]})
+        elif "compare the keys with `etcdctl" in step:
+            sides = [{"members": [host.name for host in self.named(side)]} for side in cause.split("; ")]
+            self.by_hand({"cause": "second-cluster", "members": [], "sides": sides})
         elif "free some space" in step:
             self.by_hand({"cause": "disk-full", "members": [host.name for host in self.named(cause)]})
         else:
@@ -155,7 +158,7 @@ class ScreenOperator(Operator):
     def run_plans(self):
         """Answers all that is asked, until the last plan has ended."""
         while True:
-            asked = r"type (prod) and press enter|(?m:^ (new hosts|backup|key of the CA):)|( run all)|· done|│ ✗ (?!.*││)(?=.*\n│ +│\n│ +│)"
+            asked = r"type (prod) and press enter|(?m:^ (new hosts|backup|key of the CA):)|( run all)|· done|Plan\n┌.*\n│ ✗"
             found = self.until(asked, 400)
             if found[1]:
                 print(found.string)

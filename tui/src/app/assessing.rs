@@ -77,7 +77,10 @@ impl Model {
             || shared.session.file.is_some()
             || !shared.session.has_cluster()
         {
-            *assessing = Assessing::default();
+            // It would remember a cluster in the middle of a change.
+            if std::mem::take(assessing).asked.is_some() {
+                out.send(Effect::StopGathering);
+            }
             shared.assessed = None;
             return;
         }

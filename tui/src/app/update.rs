@@ -129,7 +129,16 @@ impl Model {
 
     fn on_poll(&mut self, result: PollResult) {
         let round_ended = result == PollResult::RoundEnded;
+        let members_before = self.shared.cluster.members.clone();
         let polling = self.shared.cluster.on_poll(self.shared.now, result);
+        let cluster = &self.shared.cluster;
+        // What watches the hosts does not know the addresses of a new cluster.
+        if cluster.is_recovering()
+            && self.shared.session.has_hosts
+            && cluster.members != members_before
+        {
+            self.out.send(Effect::ExpectMembers(cluster.members.clone()));
+        }
         self.follow(polling);
         if round_ended {
             for screen in self.screens.all_mut() {

@@ -68,6 +68,7 @@ pub struct Executor {
     planned: Option<(RequestId, PlannedEdit)>,
     comparison: Option<AbortHandle>,
     measuring: Option<AbortHandle>,
+    gathering: Option<AbortHandle>,
     temporary_directory: PathBuf,
     /// The log files being followed.
     tails: HashMap<(String, PathBuf), AbortHandle>,
@@ -139,6 +140,7 @@ impl Executor {
             options: kept,
             comparison: None,
             measuring: None,
+            gathering: None,
             temporary_directory: options.temporary_directory,
             pool,
             messages,

@@ -16,7 +16,7 @@ use operations::session::KnownAs;
 use operations::survey::survey;
 
 use super::clusters::{Answer, reply};
-use super::{Executor, files};
+use super::{Executor, files, stop};
 use crate::messages::clusters::StoreState;
 use crate::messages::effect::{Effect, Remembrance, StoreRequest};
 use crate::messages::msg::{Msg, Reply};
@@ -56,8 +56,9 @@ impl Executor {
             (Effect::Gather(id, polled), _) => {
                 let session = self.edits.clone();
                 let remote = self.options.remote.clone();
-                self.request(id, async move {
-                    Ok(Reply::Inventory(Box::new(match remote {
+                stop(&mut self.gathering);
+                self.gathering = Some(self.tasks.spawn(async move {
+                    let inventory = Box::new(match remote {
                         Some(remote) => {
                             survey(
                                 remote.observer(),
@@ -70,9 +71,13 @@ impl Executor {
                             .1
                         }
                         None => gather(&session, *polled, Depth::Full).await,
-                    })))
-                });
+                    });
+                    // Fails only when the session has ended.
+                    let _ = messages.send(Msg::Reply(id, Ok(Reply::Inventory(inventory)))).await;
+                }));
             }
+            (Effect::StopGathering, _) => stop(&mut self.gathering),
+            (Effect::ExpectMembers(members), _) => self.edits.expect_members(&members),
             (Effect::Prepare(id, request, polled), _) => {
                 let session = self.edits.clone();
                 self.request(id, async move {

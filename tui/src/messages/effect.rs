@@ -155,6 +155,9 @@ pub enum Effect {
     Maintain(RequestId, Maintenance),
     /// Complete this inventory as `check` does.
     Gather(RequestId, Box<operations::inventory::Inventory>),
+    StopGathering,
+    /// Tell the hosts the members of the cluster that a recovery is making.
+    ExpectMembers(Vec<Member>),
     /// Read what a request names.
     Prepare(RequestId, PlanRequest, Box<operations::inventory::Inventory>),
     /// Find the hosts, endpoints and certificates again.
@@ -305,7 +308,9 @@ impl Effect {
             | Self::ReadMetrics(..)
             | Self::ReadCertificates { .. }
             | Self::Gather(..)
+            | Self::StopGathering
             | Self::Prepare(..)
+            | Self::ExpectMembers(_)
             | Self::Reconnect(_)
             | Self::Store(..)
             | Self::Report(_)

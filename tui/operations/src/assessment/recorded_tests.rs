@@ -92,3 +92,19 @@ fn a_quick_look_at_a_large_database_advises_no_other_repair() {
         }
     }
 }
+
+#[test]
+fn advice_to_restore_names_the_store_of_the_context() {
+    let mut advised = 0;
+    for (name, mut inventory) in recorded() {
+        inventory.backup_store = Some("/backups/prod".into());
+        for fault in assess(&inventory).faults {
+            let Remedy::Manual(_, requests) = fault.remedy else { continue };
+            for words in requests.iter().map(|request| request.words()).filter(|words| words[0] == "restore") {
+                assert!(words.iter().any(|word| word == "/backups/prod"), "{name}: {words:?}");
+                advised += 1;
+            }
+        }
+    }
+    assert!(advised > 0);
+}

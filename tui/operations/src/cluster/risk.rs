@@ -106,3 +106,21 @@ pub fn statements(risks: &[Risk]) -> Vec<&str> {
 pub fn describe(risks: &[Risk]) -> String {
     Vec::from_iter(statements(risks).into_iter().map(text::capitalized)).join(". ")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_loss_comes_first_and_a_shared_assumption_once() {
+        let risks = [
+            (RiskKind::StaysOff("a".into()), "off"),
+            (RiskKind::StaysOff("b".into()), "off"),
+            (RiskKind::Compaction, "lost"),
+        ];
+        assert_eq!(
+            describe(&risks.map(|(kind, text)| Risk { kind, text: text.into() })),
+            "Lost. Off"
+        );
+    }
+}

@@ -136,3 +136,14 @@ impl From<StoredPlan> for SavedPlan {
         Self { title, unix_ms, choices, steps, accepted }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_is_one_word_with_its_member() {
+        let ids = [StepId::StopAll, StepId::Rejoin("cp2".into()), StepId::Defragment(255)];
+        assert_eq!(ids.map(|id| id.to_string()), ["stop-all", "rejoin:cp2", "defragment:ff"]);
+    }
+}

@@ -128,6 +128,13 @@ impl ClusterSession {
         }
     }
 
+    /// Tells the hosts the members that a plan sees, which may be those of a new cluster.
+    pub fn expect_members(&self, members: &[client::members::Member]) {
+        if let Some(control) = self.means.control.clone() {
+            control.expect(members.iter().map(crate::cluster::on_host).collect());
+        }
+    }
+
     pub async fn remove_utility_pods(&self) {
         if let Some(control) = self.means.control.clone() {
             control.remove_utility_pods().await;

@@ -160,7 +160,11 @@ pub fn draw(points: &Axis, shared: &Shared, canvas: &mut Canvas<'_>, area: Rect)
     points.table.draw(
         canvas,
         list,
-        &Look { title: "Points in time", ..Look::default() },
+        &Look {
+            title: "Points in time",
+            footer: points.table.current().map(|line| vec![line.note.clone()]),
+            ..Look::default()
+        },
         shared.now,
     );
     draw_axis(points, shared, canvas, axis);

@@ -542,7 +542,7 @@ mod tests {
             "writes that reached only c will be lost: b has the newest data"
         );
         assert!(said(tips, Some("a"), "", true).unwrap().contains("will be lost"));
-        assert!(said(tips, None, "b", true).unwrap().starts_with("the data of a is used"));
+        assert!(said(tips, None, "b", true).unwrap().ends_with("the data of a is used"));
         assert!(["b", "c", "d"].iter().all(|name| said(tips, Some(name), "b", true).is_err()));
         let ahead = [Some((3, 80)), None, None, Some((3, 83))];
         assert!(
@@ -595,11 +595,11 @@ mod tests {
     #[test]
     fn a_remembered_member_list_promises_nothing() {
         let tips = [90, 90, 90, 80].map(|index| Some((2, index)));
-        assert!(said(tips, None, "", true).unwrap().ends_with("no acknowledged write is lost"));
+        assert!(said(tips, None, "", true).unwrap().starts_with("no acknowledged write is lost"));
         assert!(
             said(tips, None, "", false)
                 .unwrap()
-                .contains("of a, b, c, d: a member that could not be read may")
+                .ends_with("may have newer writes: a has the newest data of a, b, c, d")
         );
     }
 }
