@@ -1,7 +1,9 @@
-//! A plan is resumed only on the cluster on which it has begun.
+//! A plan is resumed only on the cluster on which it has begun, and a cluster that begins again is noticed.
 
 use std::fs;
 use std::process::Stdio;
+
+use proto::etcdserverpb::{CompactionRequest, kv_client::KvClient};
 
 use super::Twins;
 use crate::support::eventually;
@@ -49,4 +51,20 @@ fn the_port_of_a_removed_context_is_its_cluster_only_if_the_user_says_so() {
     assert!(!resumes(&twins));
     twins.ok(&format!("{add} --same-cluster"));
     assert!(resumes(&twins));
+}
+
+#[test]
+fn a_compacted_cluster_that_starts_empty_is_doubted_at_any_revision() {
+    let mut twins = Twins::start();
+    let client = twins.prod.client();
+    let revision = client.put("key", "old").unwrap();
+    let compaction = CompactionRequest { revision, physical: true };
+    client.wait(KvClient::new(client.channel()).compact(compaction)).unwrap();
+    twins.ok("check prod --skip metrics");
+    twins.prod.kill();
+    fs::remove_dir_all(&twins.prod.directory).unwrap();
+    twins.prod.start(&[]);
+    twins.prod.wait_healthy();
+    while twins.prod.client().put("key", "new").unwrap() <= revision {}
+    twins.says(2, "check prod --skip metrics", "it was never compacted");
 }

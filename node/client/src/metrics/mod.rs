@@ -67,6 +67,11 @@ fn take_number(page: &mut MetricsPage, sample: &Sample<'_>) {
             let has_room = page.snapshots_to.len() < PEERS_MOST;
             return page.snapshots_to.extend(to.filter(|_| sample.value > 0.0 && has_room));
         }
+        "etcd_network_active_peers" => {
+            let peer = sample.label("Remote").and_then(|id| u64::from_str_radix(&id, 16).ok());
+            let has_room = page.connected_peers.len() < PEERS_MOST;
+            return page.connected_peers.extend(peer.filter(|_| sample.value > 0.0 && has_room));
+        }
         "etcd_debugging_auth_revision" => &mut page.auth_revision,
         "etcd_debugging_mvcc_compact_revision" => &mut page.compact_revision,
         "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds_count" => {

@@ -17,6 +17,8 @@ pub struct MetricsPage {
     pub round_trips: BTreeMap<String, Histogram>,
     /// The ids of the members to which it is sending a snapshot.
     pub snapshots_to: Vec<u64>,
+    /// The members to which it has a connection.
+    pub connected_peers: Vec<u64>,
     /// By service and method.
     pub requests: BTreeMap<String, Requests>,
     pub compact_revision: Option<f64>,

@@ -44,6 +44,7 @@ fn of_members(inventory: &Inventory) -> Vec<Fault> {
     if faults.iter().all(|fault| fault.cause != Cause::UnfinishedPlan) {
         faults.extend(pods::of_serving(inventory));
     }
+    faults.extend(members::broken_link(inventory));
     faults.extend(data::stale_alarm(inventory));
     faults.extend(unfinished::restart(inventory));
     faults.extend(data::nearly_full(inventory));

@@ -17,6 +17,7 @@ use crate::maintenance::Witness;
 use crate::request::{Growth, PlanRequest};
 
 pub const NEEDS_HOSTS: &str = "to see why, run `check` with --ssh HOST or --kube CONTEXT";
+const REPAIR_NETWORK: &str = "repair the network or the firewall between these hosts";
 const PREPARE_HOST: &str = "install and configure etcd on a new host, with its certificates";
 
 /// The members that only need a start.
@@ -85,6 +86,35 @@ pub fn refusing_tokens(inventory: &Inventory) -> Option<Fault> {
     ))
 }
 
+/// Two voters that serve through their leader, but could not vote for each other. Both must report it, because etcd
+/// may go on counting a peer as inactive after one failed message.
+pub fn broken_link(inventory: &Inventory) -> Option<Fault> {
+    let lacks = |own: &Witness, other: &Witness| {
+        let polled = inventory.polls.member(own.member.id);
+        let metrics = polled.and_then(|polled| inventory.metrics.get(&polled.name)?.known());
+        metrics.is_some_and(|metrics| {
+            !metrics.connected_peers.is_empty()
+                && !metrics.connected_peers.contains(&other.member.id)
+        })
+    };
+    let serving = Vec::from_iter(inventory.evidence.voters().filter(|voter| voter.serves()));
+    for (index, one) in serving.iter().enumerate() {
+        if let Some(other) =
+            serving[index + 1..].iter().find(|other| lacks(one, other) && lacks(other, one))
+        {
+            let names = [one.name.clone(), other.name.clone()];
+            let why = format!("{} report no connection to each other", listed(&names));
+            let step = if inventory.is_local() {
+                "remove the faults of their link with `heal`"
+            } else {
+                REPAIR_NETWORK
+            };
+            return Some(Cause::Network.by_hand(&names, why, step, None));
+        }
+    }
+    None
+}
+
 pub fn moved(inventory: &Inventory) -> Vec<Fault> {
     let moved = state::all(inventory)
         .into_iter()
@@ -106,7 +136,7 @@ pub fn obstacle(inventory: &Inventory, member: &Witness, state: &State) -> Fault
         }
         (State::PodFails(_), _) if let Some(pod) = member.pod() => return pods::failure(inventory, member, pod, why),
         (State::CutOff, _) => {
-            return Cause::Network.by_hand(names, why, "repair the network or the firewall between these hosts", None);
+            return Cause::Network.by_hand(names, why, REPAIR_NETWORK, None);
         }
         (State::LinkFault, _) => return Cause::Network.by_hand(names, why, "remove them with `heal`", None),
         _ if inventory.is_local() => "the cause is unknown: it may still be starting or have an injected fault, and `logs` shows its log".to_owned(),
@@ -276,7 +306,16 @@ pub fn too_few(inventory: &Inventory) -> Option<Fault> {
         former.find(|other| other.host().is_some_and(|site| site.rebuild_refusal().is_none()))
     {
         let why = format!("{why}; the host of the former member {} responds", member.name);
-        return Some(replacement(inventory, member, Cause::TooFewVoters, why));
+        let fault = replacement(inventory, member, Cause::TooFewVoters, why);
+        return Some(match (inventory.evidence.forced_out(member), &fault.remedy) {
+            (Some(doubt), super::Remedy::Run(repair)) => Cause::TooFewVoters.by_hand(
+                &fault.members,
+                format!("{}; {doubt}", fault.why),
+                "compare its data with the cluster's: `open` a copy of its data directory. If the cluster lacks keys, use `put-back`, or `restore` that copy",
+                Some(repair.clone()),
+            ),
+            _ => fault,
+        });
     }
     if inventory.evidence.listed().any(|member| member.pod().is_some()) {
         return Some(Cause::TooFewVoters.by_hand(

@@ -100,11 +100,44 @@ fn advice_to_restore_names_the_store_of_the_context() {
         inventory.backup_store = Some("/backups/prod".into());
         for fault in assess(&inventory).faults {
             let Remedy::Manual(_, requests) = fault.remedy else { continue };
-            for words in requests.iter().map(|request| request.words()).filter(|words| words[0] == "restore") {
+            for words in
+                requests.iter().map(|request| request.words()).filter(|words| words[0] == "restore")
+            {
                 assert!(words.iter().any(|word| word == "/backups/prod"), "{name}: {words:?}");
                 advised += 1;
             }
         }
     }
     assert!(advised > 0);
+}
+
+fn healthy() -> Inventory {
+    let is_healthy =
+        |inventory: &Inventory| inventory.metrics.len() == 3 && assess(inventory).faults.is_empty();
+    recorded().into_iter().map(|(_, inventory)| inventory).find(is_healthy).unwrap()
+}
+
+#[test]
+fn no_voter_may_fail_while_two_followers_have_no_link() {
+    let mut inventory = healthy();
+    let hub = inventory.evidence.named("cp1").unwrap().member.id;
+    for (name, status) in [("cp2", Severity::Ok), ("cp3", Severity::Warning)] {
+        let Some(Fact::Known(metrics)) = inventory.metrics.get_mut(name) else { panic!() };
+        metrics.connected_peers = [hub].into();
+        assert_eq!(assess(&inventory).status(), status);
+    }
+    assert!(assess(&inventory).headline().contains("no connection to each other"));
+}
+
+#[test]
+fn a_member_that_was_forced_out_is_not_simply_replaced() {
+    let mut inventory = healthy();
+    inventory.voters_before = 3;
+    inventory.evidence.witnesses[1..].iter_mut().for_each(|former| former.is_listed = false);
+    assert!(matches!(members::too_few(&inventory).unwrap().remedy, Remedy::Run(_)));
+    let launch = &mut inventory.evidence.witnesses[0].site.as_mut().unwrap().launch;
+    launch.config = None;
+    launch.arguments.push("--force-new-cluster=true".into());
+    let fault = members::too_few(&inventory).unwrap();
+    assert!(fault.why.contains("only copy") && matches!(fault.remedy, Remedy::Manual(..)));
 }

@@ -68,6 +68,11 @@ pub fn health(inventory: &Inventory, faults: &[Fault]) -> Health {
             State::Unknown,
             "a cluster serves, but it may not be the one that was here before".to_owned(),
         ),
+        State::Healthy | State::Degraded
+            if let Some(link) = super::members::broken_link(inventory) =>
+        {
+            (State::AtRisk, format!("writes work, but {}: one more loss may stop writes", link.why))
+        }
         _ => return own,
     };
     Health { state, reason }

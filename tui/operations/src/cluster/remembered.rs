@@ -23,6 +23,8 @@ pub struct Remembered {
     /// The highest odd number of voters since the user last chose one. A change passes through even ones.
     pub voters: usize,
     pub fingerprint: Option<Fingerprint>,
+    /// No cluster gets a compacted revision back.
+    pub is_compacted: bool,
     pub doubted: Option<Doubted>,
 }
 
@@ -127,6 +129,7 @@ impl Remembered {
             revision: seen.revision,
             voters,
             fingerprint: self.fingerprint.clone().filter(|_| seen.cluster == self.cluster),
+            is_compacted: self.is_compacted && seen.cluster == self.cluster && !is_accepted,
             doubted: None,
         };
         if is_accepted {

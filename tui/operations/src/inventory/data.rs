@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use client::{Credentials, Failure, FailureKind, Pool, in_time, members};
 use etcd_facts::Behaviour;
-use health::sides::{self, Reading, Side};
+use health::sides::{Reading, Side};
 use hosts::{Outcome, Task};
 use serde::{Deserialize, Serialize};
 
 use super::gather::{ATTEMPTS, ATTEMPTS_APART};
 use super::{Check, Depth, Fact, Inventory};
+use crate::maintenance::contents::{self, Contents};
 use crate::maintenance::copies::{self, Replica};
 use crate::maintenance::{Rival, Witness, hash};
 use crate::plans::{MemberHash, Sameness, sameness};
@@ -114,13 +115,13 @@ pub async fn compare(session: &ClusterSession, inventory: &Inventory) -> Fact<Co
             readings.push(if inventory.may_read_data() {
                 group.read(pool).await
             } else {
-                group.reading
+                group.reading.into()
             });
         }
         for member in silent {
-            readings.push(read_on_host(session, inventory, member).await);
+            readings.push(read_on_host(session, inventory, member).await.into());
         }
-        comparison.sides = sides::compare(&readings);
+        comparison.sides = contents::compare(readings).await;
     }
     Fact::Known(comparison)
 }
@@ -296,7 +297,7 @@ pub async fn clusters(pool: &Pool, inventory: &Inventory) -> Vec<Side> {
                 .start_revision
                 .filter(|revision| *revision > 1),
         };
-        let mut reading = Reading {
+        let reading = Reading {
             members: cluster.iter().map(|member| member.name.clone()).collect(),
             revision: cluster.iter().filter_map(revision).max(),
             ..Reading::default()
@@ -314,9 +315,10 @@ pub async fn clusters(pool: &Pool, inventory: &Inventory) -> Vec<Side> {
                 credentials =
                     Credentials { connector: credentials.connector, ..Credentials::default() };
             }
-            reading.table = copies::read_keys(credentials, url, 0).await;
+            readings.push(Contents::read(reading, credentials, url, 0).await);
+        } else {
+            readings.push(reading.into());
         }
-        readings.push(reading);
     }
-    sides::compare(&readings)
+    contents::compare(readings).await
 }

@@ -32,7 +32,8 @@ pub fn gather(
         inventory.depth = depth;
         inventory.saved_plans = session.saved_plans();
         inventory.backup_store.clone_from(&session.means.known_as.backup_store);
-        inventory.voters_before = session.remembered().voters;
+        let remembered = session.remembered();
+        inventory.voters_before = remembered.voters;
         let of_hosts = async {
             let mut evidence = evidence(session, &inventory).await;
             let (conditions, rivals) =
@@ -67,7 +68,8 @@ pub fn gather(
         };
         inventory.clusters = data::clusters(pool, &inventory).await;
         inventory.comparison = data::compare(session, &inventory).await;
-        inventory.evidence.doubt = identity::settle(session, &inventory).await;
+        inventory.evidence.doubt =
+            identity::settle(session, &inventory, remembered.is_compacted).await;
         if let (Some(_), Fact::Known(comparison)) =
             (&inventory.evidence.doubt, &mut inventory.comparison)
         {

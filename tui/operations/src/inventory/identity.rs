@@ -36,8 +36,12 @@ async fn fingerprint(
     })
 }
 
-/// Why this may not be the cluster that is remembered.
-pub async fn settle(session: &ClusterSession, inventory: &Inventory) -> Option<String> {
+/// Why this may not be the cluster that is remembered. `was_compacted` is the memory from before the inventory.
+pub async fn settle(
+    session: &ClusterSession,
+    inventory: &Inventory,
+    was_compacted: bool,
+) -> Option<String> {
     let mut doubt = inventory.evidence.doubt.clone();
     let Some(seen) = Sighting::of_evidence(&inventory.evidence)
         .filter(|seen| seen.is_led && session.expects_same_cluster())
@@ -63,6 +67,16 @@ pub async fn settle(session: &ClusterSession, inventory: &Inventory) -> Option<S
                     then.revision
                 ));
             }
+            _ => {}
+        }
+    }
+    if doubt.is_none() && remembered.cluster == seen.cluster && inventory.sides().is_empty() {
+        match inventory.has_all_history {
+            Fact::Known(true) if was_compacted && remembered.is_compacted => {
+                doubt =
+                    Some("it was never compacted, unlike the one that was seen here".to_owned());
+            }
+            Fact::Known(false) => session.change_memory(|memory| memory.is_compacted = true),
             _ => {}
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! Invariant: nothing that costs a member much runs between the two pages.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::metrics::{self, MetricsPage};
@@ -22,6 +23,9 @@ pub struct Metrics {
     pub values: Vec<Measured>,
     /// The revision of the last compaction, if this process has made it and has finished it.
     pub own_compaction: Option<i64>,
+    /// The members to which it had a connection on either page. Empty if the pages do not say.
+    #[serde(default)]
+    pub connected_peers: BTreeSet<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,11 +56,13 @@ async fn measure(pool: &Pool, id: Option<u64>, endpoint: &str) -> Result<Metrics
     let (clock, mut readings) = (Clock::default(), Readings::default());
     let (url, first) = page(pool, id, endpoint).await?;
     let compaction_before = own_compaction(&first);
+    let mut connected_peers = BTreeSet::from_iter(first.connected_peers.clone());
     readings.add(clock.now(), first, None);
     tokio::time::sleep(MEASURE_FOR).await;
     let second = metrics::read(pool, url).await?;
     let own_compaction =
         own_compaction(&second).filter(|revision| Some(*revision) == compaction_before);
+    connected_peers.extend(&second.connected_peers);
     readings.add(clock.now(), second, None);
     let high = readings.findings();
     let measured = |rule: &Rule| {
@@ -66,7 +72,11 @@ async fn measure(pool: &Pool, id: Option<u64>, endpoint: &str) -> Result<Metrics
             .map(|(_, value)| (rule.level(*value), finding(rule, *value)));
         Some(Measured { metric: rule.metric, value: readings.shown(rule)?, excess })
     };
-    Ok(Metrics { values: RULES.iter().filter_map(measured).collect(), own_compaction })
+    Ok(Metrics {
+        values: RULES.iter().filter_map(measured).collect(),
+        own_compaction,
+        connected_peers,
+    })
 }
 
 fn own_compaction(page: &MetricsPage) -> Option<i64> {

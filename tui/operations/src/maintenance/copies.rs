@@ -1,23 +1,21 @@
-//! Finds out which members have the same copy of the data, and reads the keys of each copy.
+//! Finds out which members have the same copy of the data.
 //!
-//! Invariant: members count as different only on proof, which is another hash, or a revision that is lower after a
-//! linearizable read than one that was seen before it.
+//! Invariant: members count as different only on proof, which is another hash, another write at the same revision,
+//! or a revision that is lower after a linearizable read than one that was seen before it.
 
 use std::time::Duration;
 
 use client::keys::{PROBE_KEY, kv};
-use client::pages::Pages;
-use client::{Credentials, FailureKind, Pool, Session, members};
+use client::watch::Watch;
+use client::{FailureKind, Pool, Session, members};
 use futures::future::join_all;
-use health::sides::{KeyTable, Reading, Stamp, digest};
-use proto::etcdserverpb::RangeRequest;
+use health::sides::{Reading, digest};
+use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 
+use super::contents::{self, Contents};
 use super::{Evidence, Witness};
 
 const RESPONDS_WITHIN: Duration = Duration::from_secs(3);
-const KEYS_WITHIN: Duration = Duration::from_secs(120);
-const PAGE_KEYS: i64 = 2_000;
-const PAGE_BYTES: usize = 1 << 20;
 
 /// A voter that responds to this client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,14 +54,9 @@ pub struct Group {
 }
 
 impl Group {
-    pub async fn read(self, pool: &Pool) -> Reading {
-        let table = read_keys(
-            pool.credentials().clone(),
-            &self.endpoint,
-            self.reading.revision.unwrap_or(0),
-        )
-        .await;
-        Reading { table, ..self.reading }
+    pub async fn read(self, pool: &Pool) -> Contents {
+        let revision = self.reading.revision.unwrap_or(0);
+        Contents::read(self.reading, pool.credentials().clone(), &self.endpoint, revision).await
     }
 }
 
@@ -93,15 +86,67 @@ async fn present_revision(pool: &Pool, replica: &Replica) -> Option<i64> {
     }
 }
 
-/// The groups, the largest first. It costs each member two reads of one key.
+/// A digest of what it has written at this revision. Deletions are left out, because a compaction may remove them.
+async fn write_at(pool: &Pool, replica: &Replica, revision: i64) -> Option<u64> {
+    let all = WatchCreateRequest {
+        key: vec![0].into(),
+        range_end: vec![0].into(),
+        start_revision: revision,
+        ..Default::default()
+    };
+    let read = async {
+        let wire = pool.channel(&replica.endpoint).ok()?;
+        let mut watch = Watch::open(wire, vec![all], RESPONDS_WITHIN).await.ok()?;
+        loop {
+            let response = watch.next().await.ok()?;
+            if response.canceled || !response.events.is_empty() {
+                return (response.header?.member_id == replica.id).then_some(response.events);
+            }
+        }
+    };
+    let events = tokio::time::timeout(RESPONDS_WITHIN, read).await.ok()??;
+    let mut pairs = events
+        .into_iter()
+        .filter_map(|event| event.kv)
+        .filter(|pair| pair.mod_revision == revision)
+        .peekable();
+    pairs.peek()?;
+    let puts = pairs
+        .filter(|pair| pair.version > 0)
+        .flat_map(|pair| [digest(&pair.key), pair.version as u64, digest(&pair.value)]);
+    Some(digest(&Vec::from_iter(puts.flat_map(u64::to_be_bytes))))
+}
+
+fn are_equal(mut revisions: impl Iterator<Item = i64>) -> bool {
+    let first = revisions.next();
+    revisions.all(|revision| Some(revision) == first)
+}
+
+/// The groups, the largest first. It costs each member two reads of one key. Writes between those would hide a small
+/// difference of the revisions, so the members are then asked for one of these writes.
 pub async fn group(pool: &Pool, replicas: &[Replica]) -> Vec<Group> {
     let round =
         || join_all(Vec::from_iter(replicas.iter().map(|replica| present_revision(pool, replica))));
     let earlier = round().await;
-    divide(replicas, &earlier, &round().await)
+    let later = round().await;
+    let is_quiet = are_equal(earlier.iter().chain(&later).flatten().copied());
+    let common = later
+        .iter()
+        .flatten()
+        .min()
+        .filter(|revision| !is_quiet && **revision > 1 && replicas.len() > 1);
+    let write =
+        async |index: usize| write_at(pool, &replicas[index], *later[index].and(common)?).await;
+    let writes = join_all(Vec::from_iter((0..replicas.len()).map(&write))).await;
+    divide(replicas, &earlier, &later, &writes)
 }
 
-fn divide(replicas: &[Replica], earlier: &[Option<i64>], later: &[Option<i64>]) -> Vec<Group> {
+fn divide(
+    replicas: &[Replica],
+    earlier: &[Option<i64>],
+    later: &[Option<i64>],
+    writes: &[Option<u64>],
+) -> Vec<Group> {
     let all = 0..replicas.len();
     let before = |at: usize| earlier[at].unwrap_or(replicas[at].revision);
     let is_ahead =
@@ -110,6 +155,7 @@ fn divide(replicas: &[Replica], earlier: &[Option<i64>], later: &[Option<i64>]) 
     let differ = |one: usize, other: usize| {
         is_ahead(one, other)
             || is_ahead(other, one)
+            || writes[one].zip(writes[other]).is_some_and(|(own, theirs)| own != theirs)
             || replicas[one]
                 .hash
                 .zip(replicas[other].hash)
@@ -128,9 +174,11 @@ fn divide(replicas: &[Replica], earlier: &[Option<i64>], later: &[Option<i64>]) 
     }
     groups.sort_by_key(|group| std::cmp::Reverse(group.len()));
     let compared = groups.concat();
-    let are_current = compared.iter().all(|at| later[*at].is_some());
-    let is_in_step = !all.clone().any(is_ahead_of_any)
-        && (are_current || compared.windows(2).all(|pair| before(pair[0]) == before(pair[1])));
+    let is_quiet =
+        are_equal(compared.iter().flat_map(|at| [Some(before(*at)), later[*at]]).flatten());
+    let have_same_write =
+        compared.iter().all(|at| writes[*at].is_some() && writes[*at] == writes[compared[0]]);
+    let is_in_step = !all.clone().any(is_ahead_of_any) && (is_quiet || have_same_write);
     let group = |(rank, group): (usize, &Vec<usize>)| {
         let first = group[0];
         // So a key that a client writes now does not seem to be missing from the largest group.
@@ -148,52 +196,16 @@ fn divide(replicas: &[Replica], earlier: &[Option<i64>], later: &[Option<i64>]) 
     groups.iter().enumerate().map(group).collect()
 }
 
-/// The keys of the member at this URL, in small pages that need no quorum. `None` unless all can be read.
-pub async fn read_keys(credentials: Credentials, url: &str, revision: i64) -> Option<KeyTable> {
-    let mut pool = Pool::new(credentials.clone());
-    pool.set_endpoints(&[url.to_owned()]);
-    if credentials.session.has_login() && super::probe::has_authentication(&pool).await == Ok(false)
-    {
-        pool = Pool::new(Credentials { session: Session::new(None), ..credentials });
-        pool.set_endpoints(&[url.to_owned()]);
-    }
-    let all = RangeRequest {
-        key: vec![0].into(),
-        range_end: vec![0].into(),
-        revision,
-
-        ..Default::default()
-    };
-    let mut pages = Pages::of_request(&all).gently(PAGE_KEYS, PAGE_BYTES);
-    let read = async {
-        let mut table = KeyTable::default();
-        while let Some(page) = pages.next(&pool).await.ok()? {
-            for pair in page.iter().filter(|pair| pair.key != super::lock::KEY) {
-                table.keys.insert(
-                    pair.key.to_vec(),
-                    Stamp {
-                        create_revision: pair.create_revision,
-                        version: pair.version,
-                        has_lease: pair.lease != 0,
-                        value: digest(&pair.value),
-                    },
-                );
-            }
-        }
-        (!pages.partial).then_some(KeyTable { revision: pages.revision, ..table })
-    };
-    tokio::time::timeout(KEYS_WITHIN, read).await.ok()?
-}
-
 /// The sides of these replicas. Keys are read only if there are several.
 pub async fn sides(pool: &Pool, replicas: &[Replica]) -> Vec<health::sides::Side> {
     let groups = group(pool, replicas).await;
     if groups.len() < 2 {
         return Vec::new();
     }
-    health::sides::compare(
-        &join_all(Vec::from_iter(groups.into_iter().map(|group| group.read(pool)))).await,
+    contents::compare(
+        join_all(Vec::from_iter(groups.into_iter().map(|group| group.read(pool)))).await,
     )
+    .await
 }
 
 #[cfg(test)]
@@ -211,8 +223,32 @@ mod tests {
             hash: None,
         };
         let later = revisions.map(|(_, later)| (later > 0).then_some(later));
-        let groups = divide(&Vec::from_iter((1..).zip(revisions).map(replica)), &[None; 3], &later);
+        let groups = divide(
+            &Vec::from_iter((1..).zip(revisions).map(replica)),
+            &[None; 3],
+            &later,
+            &[None; 3],
+        );
         groups.iter().map(|group| group.reading.members.concat()).collect()
+    }
+
+    #[test]
+    fn under_load_only_the_same_write_shows_that_members_are_in_step() {
+        let divided = |hashes: [Option<u32>; 2], writes: [Option<u64>; 2]| {
+            let replicas = hashes.map(|hash| Replica {
+                name: String::new(),
+                id: 1,
+                endpoint: String::new(),
+                serves: true,
+                revision: 50,
+                hash,
+            });
+            let groups = divide(&replicas, &[Some(50), Some(52)], &[Some(55), Some(57)], &writes);
+            (groups.len(), groups[0].reading.is_in_step)
+        };
+        assert_eq!(divided([None; 2], [Some(1), Some(2)]), (2, false));
+        assert_eq!(divided([Some(7), Some(8)], [None; 2]), (2, false));
+        assert_eq!(divided([Some(7), Some(8)], [Some(1); 2]), (2, true));
     }
 
     #[test]

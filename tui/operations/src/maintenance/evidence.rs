@@ -158,6 +158,19 @@ impl Evidence {
         self.listed().find(|it| it.member.id == id)
     }
 
+    /// Why this former member may have writes that the cluster lacks. `force-new-cluster` removes members without a
+    /// look at their data, and keeps the id of the cluster.
+    pub fn forced_out(&self, former: &Witness) -> Option<String> {
+        let ids = former.host()?.data.filter(|_| !former.is_listed)?;
+        let forcing = self
+            .listed()
+            .filter_map(Witness::host)
+            .find(|site| site.launch.is_set("force-new-cluster"))?;
+        (Some(ids.cluster) == self.cluster_id() && self.member(ids.member).is_none()).then(|| {
+            format!("{} may have the only copy of writes that {} lacked when it was started with force-new-cluster", former.name, forcing.name)
+        })
+    }
+
     pub fn at(&self, peer_urls: &[String]) -> Option<&Witness> {
         self.listed().find(|it| it.member.peer_urls == peer_urls)
     }

@@ -1,5 +1,6 @@
 //! Carries out maintenance requests.
 
+pub mod contents;
 pub mod copies;
 mod evidence;
 pub mod lock;

@@ -86,6 +86,8 @@ pub struct Preflight {
     /// `None` until the keys were compared.
     sides: Option<Vec<Side>>,
     stored: Vec<(String, Condition)>,
+    /// Whether this plan removes a member itself, whose data it has judged before.
+    has_removed: bool,
     saving: Option<Result<(), Failure>>,
 }
 
@@ -103,6 +105,7 @@ impl Preflight {
         if copies_present_data(intents, evidence) {
             self.schedule_hashes(evidence, findings);
         }
+        self.has_removed |= leaving(intents, evidence).next().is_some();
         let removes = intents.iter().any(|intent| matches!(intent, Intent::Remove(_)));
         if self.due.is_empty()
             && self.sides.is_none()
@@ -302,6 +305,18 @@ impl Preflight {
         for (name, condition) in &self.stored {
             if leaving.contains(name) && condition.has_other_data(committed.unwrap_or(u64::MAX)) {
                 risks.push(copies::discard_unread(name));
+            }
+        }
+        for intent in intents {
+            if let Intent::MoveAside(replacement) = intent
+                && let Some(former) = evidence
+                    .witnesses
+                    .iter()
+                    .find(|other| !other.is_listed && other.name == replacement.name)
+                && let Some(text) = evidence.forced_out(former)
+                && !self.has_removed
+            {
+                risks.push(Risk { kind: RiskKind::GivesUpDataOf(vec![former.name.clone()]), text });
             }
         }
         if copies_present_data(intents, evidence) {

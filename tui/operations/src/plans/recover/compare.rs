@@ -596,10 +596,8 @@ mod tests {
     fn a_remembered_member_list_promises_nothing() {
         let tips = [90, 90, 90, 80].map(|index| Some((2, index)));
         assert!(said(tips, None, "", true).unwrap().starts_with("no acknowledged write is lost"));
-        assert!(
-            said(tips, None, "", false)
-                .unwrap()
-                .ends_with("may have newer writes: a has the newest data of a, b, c, d")
-        );
+        let doubt = said(tips, None, "", false).unwrap();
+        assert!(doubt.starts_with("a member that could not be read may"));
+        assert!(doubt.ends_with("of a, b, c, d"));
     }
 }
