@@ -60,6 +60,7 @@ pub async fn open(
     let title = connection.title.clone();
     let cluster = OpenCluster::new(connection);
     let mut first_screen = None;
+    let mut backup_time = None;
     let mut notice = None;
     open::with_files(
         &home,
@@ -71,18 +72,19 @@ pub async fn open(
                 open_cluster: Some(Arc::new(cluster.clone())),
                 first_request: first_request.take(),
                 first_screen: first_screen.take(),
+                backup_time,
                 notice: notice.take(),
                 ..tui::Session::default()
             };
             let left = tui_bridge::open_remote(cluster.connection(), frame, session).await?;
             let UiExit::ShowTime { at, next } = left else { return Ok(left) };
             first_screen = Some("Backups");
-            Ok(open::store_of(&home, cluster.connection(), &at, next).await.unwrap_or_else(
-                |error| {
+            Ok(open::store_of(&home, cluster.connection(), &at, next, &mut backup_time)
+                .await
+                .unwrap_or_else(|error| {
                     notice = Some(crate::output::sentence(&error));
                     UiExit::CloseFile
-                },
-            ))
+                }))
         },
     )
     .await

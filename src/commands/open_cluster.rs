@@ -40,6 +40,10 @@ impl tui::OpenCluster for OpenCluster {
         })
     }
 
+    fn keep_write_access(&self, may_write: bool) {
+        self.lock().write = may_write;
+    }
+
     fn keep_store(&self, typed: String) -> Answer<PathBuf> {
         let open = self.clone();
         answer(async move {

@@ -2,6 +2,7 @@
 //! ends.
 
 use crate::support::cluster::Cluster;
+use crate::support::machine::Machine;
 use crate::support::terminal::Terminal;
 use crate::support::tools::{Engine, are_there, has_etcd37};
 use proto::etcdserverpb::{self as pb, kv_client::KvClient};
@@ -324,7 +325,7 @@ fn metrics_of_etcd_3_7_explain_slow_writes_and_a_dead_member() {
 
 #[test(Timed)]
 fn the_first_demonstration_shows_fault_tolerance() {
-    let machine = crate::support::machine::Machine::new();
+    let machine = Machine::new();
     machine.ok(&["up", "c", "-d"]);
     let home = machine.home.path().to_str().unwrap();
     let variables = ["ETCD_TUI_HOME", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME"].map(|it| (it, home));
@@ -356,7 +357,7 @@ fn the_first_demonstration_shows_fault_tolerance() {
 
 #[test]
 fn the_clients_screen_leads_to_a_cluster_with_proxies() {
-    let machine = crate::support::machine::Machine::new();
+    let machine = Machine::new();
     machine.ok(&["up", "c", "-d", "--nodes", "1"]);
     let home = machine.home.path().to_str().unwrap();
     let variables = ["ETCD_TUI_HOME", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME"].map(|it| (it, home));
@@ -366,4 +367,62 @@ fn the_clients_screen_leads_to_a_cluster_with_proxies() {
     terminal.shows("To come back, press ~ and choose c.");
     terminal.press_until("y", "with-proxies");
     terminal.shows("No client");
+}
+
+/// Saves `cluster` as the context `prod` of `machine`, and opens it with write access.
+fn open_as_prod(machine: &Machine, cluster: &Cluster) -> Terminal {
+    machine.ok(&["context", "add", "prod", &cluster.endpoints().join(","), "--write"]);
+    let home = machine.home.path().to_str().unwrap();
+    let variables = ["ETCD_TUI_HOME", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME"].map(|it| (it, home));
+    let mut terminal = Terminal::run(36, 200, &variables, &["connect", "prod"]);
+    terminal.shows("healthy");
+    terminal
+}
+
+#[test]
+fn a_backup_store_is_named_filled_and_remembered() {
+    let (machine, cluster) = (Machine::new(), Cluster::start(Engine::Ours, 1, &Cluster::QUICK));
+    cluster.client(0).put("saved-key", "1").unwrap();
+    let store = machine.home.path().join("store").display().to_string();
+    let mut terminal = open_as_prod(&machine, &cluster);
+    terminal.press("8");
+    terminal.shows("No backup store is known");
+    terminal.press(&format!("B{store}\r"));
+    terminal.shows("its latest state, revision 2");
+    cluster.client(0).put("later-key", "1").unwrap();
+    terminal.press("B");
+    terminal.shows("its latest state, revision 3");
+    terminal.press(":read-only\rG\r");
+    terminal.shows("saved-key");
+    terminal.press("q");
+    terminal.shows("prod REMOTE READ-ONLY");
+    terminal.wait("the cursor on the oldest point", |screen| {
+        ["Points in time 2/2", "Points in time 3/3"]
+            .iter()
+            .any(|title| screen.contents().contains(title))
+    });
+    assert!(machine.ok(&["context", "list", "--json"]).contains(&store));
+}
+
+#[test]
+fn quitting_and_a_signal_name_the_unfinished_plan() {
+    let (machine, mut cluster) = (Machine::new(), Cluster::start(Engine::Ours, 3, &[]));
+    let mut terminal = open_as_prod(&machine, &cluster);
+    let follower = cluster.follower();
+    cluster.nodes[follower].kill();
+    terminal.shows("degraded");
+    terminal.press(&format!(":replace {}\r", cluster.nodes[follower].name));
+    terminal.shows("as a learner");
+    terminal.press_until("a", "and press enter to do it");
+    // Ctrl-U removes an `a` that came after the question.
+    terminal.press("\x15prod\r");
+    // Without a route to its host, the plan waits for the operator to start the new member.
+    terminal.shows("initial-cluster-state");
+    terminal.press("2q");
+    terminal.shows("Leave prod?");
+    terminal.shows("is not finished");
+    terminal.signal(nix::sys::signal::Signal::SIGTERM);
+    terminal.wait("the way to resume", |screen| {
+        !screen.alternate_screen() && screen.contents().contains("To resume, open prod")
+    });
 }

@@ -118,6 +118,8 @@ pub struct Session {
     pub course: Option<Vec<String>>,
     /// The title of the screen to begin with, instead of the usual one.
     pub first_screen: Option<&'static str>,
+    /// The timeline and revision of the backup that the user has just looked at.
+    pub backup_time: Option<(u64, i64)>,
     /// Refuses every write, until the user allows them.
     pub read_only: bool,
     /// Allows them only after the name of the cluster was typed.
@@ -227,6 +229,7 @@ impl Session {
         if let Some(title) = if is_home { Some("Home") } else { self.first_screen } {
             model.current = model.index_of(title).unwrap_or(model.current);
         }
+        model.screens.backups.looked_at = self.backup_time;
         if let Some(notice) = self.notice {
             model.notify(Tone::Bad, notice);
         }

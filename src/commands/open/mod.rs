@@ -101,7 +101,7 @@ pub async fn run(home: &Home, arguments: Open) -> anyhow::Result<ExitCode> {
     let source = Source { with_history: true, ..arguments.reading.source(&arguments.file) };
     let viewer = open(home, &source).await?;
     let is_incomplete = arguments.reading.salvage && viewer.log.has_gap;
-    match show(home, viewer, source, beside, frame.as_ref()).await? {
+    match show(home, viewer, source, beside, frame.as_ref(), &mut None).await? {
         UiExit::Shell(status) => Ok(if is_incomplete { ExitCode::from(3) } else { status }),
         // The pages for that are not there.
         _ => Ok(ExitCode::SUCCESS),
@@ -226,8 +226,15 @@ pub async fn with_files(
                     takes_keys: beside().is_some(),
                     ..Beside::default()
                 };
-                show(home, viewer, Source { with_history: true, ..Source::of(&file) }, beside, None)
-                    .await
+                show(
+                    home,
+                    viewer,
+                    Source { with_history: true, ..Source::of(&file) },
+                    beside,
+                    None,
+                    &mut None,
+                )
+                .await
             }
             (left, Some(unseen)) => {
                 unseen.stop().await;
@@ -248,11 +255,15 @@ pub async fn store_of(
     connection: Connection,
     at: &str,
     first: tui::AfterRestore,
+    last_time: &mut Option<(u64, i64)>,
 ) -> anyhow::Result<UiExit> {
     let Some(place) = &connection.known_as.backup_store else {
         bail!("{} has no backup store", connection.title)
     };
     let source = Source { with_history: true, ..Source::of(place) }.for_time(at.parse()?, &first);
+    if let At::Revision(revision, Some(timeline)) = source.at {
+        *last_time = Some((timeline, revision));
+    }
     let viewer = open(home, &source).await?;
     // The session has asked for write access before a comparison.
     let takes_keys = connection.write || first != tui::AfterRestore::Keys;
@@ -262,7 +273,7 @@ pub async fn store_of(
         takes_keys,
         first,
     };
-    show(home, viewer, source, beside, None).await
+    show(home, viewer, source, beside, None, last_time).await
 }
 
 /// Opens the terminal UI on a local cluster.
@@ -294,12 +305,14 @@ pub async fn local_cluster(
 }
 
 /// Shows a file until the user leaves, or prints one frame. Each time of a backup store gets a session of its own.
+/// `last_time` is set to its timeline and revision.
 async fn show(
     home: &Home,
     mut viewer: Viewer,
     source: Source,
     beside: Beside,
     frame: Option<&tui_bridge::Frame>,
+    last_time: &mut Option<(u64, i64)>,
 ) -> anyhow::Result<UiExit> {
     let named = &source.named;
     let written =
@@ -320,6 +333,7 @@ async fn show(
     }
     loop {
         let file = beside.file(&viewer, &store, written);
+        *last_time = file.store.as_ref().map(|store| (store.timeline, store.revision));
         let shown = file
             .store
             .as_ref()

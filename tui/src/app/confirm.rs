@@ -110,9 +110,13 @@ fn text_lines(confirm: &Confirm, shared: &Shared) -> Vec<(Tone, String)> {
     let room = usize::from(layout::dialog_width(shared.size).saturating_sub(4));
     let mut lines: Vec<(Tone, String)> = Vec::new();
     let last = question.lines.len().saturating_sub(1);
+    // The prompt of a plan begins with the loss, and other questions end with their consequence.
+    let is_of_plan =
+        matches!(confirm.buttons.last(), Some((_, crate::commands::Command::ConfirmStep(_))));
     for (index, paragraph) in question.lines.iter().enumerate() {
         let tone = match question.severity {
-            _ if index != last || last == 0 => Tone::Text,
+            _ if is_of_plan && index == 0 => Tone::Warn,
+            _ if is_of_plan || index != last || last == 0 => Tone::Text,
             Severity::Harmless if !shared.cluster.has_quorum() => Tone::Text,
             Severity::Harmless => Tone::Good,
             Severity::Narrow => Tone::Warn,

@@ -57,10 +57,12 @@ impl Model {
     /// Makes the screens forget the cluster.
     pub(super) fn reset_screens(&mut self, keeps_plan: bool) {
         let offers = std::mem::take(&mut self.screens.cluster.offers);
+        let backups = std::mem::take(&mut self.screens.backups);
         let Screens { logs, links, clients, drills, learn, home, connection, file, plan, .. } =
             std::mem::take(&mut self.screens);
         let plan = if keeps_plan { plan } else { Default::default() };
         self.screens = Screens {
+            backups: backups.with_same_time(),
             logs,
             links,
             clients,

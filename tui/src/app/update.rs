@@ -22,6 +22,7 @@ use crate::widgets::hit::Hit;
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use operations::cluster::{PollResult, Polling};
+use operations::edits::EditUpdate;
 use operations::edits::{Comparison, EditRequest};
 use operations::level::Level;
 use operations::plans::PlanKind;
@@ -65,6 +66,7 @@ impl Model {
 
     pub(super) fn route(&mut self, msg: Msg) {
         let too_small = layout::is_too_small(self.shared.size);
+        self.screens.compare.is_outdated |= matches!(msg, Msg::Edit(_, EditUpdate::Ended(_)));
         match msg {
             // Without a visible screen the session can only be left.
             Msg::Key(key) if too_small => {

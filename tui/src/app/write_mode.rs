@@ -83,6 +83,9 @@ impl Model {
     }
 
     pub(super) fn set_read_only(&mut self, read_only: bool) {
+        if read_only && (self.screens.plan.is_running() || self.screens.plan.is_cleaning_up()) {
+            return self.out.notify(Tone::Warn, "a plan is running: let it end or stop it first");
+        }
         self.shared.session.read_only = read_only;
         let title = &self.shared.session.title;
         let (tone, text) = match read_only {

@@ -30,7 +30,15 @@ pub enum Subject {
 impl Subject {
     pub fn question(&self, shared: &Shared) -> Question {
         match self {
-            Self::Operation(operation) => operation.question(shared),
+            Self::Operation(operation) => {
+                let mut question = operation.question(shared);
+                if let Some(plan) = &shared.plan {
+                    question
+                        .lines
+                        .insert(0, format!("The plan \"{}\" is not finished.", plan.title));
+                }
+                question
+            }
             Self::Fixed(question) => question.clone(),
         }
     }

@@ -29,6 +29,9 @@ const UNLOCKS_WITHIN: Duration = Duration::from_secs(2);
 pub trait OpenCluster: Send + Sync {
     fn reconnect(&self) -> Answer<Reached>;
 
+    /// For the session that follows a look at a file or a backup.
+    fn keep_write_access(&self, may_write: bool);
+
     /// Makes this its backup store, and returns the place as it is saved.
     fn keep_store(&self, typed: String) -> Answer<PathBuf>;
 
@@ -122,6 +125,12 @@ impl Executor {
             Remembrance::Keep => {}
         }
         Some(self.options.open_cluster.as_ref()?.reconnect())
+    }
+
+    pub fn keep_write_access(&self, may_write: bool) {
+        if let Some(cluster) = &self.options.open_cluster {
+            cluster.keep_write_access(may_write);
+        }
     }
 
     /// Releases the lock of a plan that the session leaves.

@@ -268,7 +268,7 @@ pub const DESCRIPTIONS: &[Description] = &[
     d(Action::StopPlan, "stop-plan", "stop", "stop the plan after this step"),
     d(Action::ShowCommands, "show-commands", "commands", "show or hide the commands of the step"),
     d(Action::Restore, "restore", "restore", "put a backup in the place of the cluster"),
-    d(Action::BackUpNow, "back-up-now", "back up now", "add a snapshot to the backup store"),
+    d(Action::BackUpNow, "back-up-now", "back up now", "back up now: add a snapshot to the store"),
     d(Action::BackupStore, "backup-store", "store", "choose the backup store of this cluster"),
     d(Action::FreeSpace, "free-space", "free space", "remove old revisions and give space back"),
     d(Action::DiskUsage, "du", "sizes", "measure what takes the space of the database"),

@@ -32,6 +32,10 @@ const READ_EVERY_MS: u64 = 60_000;
 #[derive(Debug, Default)]
 pub struct BackupsScreen {
     axis: Axis,
+    /// The timeline and revision on which the cursor begins.
+    pub looked_at: Option<(u64, i64)>,
+    /// Whether the store is being named for a backup.
+    is_backup_due: bool,
     state: Option<StoreState>,
     read_at: Option<Now>,
     asked: Option<(RequestId, StoreRequest)>,
@@ -50,6 +54,18 @@ impl BackupsScreen {
         out.send(Effect::Store(id, request));
     }
 
+    /// A new screen whose cursor begins where the user has put this one's.
+    pub fn with_same_time(self) -> Self {
+        let chosen = self.chosen().map(|point| (point.timeline, point.revision));
+        Self { looked_at: chosen.or(self.looked_at), ..Self::default() }
+    }
+
+    /// The point at the cursor, unless that only follows the latest one.
+    fn chosen(&self) -> Option<Point> {
+        let line = self.axis.table.current().filter(|line| line.id > 0 || self.looked_at.is_some());
+        line.map(|line| line.point.clone())
+    }
+
     fn is_backing_up(&self) -> bool {
         matches!(self.asked, Some((_, StoreRequest::BackUp(_))))
     }
@@ -59,15 +75,12 @@ impl BackupsScreen {
         self.read_at = Some(shared.now);
         match outcome {
             Ok(Reply::Store(state)) => {
-                let chosen = self
-                    .axis
-                    .table
-                    .current()
-                    .filter(|line| line.id > 0)
-                    .map(|line| line.point.clone());
+                let chosen = self.chosen();
                 let shown = chosen
                     .as_ref()
-                    .map_or((u64::MAX, i64::MAX), |point| (point.timeline, point.revision));
+                    .map_or(self.looked_at.unwrap_or((u64::MAX, i64::MAX)), |point| {
+                        (point.timeline, point.revision)
+                    });
                 self.axis.load(shared, state.points.as_deref().unwrap_or_default(), shown);
                 if let Some(id) = self
                     .axis
@@ -81,7 +94,9 @@ impl BackupsScreen {
                 self.state = Some(*state);
             }
             Ok(Reply::StoreKept(place)) => {
-                *self = Self::default();
+                if std::mem::take(self).is_backup_due {
+                    self.ask(out, StoreRequest::BackUp(place.clone()));
+                }
                 out.run(Command::UseStore(place));
             }
             Ok(_) => {
@@ -207,6 +222,7 @@ impl Screen for BackupsScreen {
 
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {
         self.failure = None;
+        self.is_backup_due = action == Action::BackUpNow;
         match (action, shared.session.backup_store.clone()) {
             (Action::BackUpNow | Action::BackupStore, _) if self.is_backing_up() => {}
             (Action::BackUpNow, Some(place)) => self.ask(out, StoreRequest::BackUp(place)),

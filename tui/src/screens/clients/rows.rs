@@ -180,7 +180,7 @@ impl Row for Rc<CallLine> {
             .priority(2),
         Column::<Self>::size("SIZE", |it| Some(it.bytes as i64)).priority(4),
         Column::<Self>::text("METHOD", |it| it.method.as_str().into()).flexible(14),
-        Column::<Self>::text("KEYS", |it| it.subject.as_str().into()).flexible(18),
+        Column::<Self>::text("KEYS", |it| it.subject.as_str().into()).flexible(18).keeping_end(),
         Column::<Self>::text("RESULT", |it| it.result.1.as_str().into())
             .cell(|it| it.result.clone())
             .flexible(24),
@@ -223,7 +223,7 @@ impl Row for Numbered<WatchView> {
     type Id = usize;
 
     const COLUMNS: &'static [Column<Self>] = &[
-        Column::<Self>::text("KEYS", |it| it.1.span.to_string().into()).flexible(16),
+        Column::<Self>::text("KEYS", |it| it.1.span.to_string().into()).flexible(16).keeping_end(),
         Column::<Self>::text("MEMBER", |it| it.1.member.as_str().into()).priority(1),
         Column::<Self>::number("REVISION", |it| Some(it.1.revision)).priority(2),
         Column::<Self>::number("BEHIND", |it| Some(it.1.behind as i64))

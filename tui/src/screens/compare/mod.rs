@@ -34,6 +34,8 @@ pub struct CompareScreen {
     lines_of: Option<(String, u16)>,
     scroll: usize,
     is_value_long: bool,
+    /// Whether keys were written since the comparison began.
+    pub is_outdated: bool,
 }
 
 impl CompareScreen {
@@ -129,7 +131,10 @@ impl Screen for CompareScreen {
         self.is_value_long
     }
 
-    fn updated(&mut self, shared: &Shared, _out: &mut Outbox, _is_shown: bool) {
+    fn updated(&mut self, shared: &Shared, out: &mut Outbox, is_shown: bool) {
+        if self.is_outdated && is_shown {
+            self.begin(out, self.comparison.clone());
+        }
         let Some(key) = self.table.current() else { return };
         let wanted = Some((key.name.clone(), shared.size.0));
         if self.lines_of == wanted {

@@ -43,3 +43,23 @@ fn a_comparison_ends_when_the_page_is_left() {
     scene.press(&["esc"]);
     assert_eq!((scene.effects.as_slice(), scene.screen()), (&[Effect::StopComparing][..], "Keys"));
 }
+
+#[test]
+fn an_edit_makes_it_compare_again() {
+    let mut scene = compared();
+    scene.send(Msg::Edit(
+        Default::default(),
+        operations::edits::EditUpdate::Ended(Default::default()),
+    ));
+    assert!(matches!(scene.effects[..], [Effect::Compare(..)]));
+}
+
+#[test]
+fn long_keys_show_their_ends() {
+    let mut scene = compared();
+    let mut key = scene.model.screens.compare.found[0].clone();
+    key.name = "long/".repeat(60) + "its-end";
+    let id = scene.model.screens.compare.id;
+    scene.send(Msg::Compared(id, Compared { found: vec![key], ..Compared::default() }));
+    assert!(scene.text().contains("its-end"));
+}

@@ -27,7 +27,7 @@ impl Row for DifferentKey {
     type Id = String;
 
     const COLUMNS: &'static [Column<Self>] = &[
-        Column::<Self>::text("KEY", |it| it.name.as_str().into()).flexible(20),
+        Column::<Self>::text("KEY", |it| it.name.as_str().into()).flexible(20).keeping_end(),
         Column::<Self>::text("IS", |it| describe(it.difference).1.into()).cell(|it| {
             let (tone, text) = describe(it.difference);
             (tone, text.to_owned())

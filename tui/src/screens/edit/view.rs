@@ -2,7 +2,7 @@
 
 use super::{Edit, Stage};
 use crate::cluster::shared::Shared;
-use crate::widgets::canvas::{Canvas, Piece};
+use crate::widgets::canvas::{Canvas, Piece, fit_middle};
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
 use operations::edits::{EditOutcome, EditPreview, EditSource};
@@ -80,7 +80,7 @@ fn planned(edit: &Edit, preview: &EditPreview, canvas: &mut Canvas<'_>, rest: Re
     let all_fit = more == 0 && preview.first.len() <= height;
     let shown = if all_fit { height } else { height.saturating_sub(1) };
     for key in preview.first.iter().take(shown) {
-        canvas.put(x, y, width, key, Tone::Dim);
+        canvas.put(x, y, width, &fit_middle(key, width.into()), Tone::Dim);
         y += 1;
     }
     if !all_fit && y < rest.bottom() {

@@ -31,6 +31,7 @@ fn page(node: usize, seconds: u64, slow: Option<(u64, f64)>) -> MetricsPage {
     let round_trips =
         round_trips.map(|peer| (format!("{:x}", id(peer)), histogram(&[(done, 0.001)])));
     MetricsPage {
+        connected_peers: Vec::new(),
         compact_revision: None,
         compactions_begun: None,
         compactions_ended: None,

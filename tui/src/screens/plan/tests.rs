@@ -224,6 +224,8 @@ fn a_running_plan_goes_on_behind_other_screens_and_quitting_asks() {
         scene.press(&["esc"]);
     }
     assert_eq!(scene.press(&["ctrl-z"]).effects, []);
+    scene.press(&[":"]).write("read-only").press(&["enter"]);
+    assert!(!scene.model.shared.session.read_only, "the plan would hang");
     scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
     answer(&mut scene, Ok(Answer::Status(small(2, 1))));
     assert_eq!(requests(&scene), [Maintenance::Defragment { endpoint: url(3) }]);

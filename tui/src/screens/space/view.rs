@@ -64,14 +64,16 @@ impl Row for SpaceLine {
                 it.history_cell(versions, text::number(versions))
             })
             .priority(3),
-        Column::<Self>::text("NAME", |it| it.name.as_str().into()).flexible(24).cell(|it| {
-            let tone = match it.entry.kind {
-                EntryKind::Prefix => Tone::Title,
-                EntryKind::Key => Tone::Text,
-                EntryKind::Rest => Tone::Dim,
-            };
-            (tone, it.name.clone())
-        }),
+        Column::<Self>::text("NAME", |it| it.name.as_str().into()).flexible(24).keeping_end().cell(
+            |it| {
+                let tone = match it.entry.kind {
+                    EntryKind::Prefix => Tone::Title,
+                    EntryKind::Key => Tone::Text,
+                    EntryKind::Rest => Tone::Dim,
+                };
+                (tone, it.name.clone())
+            },
+        ),
     ];
 
     fn id(&self) -> Self::Id {

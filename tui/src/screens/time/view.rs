@@ -74,12 +74,12 @@ impl Row for Line {
     type Id = usize;
     const COLUMNS: &'static [Column<Self>] = &[
         Column::<Self>::text("TIME", |it| it.time.as_str().into()),
-        Column::<Self>::number("REVISION", |it| Some(it.point.revision)).priority(3),
-        Column::<Self>::number("WRITES", |it| Some(it.counts?[0] as i64)).priority(2),
-        Column::<Self>::number("DELETIONS", |it| Some(it.counts?[1] as i64)).priority(1),
+        Column::<Self>::number("REVISION", |it| Some(it.point.revision)).priority(1),
+        Column::<Self>::number("WRITES", |it| Some(it.counts?[0] as i64)).priority(3),
+        Column::<Self>::number("DELETIONS", |it| Some(it.counts?[1] as i64)).priority(2),
         Column::<Self>::text("NOTE", |it| it.note.1.as_str().into())
             .cell(|it| it.note.clone())
-            .flexible(14),
+            .flexible(44),
     ];
 
     fn id(&self) -> usize {

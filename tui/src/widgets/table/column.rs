@@ -36,6 +36,7 @@ pub struct Column<R> {
     /// The width to which its cells are cut before a column is dropped; 0 if they are not cut.
     pub(super) least: u16,
     pub(super) always: bool,
+    pub(super) keeps_end: bool,
     cell: Option<Cell<R>>,
 }
 
@@ -47,7 +48,7 @@ impl<R> std::fmt::Debug for Column<R> {
 
 impl<R> Column<R> {
     const fn new(title: &'static str, get: Get<R>) -> Self {
-        Self { title, get, priority: 0, least: 0, always: false, cell: None }
+        Self { title, get, priority: 0, least: 0, always: false, keeps_end: false, cell: None }
     }
 
     /// Text; an empty one counts as no value.
@@ -89,6 +90,12 @@ impl<R> Column<R> {
     /// Its cells are cut to `least` columns before other columns are dropped.
     pub const fn flexible(mut self, least: u16) -> Self {
         self.least = least;
+        self
+    }
+
+    /// Its cells are cut in the middle, because they differ at their end.
+    pub const fn keeping_end(mut self) -> Self {
+        self.keeps_end = true;
         self
     }
 

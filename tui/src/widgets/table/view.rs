@@ -166,7 +166,11 @@ fn draw_row<R: Row>(
             return;
         }
         let (tone, cell) = column.draw(row, now);
-        let cell = text::fit(&cell, *width);
+        let cell = if column.keeps_end {
+            crate::widgets::canvas::fit_middle(&cell, *width)
+        } else {
+            text::fit(&cell, *width)
+        };
         let indent = if column.is_right() { width - cell.width() } else { 0 };
         canvas.put(x + indent as u16, line.y, room.saturating_sub(indent as u16), &cell, tone);
         x += (*width + GAP) as u16;
