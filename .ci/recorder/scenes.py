@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Iterator
 
 from lab import ROOT, Lab, RecordingError
-from rescue import rescue
+from rescue import repair, rescue
 from shop import Shop
 from svg import moving, still
 from terminal import Camera, Terminal, opened
@@ -184,7 +184,7 @@ def remote(lab: Lab) -> Pictures:
         ui.press("1")
         ui.until("at risk", "unreachable", "writes work")
         select_member(ui, "n3")
-        ui.press("R")
+        ui.press("R", "v")
         yield "replace", still(ui.until("Replace n3", "etcdctl member remove"))
 
 
@@ -195,6 +195,7 @@ SCENES: list[tuple[Callable[[Lab], Pictures], list[str]]] = [
     (clients, ["clients"]),
     (learn, ["learn"]),
     (remote, ["home", "unreachable", "access", "replace"]),
+    (repair, ["repair"]),
     (rescue, ["rescue"]),
     (failover, ["cluster", "failover"]),
 ]
