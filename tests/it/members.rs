@@ -26,6 +26,7 @@ fn a_dead_member_is_replaced(engine: Engine) {
     cluster.join(dead, &members);
     terminal.shows("it votes");
     cluster.nodes[dead].wait_healthy();
+    terminal.shows("· done");
     terminal.press("q");
     assert_eq!(terminal.ends(), 0);
 }

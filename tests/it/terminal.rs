@@ -190,6 +190,7 @@ fn a_full_cluster_accepts_writes_again(engine: Engine) {
     cluster.spawn(follower);
     terminal.press_until("a", "accept writes");
     put(&cluster, 0).expect("space for a write");
+    terminal.shows("· done");
     terminal.press("q");
     assert_eq!(terminal.ends(), 0);
 }
@@ -344,7 +345,7 @@ fn the_first_demonstration_shows_fault_tolerance() {
     terminal.shows("Press R");
     machine.ok(&["kill", "majority", "--cluster", "c"]);
     terminal.shows("writes have stopped");
-    terminal.shows("type `start all`");
+    terminal.shows("next: start n");
     machine.ok(&["start", "all", "--cluster", "c"]);
     terminal.press("b");
     crate::support::eventually("no keys", || {
@@ -410,7 +411,7 @@ fn quitting_and_a_signal_name_the_unfinished_plan() {
     let mut terminal = open_as_prod(&machine, &cluster);
     let follower = cluster.follower();
     cluster.nodes[follower].kill();
-    terminal.shows("degraded");
+    terminal.shows("at risk");
     terminal.press(&format!(":replace {}\r", cluster.nodes[follower].name));
     terminal.shows("as a learner");
     terminal.press_until("a", "and press enter to do it");

@@ -216,7 +216,7 @@ fn the_last_pod_with_data_is_protected_from_empty_ones() {
         (objects[1]["status"], objects[1]["port"]) = (running, json!(other.nodes[0].client_port()))
     });
     shop.says("ps", "split (the pods run two clusters");
-    shop.ui().shows("✗ two clusters");
+    shop.ui().shows("✗ split  the pods run two clusters");
     assert_eq!(shop.uids(), ["first"; 3]);
 }
 

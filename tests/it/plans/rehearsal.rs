@@ -30,7 +30,7 @@ fn the_next_step_of_check_runs_and_a_restore_rolls_back() {
     assert_eq!(next(), Value::Null);
 
     let (status, said) = machine.run(&["restore", &backup, "--write"]);
-    assert!(status == 1 && said.contains("are discarded; "), "{said}");
+    assert!(status == 1 && said.contains("are discarded: "), "{said}");
     assert!(ok("get key").contains("new"));
     ok(&format!("restore {backup} --write --force"));
     assert!(ok("get key").contains("old"));

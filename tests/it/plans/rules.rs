@@ -83,7 +83,7 @@ fn consent_does_not_outlive_its_facts() {
         &variables,
         &["recover", "staging", "--write", "--snapshot", &format!("{home}/monday.db")],
     );
-    terminal.shows("compare the survivors: n3 is restored from");
+    terminal.shows("survivors: every write after the snapshot is lost: n3 is restored from");
     terminal.shows("Type staging");
     for index in 0..2 {
         let data = &staging.cluster.nodes[index].directory;

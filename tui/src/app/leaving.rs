@@ -27,6 +27,24 @@ impl Model {
         self.overlay = Some(Overlay::Confirm(confirm));
     }
 
+    /// A plan goes on behind the question, which must not say that it is unfinished after its end.
+    pub(super) fn update_question_to_leave(&mut self) {
+        let Some(Overlay::Confirm(confirm)) = &self.overlay else { return };
+        if !matches!(&confirm.buttons[..], [_, (_, Command::Quit(outcome))] if !matches!(outcome, Outcome::StopAll { .. }))
+        {
+            return;
+        }
+        let mut lines = self.unfinished();
+        if lines.is_empty() {
+            lines.push("Nothing is running any more.".to_owned());
+        }
+        if let Some(Overlay::Confirm(Confirm { subject: Subject::Fixed(question), .. })) =
+            &mut self.overlay
+        {
+            question.lines = lines;
+        }
+    }
+
     pub(super) fn unfinished(&self) -> Vec<String> {
         let mut lines = self.screens.plan.state_if_left(&self.shared);
         lines.extend(self.screens.all().iter().filter_map(|screen| screen.unfinished()));

@@ -229,6 +229,9 @@ impl Model {
             screen.updated(&self.shared, &mut self.out, index == self.current);
         }
         self.execute_commands();
+        if self.shared.plan.is_some() {
+            self.update_question_to_leave();
+        }
         self.shared.plan = self.screens.plan.progress(&self.shared);
         if let Some((tone, text)) = self.out.notice.take() {
             self.notify(tone, text);

@@ -129,7 +129,7 @@ impl Remembered {
             revision: seen.revision,
             voters,
             fingerprint: self.fingerprint.clone().filter(|_| seen.cluster == self.cluster),
-            is_compacted: self.is_compacted && seen.cluster == self.cluster,
+            is_compacted: self.is_compacted && [0, seen.cluster].contains(&self.cluster),
             doubted: None,
         };
         if is_accepted {

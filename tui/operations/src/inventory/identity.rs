@@ -70,7 +70,10 @@ pub async fn settle(
             _ => {}
         }
     }
-    if doubt.is_none() && remembered.cluster == seen.cluster && inventory.sides().is_empty() {
+    if doubt.is_none()
+        && [0, seen.cluster].contains(&remembered.cluster)
+        && inventory.sides().is_empty()
+    {
         match inventory.has_all_history {
             Fact::Known(true) if was_compacted && remembered.is_compacted => {
                 doubt =

@@ -232,6 +232,17 @@ fn a_running_plan_goes_on_behind_other_screens_and_quitting_asks() {
     assert_eq!(scene.press(&[">"]).screen(), "Plan");
 }
 
+#[test]
+fn the_question_to_leave_follows_the_plan() {
+    let mut scene = running();
+    let sent = asked(&scene);
+    scene.press(&["q"]);
+    scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
+    answer(&mut scene, Ok(Answer::Status(small(2, 1))));
+    let Some(crate::app::model::Overlay::Confirm(confirm)) = &scene.model.overlay else { panic!() };
+    assert!(confirm.subject.question(&scene.model.shared).lines[0].contains("defragment n3"));
+}
+
 /// It may also be raised while the plan is open.
 #[test]
 fn an_alarm_is_cleared_only_if_there_is_one() {
