@@ -414,11 +414,8 @@ fn quitting_and_a_signal_name_the_unfinished_plan() {
     terminal.shows("at risk");
     terminal.press(&format!(":replace {}\r", cluster.nodes[follower].name));
     terminal.shows("as a learner");
-    terminal.press_until("a", "and press enter to do it");
-    // Ctrl-U removes an `a` that came after the question.
-    terminal.press("\x15prod\r");
     // Without a route to its host, the plan waits for the operator to start the new member.
-    terminal.shows("initial-cluster-state");
+    terminal.press_until("a", "waiting for it to join");
     terminal.press("2q");
     terminal.shows("Leave prod?");
     terminal.shows("is not finished");

@@ -29,6 +29,7 @@ pub struct Goal {
     subjects: Vec<String>,
     revision: i64,
     frees_space: bool,
+    relocates: bool,
     /// Whether a step was left out, so that the members may differ.
     pub is_partial: bool,
 }
@@ -58,6 +59,7 @@ impl Goal {
                 self.gone.push(*id);
             }
             Intent::Relocate(id, urls) => {
+                self.relocates = true;
                 let old = member(id).inspect(|it| seat(&it.peer_urls, None));
                 seat(urls, old.map(|it| it.learner));
                 // It may move again, after another member has taken its first address.
@@ -168,6 +170,16 @@ impl Verification {
         }
     }
 
+    /// A change of addresses touches no data, and has to come before the repair of a member that differs.
+    fn data_differs(&mut self, context: &Context<'_>, why: String, is_conclusive: bool) -> Next {
+        match self.retry(context, why, is_conclusive) {
+            Next::Failed(why) if self.goal.relocates && self.goal.gone.is_empty() => {
+                Next::LeftOut(format!("not verified: {why}"))
+            }
+            next => next,
+        }
+    }
+
     fn begin(&mut self, context: &Context<'_>, evidence: &Evidence) -> Next {
         let cluster = context.seen.cluster;
         let is_polled =
@@ -233,6 +245,13 @@ impl Verification {
                 self.cleared.push(format!("; the alarm {kind} of member {member:x} is cleared"));
             }
             (Ok(_), _) => {}
+            (Err(failure), Some((name, _))) if failure.kind == FailureKind::FutureRevision => {
+                let why = format!(
+                    "{name} has not reached revision {}: `check` shows whether its data differs",
+                    self.revision
+                );
+                return self.data_differs(context, why, false);
+            }
             (Err(failure), _) => match failure.kind {
                 FailureKind::NoSpace | FailureKind::Corrupt => {
                     self.gap = Some(format!("an alarm blocks writes: {failure}"))
@@ -274,7 +293,8 @@ impl Verification {
                 "all members have the same data; ".to_owned()
             }
             (Sameness::Same, text) => format!("{text}; "),
-            (sameness, text) => return self.retry(context, text, sameness == Sameness::Different),
+            (Sameness::Different, text) => return self.data_differs(context, text, true),
+            (Sameness::Unknown, text) => return self.retry(context, text, false),
         };
         let rest = format!("{}{}", self.result, self.cleared.concat());
         match &self.gap {

@@ -239,7 +239,7 @@ fn the_question_to_leave_follows_the_plan() {
     scene.press(&["q"]);
     scene.send(Msg::Reply(sent[0].0, Ok(Reply::Maintenance(Answer::Done))));
     answer(&mut scene, Ok(Answer::Status(small(2, 1))));
-    let Some(crate::app::model::Overlay::Confirm(confirm)) = &scene.model.overlay else { panic!() };
+    let Some(crate::app::Overlay::Confirm(confirm)) = &scene.model.overlay else { panic!() };
     assert!(confirm.subject.question(&scene.model.shared).lines[0].contains("defragment n3"));
 }
 
