@@ -230,6 +230,18 @@ pub fn to_change(inventory: &Inventory) -> Vec<Fault> {
             | State::CutOff
             | State::LinkFault
             | State::Unknown => faults.push(obstacle(inventory, member, state)),
+            State::Serves if member.member.learner && !wrong.is_empty() => {
+                let why = format!(
+                    "{} is a learner, which may have got the data of {}, and keeps other members from joining",
+                    member.name,
+                    listed(&wrong)
+                );
+                faults.push(Cause::Learner.repaired_by(
+                    from_ref(&member.name),
+                    why,
+                    removal(member),
+                ));
+            }
             State::Serves if member.member.learner => {
                 let why = format!(
                     "{} is a learner, which does not vote and keeps other members from joining",

@@ -29,7 +29,10 @@ pub struct Goal {
     subjects: Vec<String>,
     revision: i64,
     frees_space: bool,
-    relocates: bool,
+    /// Whether the plan moves or removes a member.
+    makes_way: bool,
+    /// Whether a member gets data or a vote.
+    spreads_data: bool,
     /// Whether a step was left out, so that the members may differ.
     pub is_partial: bool,
 }
@@ -48,6 +51,11 @@ impl Goal {
 
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn amend(&mut self, intent: &Intent) {
+        self.makes_way |= matches!(intent, Intent::Relocate(..) | Intent::Remove(_));
+        self.spreads_data |= matches!(
+            intent,
+            Intent::Add { .. } | Intent::Join(_) | Intent::Promote(_) | Intent::Found(_)
+        );
         let member = |id: &u64| self.before.iter().find(|it| it.id == *id);
         let mut seat = |urls: &Vec<String>, is_learner: Option<bool>| {
             self.seats.retain(|(own, _)| own != urls);
@@ -59,7 +67,6 @@ impl Goal {
                 self.gone.push(*id);
             }
             Intent::Relocate(id, urls) => {
-                self.relocates = true;
                 let old = member(id).inspect(|it| seat(&it.peer_urls, None));
                 seat(urls, old.map(|it| it.learner));
                 // It may move again, after another member has taken its first address.
@@ -170,10 +177,10 @@ impl Verification {
         }
     }
 
-    /// A change of addresses touches no data, and has to come before the repair of a member that differs.
+    /// A change of addresses or a removal copies no data, and may have to come before the repair of a member that differs.
     fn data_differs(&mut self, context: &Context<'_>, why: String, is_conclusive: bool) -> Next {
         match self.retry(context, why, is_conclusive) {
-            Next::Failed(why) if self.goal.relocates && self.goal.gone.is_empty() => {
+            Next::Failed(why) if self.goal.makes_way && !self.goal.spreads_data => {
                 Next::LeftOut(format!("not verified: {why}"))
             }
             next => next,
