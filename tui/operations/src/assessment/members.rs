@@ -154,6 +154,21 @@ pub fn obstacle(inventory: &Inventory, member: &Witness, state: &State) -> Fault
     Cause::Unknown.by_hand(names, why, &step, None)
 }
 
+/// `wrong` are the voters whose data differs.
+fn learner(member: &Witness, wrong: &[String]) -> Fault {
+    let (flaw, repair) = if wrong.is_empty() {
+        (
+            "does not vote".to_owned(),
+            PlanRequest::Grow(Growth { on: Vec::new(), promote: Some(word_for(member)) }),
+        )
+    } else {
+        (format!("may have got the data of {},", listed(wrong)), removal(member))
+    };
+    let why =
+        format!("{} is a learner, which {flaw} and keeps other members from joining", member.name);
+    Cause::Learner.repaired_by(from_ref(&member.name), why, repair)
+}
+
 pub fn removal(member: &Witness) -> PlanRequest {
     PlanRequest::remove(word_for(member))
 }
@@ -230,30 +245,7 @@ pub fn to_change(inventory: &Inventory) -> Vec<Fault> {
             | State::CutOff
             | State::LinkFault
             | State::Unknown => faults.push(obstacle(inventory, member, state)),
-            State::Serves if member.member.learner && !wrong.is_empty() => {
-                let why = format!(
-                    "{} is a learner, which may have got the data of {}, and keeps other members from joining",
-                    member.name,
-                    listed(&wrong)
-                );
-                faults.push(Cause::Learner.repaired_by(
-                    from_ref(&member.name),
-                    why,
-                    removal(member),
-                ));
-            }
-            State::Serves if member.member.learner => {
-                let why = format!(
-                    "{} is a learner, which does not vote and keeps other members from joining",
-                    member.name
-                );
-
-                faults.push(Cause::Learner.repaired_by(
-                    from_ref(&member.name),
-                    why,
-                    PlanRequest::Grow(Growth { on: Vec::new(), promote: Some(word_for(member)) }),
-                ));
-            }
+            State::Serves if member.member.learner => faults.push(learner(member, &wrong)),
             _ => {}
         }
     }

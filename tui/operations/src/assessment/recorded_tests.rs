@@ -99,7 +99,13 @@ fn advice_to_restore_names_the_store_of_the_context() {
     for (name, mut inventory) in recorded() {
         inventory.backup_store = Some("/backups/prod".into());
         for fault in assess(&inventory).faults {
-            let Remedy::Manual(_, requests) = fault.remedy else { continue };
+            let Remedy::Manual(_, then) = fault.remedy else { continue };
+            let mut requests = Vec::from_iter(then);
+            for choice in fault.choices {
+                if let Choice::Run(_, chosen) = choice {
+                    requests.extend(chosen);
+                }
+            }
             for words in
                 requests.iter().map(|request| request.words()).filter(|words| words[0] == "restore")
             {
