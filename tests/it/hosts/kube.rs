@@ -223,7 +223,7 @@ fn the_last_pod_with_data_is_protected_from_empty_ones() {
 #[test]
 fn a_pod_that_is_ahead_of_its_leader_shows_a_second_cluster_with_the_same_ids() {
     let mut shop = Shop::start();
-    let id = column(&shop.says("ps --json", "n1"), "member_id").remove(0);
+    let id = format!("{:x}", shop.cluster.client(0).status().unwrap().header.unwrap().member_id);
     shop.says("put key value --write", "OK");
     shop.crash(0);
     for (revision, health) in [(2, ": at-risk"), (500, ": split")] {
