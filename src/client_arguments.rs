@@ -99,6 +99,8 @@ pub struct ClientArguments {
     pub route: Option<Arc<dyn net::Route>>,
     #[arg(skip)]
     pub in_memory: tls::InMemory,
+    #[arg(skip)]
+    pub origins: client::Origins,
     /// Whether `user` is only a name, even if it has a colon.
     #[arg(skip)]
     pub user_is_name: bool,
@@ -228,7 +230,9 @@ impl ClientArguments {
             return Ok(Session::with_token(token.parse().map_err(wrong)?));
         }
         let user = text(&self.user).map(|name| user(name, text(&self.password))).transpose()?;
-        Ok(Session::new(user))
+        let session = Session::new(user);
+        session.set_origins(self.origins.clone());
+        Ok(session)
     }
 
     /// The limit for a request, if one is set.

@@ -361,12 +361,14 @@ impl<'a> Opening<'a> {
         }
         if let Some((file, key)) = certificate {
             self.ask("private key", &key, "--cert and --key")?;
+            client.origins.certificate = Some(file.0.to_string());
             client.cert = hold(file);
             client.key = hold((key.clone(), reach.read(&key).await?));
         }
         client.in_memory.0 = held;
         if let Some(source) = root_password.filter(|_| client.user.is_none()) {
             self.ask("password of root", &source, "--user")?;
+            client.origins.password = Some(source.to_string());
             let password =
                 String::from_utf8_lossy(&reach.read(&source).await?).trim_end().to_owned();
             (client.user, client.password) = (Some("root".to_owned()), Some(password));

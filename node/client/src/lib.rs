@@ -34,5 +34,5 @@ pub mod watch;
 pub use connector::{ConnectOptions, Connector};
 pub use credentials::{Credentials, user_of_token};
 pub use failure::{Failure, FailureKind, in_time, within};
-pub use login::{Session, User, Wire};
+pub use login::{Origins, Session, User, Wire};
 pub use pool::Pool;

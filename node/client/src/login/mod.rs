@@ -12,6 +12,7 @@
 //! off: once it is enabled, etcd refuses the placeholder, and the next request logs in.
 
 mod authenticate;
+mod origins;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -27,6 +28,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
 
+pub use origins::Origins;
 pub use wire::Wire;
 
 /// Pause after a refused login before the next attempt. Another attempt makes sense, because the
@@ -72,6 +74,7 @@ enum Login {
 pub struct Session {
     user: RwLock<Option<User>>,
     login: watch::Sender<Login>,
+    origins: RwLock<Origins>,
 }
 
 impl fmt::Debug for Session {
@@ -84,13 +87,21 @@ impl Session {
     /// A session of this user. Without one, requests run as the user of the client certificate.
     pub fn new(user: Option<User>) -> Arc<Self> {
         let login = if user.is_some() { Login::Wanted } else { Login::Anonymous };
-        Arc::new(Self { user: RwLock::new(user), login: watch::Sender::new(login) })
+        Arc::new(Self {
+            user: RwLock::new(user),
+            login: watch::Sender::new(login),
+            origins: RwLock::default(),
+        })
     }
 
     /// A session with a fixed token, which is never renewed.
     pub fn with_token(value: HeaderValue) -> Arc<Self> {
         let login = Login::Token { value, since: Instant::now() };
-        Arc::new(Self { user: RwLock::default(), login: watch::Sender::new(login) })
+        Arc::new(Self {
+            user: RwLock::default(),
+            login: watch::Sender::new(login),
+            origins: RwLock::default(),
+        })
     }
 
     /// A session with the present token, which never logs in.
@@ -128,9 +139,22 @@ impl Session {
         self.user.read().as_ref().map(|user| user.name.clone())
     }
 
+    pub fn user(&self) -> Option<User> {
+        self.user.read().clone()
+    }
+
+    pub fn origins(&self) -> Origins {
+        self.origins.read().clone()
+    }
+
+    pub fn set_origins(&self, origins: Origins) {
+        *self.origins.write() = origins;
+    }
+
     /// Switches all connections of this session to another user.
     pub fn become_user(&self, user: User) {
         *self.user.write() = Some(user);
+        self.origins.write().password = None;
         self.login.send_replace(Login::Wanted);
     }
 
@@ -171,7 +195,8 @@ impl Session {
             Login::Anonymous => Some(Ok(None)),
             Login::Token { value, .. } => Some(Ok(Some(value.clone()))),
             Login::Refused { why, since } if since.elapsed() < REFUSED_LOGIN_PAUSE => {
-                Some(Err(Failure::new(FailureKind::Login, format!("login refused: {why}")).into()))
+                let failure = Failure::new(FailureKind::Login, format!("login refused: {why}"));
+                Some(Err(self.origins.read().explain(failure).into()))
             }
             Login::Refused { .. } | Login::Wanted => None,
         }

@@ -1,6 +1,6 @@
 //! A connection to one member that adds the session's auth token to every request.
 
-use crate::FailureKind;
+use crate::{Failure, FailureKind};
 use futures::{StreamExt as _, stream};
 use http_body_util::{BodyStream, Full, StreamBody};
 use std::fmt;
@@ -96,13 +96,9 @@ impl Wire {
             let mut request = Request::from_parts(head.clone(), Body::new(Full::new(body.clone())));
             let Some(token) = self.token().await? else { return Ok(channel.call(request).await?) };
             request.headers_mut().insert("token", token.clone());
-            let (head, mut body) = channel.call(request).await?.into_parts();
-            // etcd 3.7 sends headers first, and the error behind them.
-            let first = body.frame().await;
-            let trailers = first.as_ref().and_then(|frame| frame.as_ref().ok()?.trailers_ref());
-            if logins == LOGINS_MAX || !is_token_refused(trailers.unwrap_or(&head.headers)) {
-                let frames = stream::iter(first).chain(BodyStream::new(body));
-                return Ok(Response::from_parts(head, Body::new(StreamBody::new(frames))));
+            let (response, status) = with_early_status(channel.call(request).await?).await;
+            if logins == LOGINS_MAX || !is_token_refused(&status) {
+                return Ok(response);
             }
             logins += 1;
             self.session.renew(&token).await;
@@ -148,7 +144,52 @@ impl Service<Request<Body>> for Wire {
         self.channel.poll_ready(context).map_err(Error::from)
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        if self.session.origins.read().certificate.is_none()
+            || STREAMS.contains(&request.uri().path())
+        {
+            return self.send(request);
+        }
+        let (session, sent) = (self.session.clone(), self.send(request));
+        Box::pin(async move {
+            let (status, is_refusal) = match sent.await {
+                Ok(response) if session.has_login() => return Ok(response),
+                Ok(response) => {
+                    let (response, headers) = with_early_status(response).await;
+                    match Status::from_header_map(&headers) {
+                        Some(status) if Failure::from(&status).kind.is_about_rights() => {
+                            (status, true)
+                        }
+                        _ => return Ok(response),
+                    }
+                }
+                Err(error) => (Status::from_error(error), false),
+            };
+            let failure = Failure::from(&status);
+            if is_refusal || failure.kind == FailureKind::Tls {
+                return Err(Status::from(session.origins().explain(failure)).into());
+            }
+            Err(status.into())
+        })
+    }
+}
+
+/// The response, and the headers that have its error if it has failed at once. etcd 3.7 sends headers first, and
+/// the error behind them.
+async fn with_early_status(response: Response<Body>) -> (Response<Body>, HeaderMap) {
+    let (head, mut body) = response.into_parts();
+    let first = body.frame().await;
+    let trailers = first.as_ref().and_then(|frame| frame.as_ref().ok()?.trailers_ref());
+    let status = trailers.unwrap_or(&head.headers).clone();
+    let frames = stream::iter(first).chain(BodyStream::new(body));
+    (Response::from_parts(head, Body::new(StreamBody::new(frames))), status)
+}
+
+impl Wire {
+    fn send(
+        &mut self,
+        mut request: Request<Body>,
+    ) -> BoxFuture<'static, Result<Response<Body>, Error>> {
         let wire = self.clone();
         // The channel that `poll_ready` checked must send the request; its clone stays here.
         let mut ready = std::mem::replace(&mut self.channel, wire.channel.clone());
