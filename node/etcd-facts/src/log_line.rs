@@ -107,8 +107,25 @@ impl LogLine {
 }
 
 /// A line as the member has written it: without the prefix of a container runtime, and taken out of its entry
-/// of `journalctl -o json`.
+/// of `journalctl -o json`. The colours of a start script are dropped.
 pub fn bare(line: &str) -> Cow<'_, str> {
+    let line = unwrapped(line);
+    if line.contains('\x1b') { without_colours(&line).into() } else { line }
+}
+
+fn without_colours(line: &str) -> String {
+    let mut pieces = line.split("\x1b[");
+    let mut plain = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        match piece.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';').strip_prefix('m') {
+            Some(text) => plain.push_str(text),
+            None => plain.extend(["\x1b[", piece]),
+        }
+    }
+    plain
+}
+
+fn unwrapped(line: &str) -> Cow<'_, str> {
     if let [_, "stderr" | "stdout", "F" | "P", rest] = line.splitn(4, ' ').collect::<Vec<_>>()[..] {
         return rest.into();
     }
@@ -154,6 +171,11 @@ pub fn readable(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn colours_are_dropped_and_other_escapes_stay_visible() {
+        assert_eq!(bare("\x1b[38;5;6metcd\x1b[0m starts \x1b[2J"), "etcd starts \x1b[2J");
+    }
 
     #[test]
     fn lines_of_both_formats_are_readable() {
