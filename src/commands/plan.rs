@@ -191,12 +191,13 @@ pub async fn run(
             anyhow::Ok(())
         };
         let ended = or_interrupted(checks, || "nothing was changed".to_owned()).await;
-        plan.remove_utility_pods().await;
+        plan.clean_up().await;
         ended?;
     } else {
         let ended =
             or_interrupted(carry_out(&mut plan, &mut terminal), || interrupted.to_owned()).await;
         plan.close().await;
+        plan.show_progress(&mut terminal);
         if terminal.is_prompting {
             return Err(
                 Interrupted("the step that needs confirmation has not run".to_owned()).into()

@@ -28,6 +28,15 @@ pub struct Condition {
     pub applied_index: Option<u64>,
     /// Whether a fault was injected into one of its links, in a local cluster.
     pub has_link_fault: bool,
+    #[serde(default)]
+    pub leftovers: Vec<Leftover>,
+}
+
+/// What a plan has left beside the member's data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leftover {
+    pub path: String,
+    pub kib: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -143,6 +152,7 @@ pub async fn read(shell: &Shell, site: &Site) -> Result<Condition, Error> {
     let mut directories = Vec::new();
     if site.has_known_data_dir() {
         directories.extend(launch.data_dir());
+        lines.push(format!("{}; leftovers \"$data\" \"$wal\"", crate::lines::paths(site)));
         directories.extend(launch.get("wal-dir").and(launch.wal_dir()));
     }
     for (at, path) in directories.iter().enumerate() {
@@ -175,6 +185,10 @@ fn take_line(condition: &mut Condition, directories: &[String], line: &str) -> O
     match line.split(' ').collect::<Vec<_>>()[..] {
         ["now", seconds] => condition.now = seconds.parse().ok()?,
         ["etcd", "Version:", version] => condition.version = Some(text::printable(version)),
+        ["leftover", kib, path] => {
+            let path = String::from_utf8(STANDARD.decode(path).ok()?).ok()?;
+            condition.leftovers.push(Leftover { path, kib: kib.parse().ok()? });
+        }
         ["disk", at, free] => {
             let path = directories.get(index(at)?)?.clone();
             condition.disks.push(Disk { path, free_kib: free.parse().ok() });

@@ -18,6 +18,14 @@ disk() {
     fi
 }
 
+# Prints the size and the path of all that plans have left in the data directory $1, and beside the log $2.
+leftovers() {
+    for left in "$1"/etcd-tui-[0-9]* "$1"/etcd-tui-wiped* "$1"/etcd-tui-examined.* "$2".etcd-tui-*; do
+        [ -e "$left" ] || continue
+        echo "leftover $(timeout 5 du -sk "$left" | sed 's/[^0-9].*//;q') $(printf %s "$left" | base64 -w0)"
+    done
+} 2>/dev/null
+
 # Prints the certificates in the file $2, and whether the key $3 is proven not to belong to them.
 certificates() {
     [ -f "$2" ] || return 0

@@ -97,13 +97,20 @@ work_in() {
     if command -v flock >/dev/null; then flock 9; fi
 }
 
-# Removes what recoveries other than $2 have prepared in $1, and have not used.
+# Removes what a recovery has prepared in $1, unless it has used that. A script may still be working there.
+forget_preparation() (
+    [ -d "$1" ] || exit 0
+    cd "$1"
+    if [ -e lock ] && command -v flock >/dev/null; then flock lock true; fi
+    if [ -e member ] || [ -e wal ] || [ -e swapping ]; then exit 0; fi
+    rm -rf etcd etcdutl new copy snapshot.db lock restored copied ./*.log ./*.log.pid localhost:?
+    rmdir "$1" 2>/dev/null || true
+)
+
+# The same for all recoveries in $1 other than $2.
 forget_preparations() {
     for other in "$1"/etcd-tui-[0-9]*; do
-        if [ "$other" != "$2" ] && [ -e "$other/etcdutl" ] && [ ! -e "$other/member" ] && [ ! -e "$other/wal" ]; then
-            (cd "$other" && rm -rf etcd etcdutl new copy snapshot.db lock restored copied ./*.log)
-            rmdir "$other" 2>/dev/null || true
-        fi
+        if [ "$other" != "$2" ] && [ -e "$other/etcdutl" ]; then forget_preparation "$other"; fi
     done
 }
 

@@ -191,7 +191,10 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
         Task::CheckProgram(_) | Task::Upgrade(_) => {
             site.upgrade_refusal().or_else(not_its_own).or_else(|| site.start_refusal())
         }
-        Task::Check(_) | Task::ReadMembers | Task::ReadCondition { .. } => None,
+        Task::Check(_)
+        | Task::ReadMembers
+        | Task::ReadCondition { .. }
+        | Task::Unprepare { .. } => None,
         Task::InstallCertificate { .. } => site.renewal_refusal(),
         Task::Forget => Some(format!("{name} is not a node of a local cluster")),
         Task::ReadLog | Task::ReadKeys | Task::Examine if site.data.is_none() => {
@@ -229,14 +232,17 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
         (Task::ReadCondition { .. }, _) => {
             return condition::read(&shell, site).await.map(Outcome::Condition);
         }
-        (Task::Prepare { snapshot, revision, .. }, _) => {
-            let raised = match snapshot {
-                Some(file) if !can_raise_revision(&shell, site).await? => {
-                    Some(snapshot::raised(file, commands::BUMP.saturating_add(*revision)).await?)
-                }
-                _ => None,
+        (Task::Prepare { snapshot: Some(original), revision, root_password, .. }, _) => {
+            let raise = if can_raise_revision(&shell, site).await? {
+                None
+            } else {
+                Some(commands::BUMP.saturating_add(*revision))
             };
-            let file = raised.as_ref().map(|copy| copy.path()).or(snapshot.as_deref());
+            let mut copy = None;
+            if raise.is_some() || root_password.is_some() {
+                copy = Some(snapshot::changed_copy(original, raise, root_password.clone()).await?);
+            }
+            let file = Some(copy.as_ref().map_or(original.as_path(), |copy| copy.path()));
             shell.run_with(claim, &script(site, task).join("\n"), file).await?;
             return Ok(Outcome::Done);
         }
@@ -258,7 +264,8 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
     };
     if !lines.is_empty() {
         // A first start may wait long for a quorum, and must not lock out those who restore one.
-        let claim = claim.filter(|_| !matches!(task, Task::Join { .. }));
+        // A preparation is the plan's own, whoever holds the lock by now.
+        let claim = claim.filter(|_| !matches!(task, Task::Join { .. } | Task::Unprepare { .. }));
         shell.run_with(claim, &lines.join("\n"), None).await?;
     }
     Ok(Outcome::Done)

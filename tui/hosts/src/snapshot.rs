@@ -1,5 +1,5 @@
-//! The revision of a snapshot file on this machine, and a copy with a higher one. Older tools of etcd,
-//! among them Debian's, have no `--bump-revision`.
+//! The revision and the passwords of a snapshot file on this machine, and a copy with a higher revision or another
+//! password of root. Older tools of etcd, among them Debian's, have no `--bump-revision`.
 //!
 //! Invariant: a copy gets a checksum only if that of the original is right.
 
@@ -12,6 +12,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use os::Reopenable;
+use prost::Message as _;
+use proto::authpb::User;
 use ring::digest;
 
 use crate::Error;
@@ -19,6 +21,36 @@ use crate::Error;
 /// etcd starts at the revision of its last compaction, if no key has a higher one.
 const COMPACTION: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
 const CHECKSUM_BYTES: u64 = 32;
+
+const USERS: &[u8] = b"authUsers";
+/// etcd's default.
+const BCRYPT_COST: u32 = 10;
+
+/// A bcrypt hash.
+#[derive(Clone, PartialEq, Eq)]
+pub struct PasswordHash(String);
+
+impl std::fmt::Debug for PasswordHash {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PasswordHash")
+    }
+}
+
+impl PasswordHash {
+    pub fn of(password: &str) -> Result<Self, Error> {
+        bcrypt::hash(password, BCRYPT_COST)
+            .map(Self)
+            .map_err(|error| Error::Failed(format!("cannot hash the password: {error}")))
+    }
+}
+
+/// What a snapshot knows of a login.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoredLogin {
+    pub is_required: bool,
+    /// `None` if it has no such user.
+    pub has_same_password: Option<bool>,
+}
 
 type Database = bbolt::Reader<File>;
 
@@ -28,6 +60,8 @@ enum Unusable {
     Io(#[from] io::Error),
     #[error(transparent)]
     Database(#[from] bbolt::Error),
+    #[error("one of its users is damaged: {0}")]
+    User(#[from] prost::DecodeError),
     #[error("its checksum is missing or wrong; `snapshot status` says more")]
     Checksum,
 }
@@ -53,6 +87,30 @@ pub fn revision_of_snapshot(path: &Path) -> Result<i64, Error> {
     read().map_err(|why: Unusable| Error::Refused(format!("cannot read {}: {why}", path.display())))
 }
 
+/// Hashes the password, and so blocks for a moment.
+pub fn login_in_snapshot(path: &Path, name: &str, password: &str) -> Result<StoredLogin, Error> {
+    let read = || {
+        let mut database = Database::open(File::open(path)?)?;
+        let mut login = StoredLogin { is_required: false, has_same_password: None };
+        for entry in database.entries(b"auth") {
+            let (key, value) = entry?;
+            login.is_required |= key == b"authEnabled" && value == [1];
+        }
+        for entry in database.entries(USERS) {
+            let (key, value) = entry?;
+            if key == name.as_bytes() {
+                let hash = User::decode(&value[..])?.password;
+                // A user without a password has no hash.
+                login.has_same_password = Some(
+                    bcrypt::verify(password, &String::from_utf8_lossy(&hash)).unwrap_or(false),
+                );
+            }
+        }
+        Ok(login)
+    };
+    read().map_err(|why: Unusable| Error::Refused(format!("cannot read {}: {why}", path.display())))
+}
+
 fn checksum(mut file: &File, bytes: u64) -> io::Result<digest::Digest> {
     file.rewind()?;
     let mut input = BufReader::with_capacity(1 << 20, file.take(bytes));
@@ -64,19 +122,25 @@ fn checksum(mut file: &File, bytes: u64) -> io::Result<digest::Digest> {
     Ok(hash.finish())
 }
 
-fn write_raised(path: &Path, by: i64) -> Result<Reopenable, Unusable> {
+fn write_copy(
+    path: &Path,
+    raise: Option<i64>,
+    root: Option<&PasswordHash>,
+) -> Result<Reopenable, Unusable> {
     let (original, mut stored) = (File::open(path)?, [0; CHECKSUM_BYTES as usize]);
     let length = original.metadata()?.len().saturating_sub(CHECKSUM_BYTES);
     original.read_exact_at(&mut stored, length)?;
     if checksum(&original, length)?.as_ref() != stored {
         return Err(Unusable::Checksum);
     }
-    // A reader gives each bucket only once.
-    let last = revision(&mut Database::open(original.try_clone()?)?)?;
-    let mut database = Database::open(original)?;
-    let raised = [&last.saturating_add(by).to_be_bytes()[..], b"_", &[0; 8]].concat();
+    let mut database = Database::open(original.try_clone()?)?;
     let mut meta: BTreeMap<_, _> = database.entries(b"meta").collect::<Result<_, _>>()?;
-    meta.extend(COMPACTION.map(|key| (key.to_vec(), raised.clone())));
+    if let Some(by) = raise {
+        // A reader gives each bucket only once.
+        let last = revision(&mut Database::open(original)?)?;
+        let raised = [&last.saturating_add(by).to_be_bytes()[..], b"_", &[0; 8]].concat();
+        meta.extend(COMPACTION.map(|key| (key.to_vec(), raised.clone())));
+    }
 
     let copy = Reopenable::temporary(&std::env::temp_dir())?;
     (&*copy).seek(SeekFrom::Start(bbolt::Head::BYTES))?;
@@ -85,7 +149,15 @@ fn write_raised(path: &Path, by: i64) -> Result<Reopenable, Unusable> {
     for name in database.buckets().iter().filter(|name| *name != b"meta") {
         let mut bucket = writer.begin(name);
         for entry in database.entries(name) {
-            let (key, value) = entry?;
+            let (key, mut value) = entry?;
+            if let Some(PasswordHash(hash)) = root.filter(|_| name == USERS && key == b"root") {
+                let user = User {
+                    password: hash.clone().into(),
+                    options: Some(Default::default()),
+                    ..User::decode(&value[..])?
+                };
+                value = user.encode_to_vec();
+            }
             bucket.put(&key, &value)?;
         }
         bucket.finish()?;
@@ -98,15 +170,17 @@ fn write_raised(path: &Path, by: i64) -> Result<Reopenable, Unusable> {
     Ok(copy)
 }
 
-/// A temporary copy whose revision is higher `by` so much, and counts as compacted.
-pub async fn raised(path: &Path, by: i64) -> Result<Reopenable, Error> {
+/// A temporary copy. With `raise`, its revision is higher by so much, and counts as compacted.
+pub async fn changed_copy(
+    path: &Path,
+    raise: Option<i64>,
+    root: Option<PasswordHash>,
+) -> Result<Reopenable, Error> {
     let original = path.to_owned();
-    let written = tokio::task::spawn_blocking(move || write_raised(&original, by)).await;
+    let written =
+        tokio::task::spawn_blocking(move || write_copy(&original, raise, root.as_ref())).await;
     written.unwrap_or_else(|error| Err(io::Error::other(error).into())).map_err(|why| {
-        Error::Failed(format!(
-            "cannot copy {} to $TMPDIR with a higher revision: {why}",
-            path.display()
-        ))
+        Error::Failed(format!("cannot make a changed copy of {} in $TMPDIR: {why}", path.display()))
     })
 }
 
@@ -122,13 +196,25 @@ mod tests {
         );
         let mut writer = bbolt::Writer::new(Vec::new());
         writer.bucket(b"key", rows.clone()).unwrap();
+        let root = User {
+            name: "root".into(),
+            password: bcrypt::hash("old", 4).unwrap().into(),
+            ..User::default()
+        };
+        writer.bucket(USERS, [(b"root".to_vec(), root.encode_to_vec())]).unwrap();
         let (head, body) = writer.finish().unwrap();
         let mut bytes = [&head.pages[..], &body].concat();
         bytes.extend(digest::digest(&digest::SHA256, &bytes).as_ref());
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
 
-        let copy = write_raised(file.path(), 1000).unwrap();
+        let copy =
+            write_copy(file.path(), Some(1000), PasswordHash::of("new").ok().as_ref()).unwrap();
+        let accepts = |path, password| {
+            login_in_snapshot(path, "root", password).unwrap().has_same_password.unwrap()
+        };
+        assert!(accepts(file.path(), "old") && !accepts(file.path(), "new"));
+        assert!(accepts(copy.path(), "new") && !accepts(copy.path(), "old"));
         let open = || Database::open(copy.try_clone().unwrap()).unwrap();
         assert_eq!(revision(&mut open()).unwrap(), 1499);
         assert!(open().entries(b"key").map(Result::unwrap).eq(rows));

@@ -62,6 +62,12 @@ pub enum Task {
         work: String,
         snapshot: Option<PathBuf>,
         revision: i64,
+        /// It takes the place of the one in the snapshot.
+        root_password: Option<crate::PasswordHash>,
+    },
+    /// Removes what `Prepare` has made, unless the plan has used it.
+    Unprepare {
+        work: String,
     },
     /// Copies its data, while it is stopped.
     Copy {
@@ -162,6 +168,9 @@ impl Task {
             Self::ReadCondition { .. } => format!("read the disks and certificates of {name}"),
             Self::InstallCertificate { path, .. } => format!("renew {path} of {name}"),
             Self::Prepare { .. } => format!("prepare {name} for a new cluster"),
+            Self::Unprepare { .. } => {
+                format!("remove what was prepared for a new cluster of {name}")
+            }
             Self::Copy { .. } => format!("copy the data of {name}"),
             Self::NewCluster { .. } => format!("make a new cluster of {name}"),
         }

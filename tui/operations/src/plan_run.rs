@@ -231,15 +231,17 @@ impl PlanRun {
         if self.driver.close() {
             self.unlock().await;
         }
-        self.remove_utility_pods().await;
+        self.clean_up().await;
         let is_recovered = self.driver.has_founded(self.observer.pool.cluster_id());
         self.context.remember(&self.observer.cluster, is_recovered);
     }
 
-    /// A dry run starts them, too.
-    pub async fn remove_utility_pods(&self) {
-        if self.driver.has_utility_pods() {
-            self.context.remove_utility_pods().await;
+    /// A dry run starts utility pods, too. A failure becomes a warning among the findings.
+    pub async fn clean_up(&mut self) {
+        if let Some(request) = self.driver.clean_up()
+            && let Err(failure) = self.context.clone().maintain(request).await
+        {
+            self.driver.not_cleaned_up(&failure);
         }
     }
 
@@ -314,7 +316,7 @@ impl PlanRun {
         }
     }
 
-    fn show_progress(&mut self, operator: &mut dyn Operator) {
+    pub fn show_progress(&mut self, operator: &mut dyn Operator) {
         let (runner, seen) =
             (self.driver.runner(), situation(&self.observer, &self.context.cluster));
         for finding in runner.findings().iter().filter(|finding| finding.status == Status::Warning)

@@ -305,6 +305,9 @@ pub async fn run(mut runtime: Runtime, mut colors: Colors) -> Result<Outcome, Tu
     if runtime.model.screens.plan.is_running() {
         runtime.client.unlock().await;
     }
+    if let Some(request) = runtime.model.screens.plan.last_request() {
+        runtime.client.clean_up(request).await;
+    }
     runtime.client.keep_write_access(!runtime.model.shared.session.read_only);
     outcome
 }

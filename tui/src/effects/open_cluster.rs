@@ -24,6 +24,7 @@ use crate::messages::supervisor::SupervisorLink;
 
 /// After that, the lock expires by itself.
 const UNLOCKS_WITHIN: Duration = Duration::from_secs(2);
+const CLEANS_UP_WITHIN: Duration = Duration::from_secs(15);
 
 /// What the program does for the remote cluster of a session.
 pub trait OpenCluster: Send + Sync {
@@ -131,6 +132,11 @@ impl Executor {
         if let Some(cluster) = &self.options.open_cluster {
             cluster.keep_write_access(may_write);
         }
+    }
+
+    /// A script that has begun goes on by itself, and `check` names what is left.
+    pub async fn clean_up(&self, request: Maintenance) {
+        let _ = tokio::time::timeout(CLEANS_UP_WITHIN, self.edits.clone().maintain(request)).await;
     }
 
     /// Releases the lock of a plan that the session leaves.

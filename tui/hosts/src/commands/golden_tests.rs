@@ -99,7 +99,12 @@ fn scripts(site: &Site) -> Vec<(String, Vec<String>)> {
                 member: 2,
                 initial_cluster: "a=https://a:2380,b=https://b:2380".into(),
             },
-            Task::Prepare { work: work(), snapshot: Some("file".into()), revision: 5 },
+            Task::Prepare {
+                work: work(),
+                snapshot: Some("file".into()),
+                revision: 5,
+                root_password: None,
+            },
             Task::Copy { work: work() },
             Task::NewCluster { work: work(), is_from_snapshot: false, cluster: 9 },
         ]);

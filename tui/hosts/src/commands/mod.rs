@@ -88,8 +88,11 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
             vec![format!("install_certificate {way} {}", words([path, work, pem]))]
         }
         Task::Upgrade(program) => manager.upgrade(site, program),
-        Task::Prepare { work, snapshot, revision } => {
+        Task::Prepare { work, snapshot, revision, .. } => {
             data::prepare(site, work, snapshot.is_some(), *revision)
+        }
+        Task::Unprepare { work } => {
+            vec![format!("forget_preparation {}", quote(&site.work_path(work)))]
         }
         Task::Copy { work } => data::copy(site, work),
         Task::NewCluster { work, is_from_snapshot, cluster } => {

@@ -31,7 +31,7 @@ impl Mode {
     }
 
     /// Older kubectl has no other way to these subresources.
-    fn url(self, pod: &Pod, subresource: &str) -> String {
+    pub fn url(self, pod: &Pod, subresource: &str) -> String {
         let query = if self == Self::DryRun { "?dryRun=All" } else { "" };
         format!("/api/v1/namespaces/{}/pods/{}/{subresource}{query}", pod.namespace, pod.name)
     }
@@ -132,6 +132,12 @@ impl Kube {
         self.wait(pod, "come back", |found| found.filter(|new| !new.node().is_empty())).await
     }
 
+    /// Deletes it, and holds its successor as early as possible: a start script would add an empty member.
+    pub(super) async fn recreate_held(&self, pod: &Pod, holder: &str) -> Result<Pod, Error> {
+        self.delete(pod, &[]).await?;
+        self.hold(self.wait(pod, "come back", |found| found).await?, holder).await
+    }
+
     pub(super) async fn evict(&self, pod: &Pod) -> Result<Outcome, Error> {
         match self.request_eviction(pod, Mode::Real).await {
             Ok(()) => self.await_deletion(pod).await?,
@@ -155,12 +161,10 @@ impl Kube {
             .is_ok()
     }
 
-    /// Stops its member, and keeps the pod. Only the end of a pod stops an ephemeral container.
-    pub(super) async fn hold(&self, mut pod: Pod, holder: &str) -> Result<Pod, Error> {
-        match pod.phase() {
-            PodPhase::Stopped if pod.is_hold_noticed() != Some(false) => return Ok(pod),
-            PodPhase::Temporary | PodPhase::Terminating => pod = self.recreate(&pod).await?,
-            _ => {}
+    /// Stops its container, and keeps the pod.
+    pub(super) async fn hold(&self, pod: Pod, holder: &str) -> Result<Pod, Error> {
+        if pod.phase() == PodPhase::Stopped && pod.is_hold_noticed() != Some(false) {
+            return Ok(pod);
         }
         if !pod.has_hold() {
             self.patch(&pod, &manifests::hold(&pod, holder), Mode::Real).await?;

@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use super::manifests::TEMPORARY_PREFIX;
+use super::manifests::{TEMPORARY_PREFIX, with_ephemeral};
 use super::settings::{is_unresolved, mount_sub_path};
 use super::{Pod, list, string};
 use crate::Launch;
@@ -118,17 +118,13 @@ pub fn with_container(pod: &Pod, launch: &Launch) -> Value {
             mounts.push(mount);
         }
     }
-    let mut containers = list(&pod.json["spec"]["ephemeralContainers"]).to_vec();
-    containers.push(json!({
-        "name": format!("{TEMPORARY_PREFIX}{}", containers.len() + 1),
+    let number = list(&pod.json["spec"]["ephemeralContainers"]).len() + 1;
+    let container = json!({
+        "name": format!("{TEMPORARY_PREFIX}{number}"),
         "image": pod.image(), "imagePullPolicy": "IfNotPresent",
         "command": [launch.program], "args": Vec::from_iter(launch.arguments.iter().map(literal)),
         "env": variables, "envFrom": pod.container["envFrom"], "volumeMounts": mounts,
         "workingDir": pod.container["workingDir"], "securityContext": pod.container["securityContext"],
-    }));
-    let mut changed = pod.json.clone();
-    changed["spec"]["ephemeralContainers"] = containers.into();
-    // The uid is the only precondition, because the kubelet keeps changing the status.
-    changed["metadata"]["resourceVersion"] = Value::Null;
-    changed
+    });
+    with_ephemeral(pod, container)
 }

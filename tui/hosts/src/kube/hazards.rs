@@ -30,6 +30,8 @@ pub enum Hazard {
     NotRecreated,
     /// It is created again only when this pod is ready.
     WaitsFor(String),
+    /// Unless half of all members are healthy without it, Bitnami's start script deletes its data.
+    RestoresSnapshot,
 }
 
 impl Hazard {
@@ -64,6 +66,9 @@ impl Hazard {
             ),
             Self::NotRecreated => format!(
                 "the StatefulSet is being deleted or scaled down, so {pod} does not come back"
+            ),
+            Self::RestoresSnapshot => format!(
+                "{pod} has ETCD_DISASTER_RECOVERY, and too few other members serve: its start script deletes its data, and restores the chart's last snapshot"
             ),
             Self::WaitsFor(other) => format!(
                 "the StatefulSet creates its pods in order, so {pod} does not come back until {other} is ready"
@@ -157,6 +162,11 @@ impl Surroundings<'_> {
 
     pub fn hazards(&self, pod: &Pod) -> Vec<Hazard> {
         let mut hazards = Vec::from_iter(hook(pod).map(Hazard::Hook));
+        if restores_snapshot(
+            self.successor(pod).as_ref().filter(|_| !pod.has_hold()).unwrap_or(pod),
+        ) {
+            hazards.push(Hazard::RestoresSnapshot);
+        }
         if has_moving_tag(&pod.image()) {
             hazards.push(Hazard::MovingTag(pod.image()));
         }
@@ -212,24 +222,12 @@ impl Surroundings<'_> {
         if pod.owner()["kind"] != "StatefulSet" {
             return Some("no StatefulSet would create its pod again".to_owned());
         }
-        let is_lasting = |path: String| {
-            pod.mount(&path).is_some_and(|(_, volume)| {
-                volume.get("emptyDir").is_none() && volume.get("ephemeral").is_none()
-            })
-        };
-        let is_kept = match pod.launch.get("data-dir") {
-            Some(data) if !is_unresolved(&data) => {
-                is_lasting(data) && pod.launch.wal_dir().is_some_and(is_lasting)
-            }
-            _ => !pod.claims().is_empty(),
-        };
-        if is_kept {
-            None
-        } else {
-            Some(
+        if pod.has_volatile_data() {
+            return Some(
                 "its data is on no persistent volume, and would be deleted with its pod".to_owned(),
-            )
+            );
         }
+        None
     }
 
     /// The refusal for a pod that an operator manages, with the procedure of that operator.
@@ -289,6 +287,12 @@ impl Surroundings<'_> {
             text::printable(&why)
         ))
     }
+}
+
+fn restores_snapshot(pod: &Pod) -> bool {
+    let value = pod.launch.variable("ETCD_DISASTER_RECOVERY").unwrap_or_default().to_lowercase();
+    ["yes", "true", "1"].contains(&value.as_str())
+        && crate::access::initial_members(&pod.launch).len() > 1
 }
 
 fn is_deleted(object: &Value) -> bool {

@@ -8,7 +8,8 @@ use std::collections::HashMap;
 use net::tls::Certificate;
 use tokio::time::Instant;
 
-use super::manifests::{self, UTILITY_ETCD};
+use super::identity::Identity;
+use super::manifests::UTILITY_ETCD;
 use super::settings::is_unresolved;
 use super::{Kube, Pod, PodPhase, PodState};
 use crate::inspect::Candidate;
@@ -18,7 +19,8 @@ use crate::{Condition, Error, FileRole, Launch, Member, Process, Reach, Runs, Si
 fn launch_in_utility(pod: &Pod) -> Launch {
     let mut launch = pod.launch.clone();
     launch.program = UTILITY_ETCD.to_owned();
-    launch.user = manifests::security_context(pod)["runAsUser"].to_string();
+    // The scripts run as the member's user, and use this only if that is root.
+    launch.user = Identity::admissible(pod).user.to_string();
     // Otherwise the member would seem to have moved.
     if launch.get("initial-advertise-peer-urls").is_some_and(|urls| is_unresolved(&urls)) {
         launch.set_flags(&["initial-advertise-peer-urls"], &[]);
@@ -127,19 +129,24 @@ impl Kube {
             rebuild_obstacle: around.rebuild_obstacle(pod),
             ..pod.state()
         };
-        let manifest = manifests::utility(pod, utility_image, state.deleted_claim());
-        let (signs, data) =
-            tokio::join!(self.signs(pod), self.utilities.data(&self.kubectl, pod, &manifest));
+        let (signs, data) = tokio::join!(
+            self.signs(pod),
+            self.utilities.data(&self.kubectl, pod, utility_image, state.deleted_claim())
+        );
         if signs.is_retrying && state.phase == PodPhase::Running {
             state.phase = PodPhase::Crashing;
         }
         state.exit = signs.exit.filter(|exit| match state.phase {
-            PodPhase::Running => false,
+            // A start script may outlive its etcd.
+            PodPhase::Running => {
+                !state.is_ready && exit.kind != crate::ExitKind::Unclear && !exit.is_of_earlier_run
+            }
             PodPhase::Crashing => true,
             // etcd logs errors at each orderly end, too.
             _ => exit.kind != crate::ExitKind::Unclear,
         });
         (state.logged_member, state.has_utility) = (signs.member, data.is_some());
+        state.runs_without_etcd = signs.runs_without_etcd;
         state.start_revision = signs.start_revision;
         let mut launch = launch_in_utility(pod);
         launch.owner.is_starting = matches!(state.phase, PodPhase::Creating | PodPhase::Temporary);

@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use etcd_facts::log_line::{LogLine, bare};
 use serde_json::Value;
 use tokio::process::Child;
 use tokio::time::Instant;
@@ -15,6 +16,7 @@ use crate::{Error, Exit, ExitKind, child};
 const LINES_FOR_SIGNS: usize = 300;
 /// For a container that runs, and is not ready.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(10);
+const KUBELET_ASKED_EVERY: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, Default)]
 pub struct Signs {
@@ -25,6 +27,7 @@ pub struct Signs {
     pub start_revision: Option<i64>,
     /// Whether that exit was one of the previous run, and the present one has not come further yet.
     pub is_retrying: bool,
+    pub runs_without_etcd: u32,
 }
 
 /// For each pod: the state in which its log was read, when, and what it showed.
@@ -33,13 +36,18 @@ pub type SignCache = parking_lot::Mutex<HashMap<String, (String, Instant, Signs)
 impl Signs {
     pub fn of(previous: &[String], present: &[String]) -> Self {
         let member_in = |line: &String| {
-            let parsed = etcd_facts::log_line::LogLine::parse(line)?;
+            let parsed = LogLine::parse(line)?;
             u64::from_str_radix(parsed.field("local-member-id")?, 16).ok().filter(|id| *id != 0)
         };
         let fatal = |log| Exit::of(log).filter(|exit| exit.kind != ExitKind::Unclear);
         let member = present.iter().rev().find_map(member_in);
         let earlier = fatal(previous).filter(|_| member.is_none());
+        let lacks_etcd = |log: &&[String]| {
+            !log.is_empty() && !log.iter().any(|line| LogLine::parse(line).is_some())
+        };
         Self {
+            runs_without_etcd: [present, previous].into_iter().take_while(lacks_etcd).count()
+                as u32,
             is_retrying: earlier.is_some(),
             start_revision: start_revision(present).or_else(|| start_revision(previous)),
             exit: fatal(present).or(earlier).or_else(|| Exit::of(present)),
@@ -78,7 +86,7 @@ impl Kube {
         let arguments = arguments(pod, lines);
         let output =
             self.kubectl.run(&[&arguments.each_ref().map(String::as_str), flags].concat()).await?;
-        Ok(String::from_utf8_lossy(&output).lines().map(Into::into).collect())
+        Ok(String::from_utf8_lossy(&output).lines().map(|line| bare(line).into_owned()).collect())
     }
 
     /// The logs of the previous and of the present run.
@@ -90,11 +98,23 @@ impl Kube {
             return Ok([Vec::new(), present?]);
         }
         match self.read_log(pod, lines, &["--previous"]).await {
-            Ok(previous) if present.as_ref() != Ok(&previous) => {
+            Ok(previous) if pod.run().is_some() || present.as_ref() != Ok(&previous) => {
                 Ok([previous, present.unwrap_or_default()])
             }
             _ => Ok([Vec::new(), present?]),
         }
+    }
+
+    /// The API server gets a log from the kubelet itself.
+    pub(super) async fn ask_kubelet(&self, pod: &mut Pod) {
+        let known = self.kubelets.lock().get(&pod.node()).copied();
+        if let Some((_, responds)) = known.filter(|(at, _)| at.elapsed() < KUBELET_ASKED_EVERY) {
+            pod.has_live_node = responds;
+            return;
+        }
+        let read = tokio::time::timeout(crate::SLOW_AFTER, self.read_log(pod, 0, &[])).await;
+        pod.has_live_node = matches!(read, Ok(Ok(_)));
+        self.kubelets.lock().insert(pod.node(), (Instant::now(), pod.has_live_node));
     }
 
     async fn existing(&self, name: &str) -> Result<Pod, Error> {

@@ -7,8 +7,9 @@
 
 use serde_json::{Value, json};
 
+use super::identity::{Identity, has_fixed_level};
 use super::settings::mount_sub_path;
-use super::{Pod, string};
+use super::{Pod, list, string};
 
 pub const DEFAULT_UTILITY_IMAGE: &str = "busybox:1.37";
 pub const NO_IMAGE: &str = "STOPPED-BY-ETCD-TUI";
@@ -65,26 +66,28 @@ pub fn eviction(pod: &Pod) -> Value {
     })
 }
 
-/// The security context of the member's container, with a user that does not depend on the image.
-pub fn security_context(pod: &Pod) -> Value {
-    let mut context = pod.container["securityContext"].clone();
-    let setting = |name: &str| {
-        pod.container["securityContext"].get(name).or(pod.json["spec"]["securityContext"].get(name))
-    };
-    let running = &pod.container_status()["user"]["linux"];
-    // That of distroless images. If it is wrong, the preflight finds that the volume is not writable.
-    let fallback =
-        json!(if setting("runAsNonRoot") == Some(&Value::Bool(true)) { 65532 } else { 0 });
-    context["runAsUser"] = setting("runAsUser").or(running.get("uid")).unwrap_or(&fallback).clone();
-    context["runAsGroup"] =
-        setting("runAsGroup").or(running.get("gid")).cloned().unwrap_or(json!(0));
-    context
+/// The pod with a further ephemeral container.
+pub fn with_ephemeral(pod: &Pod, container: Value) -> Value {
+    let mut changed = pod.json.clone();
+    changed["spec"]["ephemeralContainers"] =
+        [list(&pod.json["spec"]["ephemeralContainers"]), &[container]].concat().into();
+    // The uid is the only precondition, because the kubelet keeps changing the status.
+    changed["metadata"]["resourceVersion"] = Value::Null;
+    changed
 }
 
-/// A pod beside the member's, with its data. The container `files` has the shell. The container `etcd` only
-/// waits for its input, so that the shell can use the programs of the member's image. The kubelet mounts no
-/// `deleted_claim`, so an empty directory stands in for that.
-pub fn utility(pod: &Pod, image: &str, deleted_claim: Option<&str>) -> Value {
+/// A pod without the member's data, whose etcd has the user that the member's own container gets.
+pub fn stand_in(pod: &Pod, image: &str) -> Value {
+    let mut manifest = beside(pod, image, &Identity::admissible(pod), Vec::new(), Vec::new());
+    manifest["metadata"]["name"] = json!(format!("{}-stand-in", pod.name));
+    manifest["spec"]["containers"][1]["securityContext"] = pod.container["securityContext"].clone();
+    // Its shell may not be allowed to end that etcd.
+    manifest["spec"]["activeDeadlineSeconds"] = json!(1200);
+    manifest
+}
+
+/// A pod with the member's data. The kubelet mounts no `deleted_claim`, so an empty directory stands in for that.
+pub fn utility(pod: &Pod, image: &str, identity: &Identity, deleted_claim: Option<&str>) -> Value {
     let mut volumes = vec![json!({"name": "etcd-tui", "emptyDir": {}})];
     let mut mounts = vec![json!({"name": "etcd-tui", "mountPath": "/tmp"})];
     for (mount, volume) in pod.data_mounts() {
@@ -96,6 +99,18 @@ pub fn utility(pod: &Pod, image: &str, deleted_claim: Option<&str>) -> Value {
         }
     }
     volumes.dedup();
+    beside(pod, image, identity, volumes, mounts)
+}
+
+/// A pod on the member's node. The container `files` has the shell. The container `etcd` only waits for its input,
+/// so that the shell can use the programs of the member's image.
+fn beside(
+    pod: &Pod,
+    image: &str,
+    identity: &Identity,
+    volumes: Vec<Value>,
+    mounts: Vec<Value>,
+) -> Value {
     let mut waiting = vec![pod.launch.program.as_str()];
     if pod.launch.is_ours() {
         waiting.push("node");
@@ -105,6 +120,11 @@ pub fn utility(pod: &Pod, image: &str, deleted_claim: Option<&str>) -> Value {
     let mut pod_context = spec["securityContext"].clone();
     // Otherwise the kubelet changes the modes of all files under the running member.
     pod_context["fsGroupChangePolicy"] = json!("OnRootMismatch");
+    if let Some(level) = identity.level.as_ref().filter(|_| !has_fixed_level(pod)) {
+        pod_context["seLinuxOptions"]["level"] = json!(level);
+        // With a known level, the kubelet might otherwise want other mount options than the member's.
+        pod_context["seLinuxChangePolicy"] = json!("Recursive");
+    }
     json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {
@@ -126,12 +146,12 @@ pub fn utility(pod: &Pod, image: &str, deleted_claim: Option<&str>) -> Value {
             "containers": [
                 {
                     "name": "files", "image": image, "command": ["sh", "-c", UNTIL_UNUSED], "volumeMounts": mounts,
-                    "securityContext": security_context(pod),
+                    "securityContext": identity.security_context(pod),
                     "resources": {"requests": requests, "limits": pod.container["resources"]["limits"]},
                 },
                 {
                     "name": "etcd", "image": pod.image(), "imagePullPolicy": "IfNotPresent", "command": waiting, "stdin": true,
-                    "securityContext": security_context(pod),
+                    "securityContext": identity.security_context(pod),
                     "resources": {"requests": requests, "limits": {"cpu": "100m", "memory": "128Mi"}},
                 },
             ],

@@ -2,9 +2,10 @@
 //!
 //! ```text
 //! pure   pod, settings, status, hazards     what the objects of Kubernetes say
+//!        identity                           the user and the SELinux level of a member
 //!        manifests, first_start             the objects and patches that are sent
 //! IO     kubectl, forward, logs, utility    the ways into a pod
-//!        inspection, preflight, control, tasks
+//!        inspection, observation, preflight, control, tasks
 //! ```
 //!
 //! Invariant: every call names the context and the namespace that were resolved at the start.
@@ -13,10 +14,12 @@ mod control;
 mod first_start;
 mod forward;
 mod hazards;
+mod identity;
 mod inspection;
 mod kubectl;
 mod logs;
 pub mod manifests;
+mod observation;
 mod pod;
 mod preflight;
 mod settings;
@@ -114,6 +117,8 @@ pub struct Kube {
     forwards: forward::Forwards,
     utilities: utility::Utilities,
     signs: logs::SignCache,
+    /// For each node that seems silent: when its kubelet was asked, and whether it has responded.
+    kubelets: parking_lot::Mutex<BTreeMap<String, (Instant, bool)>>,
 }
 
 /// The keys of a ConfigMap or a Secret. Passwords and private keys are dropped at once.
@@ -247,6 +252,7 @@ impl Kube {
             forwards: Default::default(),
             utilities: Default::default(),
             signs: Default::default(),
+            kubelets: Default::default(),
         };
         kube.listing_since(Instant::now() + LISTED_FOR).await?;
         Ok(kube)
@@ -264,6 +270,8 @@ impl Kube {
                     .is_some_and(|(set, _)| self.group == format!("{}/{set}", pod.namespace))
         };
         pods.retain(|pod| pod.group() == self.group || is_orphan(pod));
+        let doubted = pods.iter_mut().filter(|pod| pod.is_on_silent_node());
+        join_all(Vec::from_iter(doubted.map(|pod| self.ask_kubelet(pod)))).await;
         // The claims are never older than a pod, which would then seem to have the claim of its predecessor.
         let place = |pod: &Pod| (pod.uid(), pod.node());
         let (claims_read, sets_and_claims) = match self.last_listing() {

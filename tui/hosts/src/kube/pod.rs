@@ -21,6 +21,8 @@ pub struct Pod {
     pub variables: Variables,
     pub json: Value,
     pub container: Value,
+    /// Whether its kubelet was asked, and has responded.
+    pub has_live_node: bool,
     /// The Secret of `envFrom` that has the password of root.
     password_secret: Option<String>,
 }
@@ -68,6 +70,7 @@ impl Pod {
             variables,
             json: json.clone(),
             container,
+            has_live_node: false,
             password_secret,
         };
         let config_sources =
@@ -225,6 +228,21 @@ impl Pod {
             directories.iter().flatten().filter_map(|path| self.mount(path)).collect();
         mounts.dedup();
         mounts
+    }
+
+    /// Whether its data would be deleted with it.
+    pub fn has_volatile_data(&self) -> bool {
+        let is_lasting = |path: String| {
+            self.mount(&path).is_some_and(|(_, volume)| {
+                volume.get("emptyDir").is_none() && volume.get("ephemeral").is_none()
+            })
+        };
+        match self.launch.get("data-dir") {
+            Some(data) if !is_unresolved(&data) => {
+                !is_lasting(data) || !self.launch.wal_dir().is_some_and(is_lasting)
+            }
+            _ => self.claims().is_empty(),
+        }
     }
 
     /// Where a path of its container is inside its volume.

@@ -42,7 +42,7 @@ fn required_objects(value: &Value, found: &mut BTreeSet<String>) {
 
 impl Kube {
     /// Fails if its successor is proven not to start. Returns what the user should know.
-    async fn check_return(&self, pod: &Pod) -> Result<Vec<String>, Error> {
+    pub(super) async fn check_return(&self, pod: &Pod) -> Result<Vec<String>, Error> {
         let listing = self.listing_since(Instant::now()).await?;
         let (around, mut required, mut notes) =
             (listing.surroundings(), BTreeSet::new(), Vec::new());

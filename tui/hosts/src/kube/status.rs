@@ -34,6 +34,7 @@ pub enum PodPhase {
 
 /// A member's pod, as last seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct PodState {
     pub name: String,
     pub phase: PodPhase,
@@ -45,6 +46,13 @@ pub struct PodState {
     pub exit: Option<Exit>,
     pub logged_member: Option<u64>,
     pub start_revision: Option<i64>,
+    /// When its container has started, in seconds since 1970.
+    pub started_at: Option<i64>,
+    /// How many of the last two runs of its container have logged something, but no line of etcd.
+    pub runs_without_etcd: u32,
+    pub has_volatile_data: bool,
+    /// Where its chart keeps the password of root.
+    pub root_password: Option<String>,
     /// Whether etcd-tui has moved its data aside.
     pub is_emptied: bool,
     pub hazards: Vec<Hazard>,
@@ -68,6 +76,19 @@ impl PodState {
     pub fn has_bootstrapped_over(&self, member: u64) -> bool {
         let own = self.bootstrap_ids.map(|ids| ids.member);
         member != 0 && own.is_some() && self.logged_member == own && own != Some(member)
+    }
+
+    /// Whether its container has ended before etcd had logged a line, and has come no further since.
+    pub fn is_stuck_in_script(&self) -> bool {
+        match self.phase {
+            PodPhase::Running => !self.is_ready && self.runs_without_etcd > 1,
+            PodPhase::Crashing => self.restarts > 1 && self.runs_without_etcd > 0,
+            _ => false,
+        }
+    }
+
+    pub fn restores_snapshot(&self) -> bool {
+        self.hazards.contains(&Hazard::RestoresSnapshot)
     }
 
     pub fn is_out_of_memory(&self) -> bool {
@@ -128,7 +149,7 @@ impl PodState {
         let cause = self.exit.as_ref().map(|exit| format!(": {}", exit.line)).unwrap_or_default();
         Some(match &self.phase {
             PodPhase::Running if self.is_ready => return None,
-            PodPhase::Running => format!("is not ready{history}"),
+            PodPhase::Running => format!("is not ready{history}{cause}"),
             PodPhase::Crashing => format!("is in CrashLoopBackOff{history}{cause}"),
             PodPhase::Absent => "does not exist".to_owned(),
             PodPhase::Unscheduled(why) => format!("is Pending ({why})"),
@@ -233,7 +254,11 @@ impl Pod {
     }
 
     /// When a node is silent, its controller marks the pods as not ready, and leaves the rest of their status.
+    /// That mark can outlast the silence (Kubernetes' issue 120256).
     pub fn is_on_silent_node(&self) -> bool {
+        if self.has_live_node {
+            return false;
+        }
         // Five minutes later it deletes them, which only the node could finish.
         self.condition("DisruptionTarget")["reason"] == "DeletionByTaintManager"
             || self.condition("Ready")["status"] == "False"
@@ -298,6 +323,12 @@ impl Pod {
             last_end: ended.map(|end| {
                 (text::printable(&string(&end["reason"])), end["exitCode"].as_i64().unwrap_or(0))
             }),
+            started_at: string(&status["state"]["running"]["startedAt"])
+                .parse()
+                .ok()
+                .map(jiff::Timestamp::as_second),
+            has_volatile_data: self.has_volatile_data(),
+            root_password: self.root_password().map(|source| source.to_string()),
             is_emptied: self.has_hold() && self.annotation(DATA_MOVED).is_some(),
             bootstrap_ids: Some(self.bootstrap_ids()),
             claims: self.claims(),

@@ -1,13 +1,16 @@
 //! Carries out a task for a member in a pod: the usual script in its utility pod, between requests to
 //! Kubernetes.
 //!
-//! Invariant: a hold ends with its pod, so each task that changes data first holds the pod that is there now.
+//! # Invariants
+//! - A hold ends with its pod, so each task that changes data first holds the pod that is there now.
+//! - The preflight checks the deletions that a plan declares as such, and [`Work::check_deletion`] all others.
 
 use protocol::NodeAction;
 use text::shell::{printf, quote};
 use tokio::time::{Instant, sleep};
 
 use super::control::Mode::Real;
+use super::identity::Identity;
 use super::{Kube, POLL_EVERY, Pod, PodPhase, first_start, hazards, inspection, manifests};
 use crate::lines::{enter, paths};
 use crate::shell::Shell;
@@ -47,11 +50,13 @@ pub async fn perform(
         Task::Pod(PodTask::Evict) => return kube.evict(&pod).await,
         Task::Pod(PodTask::StartUtility) => {
             work.check_certificates().await?;
-            kube.check_rebuild(
+            let utility = manifests::utility(
                 &pod,
-                &manifests::utility(&pod, fleet.utility_image(), state.deleted_claim()),
-            )
-            .await?;
+                fleet.utility_image(),
+                &Identity::admissible(&pod),
+                state.deleted_claim(),
+            );
+            kube.check_rebuild(&pod, &utility).await?;
             work.start_utility().await?;
         }
         Task::Pod(PodTask::Release) => work.release().await?,
@@ -74,8 +79,7 @@ pub async fn perform(
         }
         Task::MoveAside { work: directory, .. } => {
             if state.deleted_claim().is_some() {
-                let empty = kube.recreate(&pod).await?;
-                work.pod = kube.hold(empty, work.holder()).await?;
+                work.recreate_held().await?;
             }
             work.move_aside(directory).await?;
         }
@@ -122,6 +126,19 @@ impl Work<'_> {
         Ok(())
     }
 
+    async fn check_deletion(&self) -> Result<(), Error> {
+        if self.pod.phase() == PodPhase::Terminating {
+            return Ok(());
+        }
+        tokio::try_join!(self.check_certificates(), self.kube.check_return(&self.pod)).map(drop)
+    }
+
+    async fn recreate_held(&mut self) -> Result<(), Error> {
+        self.check_deletion().await?;
+        self.pod = self.kube.recreate_held(&self.pod, self.holder()).await?;
+        Ok(())
+    }
+
     async fn start_utility(&mut self) -> Result<(), Error> {
         self.kube.utilities.want(&self.pod.name);
         self.look().await
@@ -136,7 +153,12 @@ impl Work<'_> {
         if is_guarded && !self.pod.has_hold() {
             self.script(&guard(&self.site, "keep_from_hook")).await?;
         }
-        self.pod = self.kube.hold(self.pod.clone(), self.holder()).await?;
+        // Only the end of a pod stops an ephemeral container.
+        if matches!(self.pod.phase(), PodPhase::Temporary | PodPhase::Terminating) {
+            self.recreate_held().await?;
+        } else {
+            self.pod = self.kube.hold(self.pod.clone(), self.holder()).await?;
+        }
         self.look().await?;
         if is_guarded {
             self.script(&guard(&self.site, "take_back_from_hook")).await?;
@@ -224,6 +246,7 @@ impl Work<'_> {
 
     /// Lets the StatefulSet create the pod anew, which leaves nothing of the repair.
     async fn release(&mut self) -> Result<(), Error> {
+        self.check_deletion().await?;
         if let Some(ids) = self.site.data {
             // The scripts of Bitnami's image, and of others, keep the member's id in a file.
             let is_expected = self.pod.launch.variable("BITNAMI_DEBUG").is_some();

@@ -251,3 +251,45 @@ async fn data_survives_a_hook_that_deletes_it() {
     );
     assert_eq!(crate::shell::Shell::Here.run(&script).await.unwrap(), b"before\nafter\ndata\n");
 }
+
+#[test]
+fn a_utility_pod_has_the_observed_user_and_selinux_level() {
+    for (label, level) in [
+        ("system_u:system_r:container_t:s0:c12,c34\0", json!("s0:c12,c34")),
+        ("system_u:system_r:unconfined_service_t:s0", Value::Null),
+        ("cri-containerd.apparmor.d (enforce)", Value::Null),
+        ("", Value::Null),
+    ] {
+        let output =
+            format!("Name:\tcat\nUid:\t1001\t1001\t1001\t1001\nGid:\t7\t7\t7\t7\nLabel: {label}\n");
+        let utility = manifests::utility(
+            &pod(&[]),
+            "busybox",
+            &identity::Identity::parse(&output).unwrap(),
+            None,
+        );
+        assert_eq!(utility["spec"]["securityContext"]["seLinuxOptions"]["level"], level);
+        for context in
+            list(&utility["spec"]["containers"]).iter().map(|own| &own["securityContext"])
+        {
+            assert_eq!(context["seLinuxOptions"]["level"], level);
+            assert!(context["runAsUser"] == 1001 && context["runAsGroup"] == 7);
+        }
+    }
+    assert_eq!(identity::Identity::parse("Label: \n"), None);
+    let stand_in = manifests::stand_in(&pod(&[]), "busybox");
+    assert_eq!(stand_in["spec"]["volumes"], json!([]));
+    assert_eq!(stand_in["spec"]["containers"][1]["securityContext"], Value::Null);
+}
+
+#[test]
+fn a_start_script_that_has_just_begun_is_not_stuck() {
+    let script = ["asking the other members".to_owned()];
+    let etcd = [r#"{"level":"info","msg":"ready to serve client requests"}"#.to_owned()];
+    for (previous, present, runs) in
+        [(&script, &script, 2), (&etcd, &script, 1), (&script, &etcd, 0)]
+    {
+        assert_eq!(logs::Signs::of(previous, present).runs_without_etcd, runs);
+    }
+    assert_eq!(logs::Signs::of(&[], &[]).runs_without_etcd, 0);
+}

@@ -15,8 +15,10 @@ use tokio::process::Child;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::identity::Identity;
 use super::kubectl::{Kubectl, Reason};
-use super::manifests::{UTILITY_LABEL, utility_name};
+use super::manifests::{self, UTILITY_LABEL};
+use super::observation::observe;
 use super::status::{explained, is_on_its_way};
 use super::{POLL_EVERY, Pod, list, string};
 use crate::shell::{Shell, await_zero};
@@ -48,8 +50,10 @@ impl Session {
 #[derive(Debug, Default)]
 struct Utility {
     is_closed: bool,
-    /// Whether this program has created or entered the pod.
+    /// Whether this program may have created or entered the pod.
     is_used: bool,
+    /// With the member's pod in which it was observed.
+    identity: Option<(Pod, Identity)>,
     session: Option<Session>,
 }
 
@@ -71,14 +75,15 @@ impl Utilities {
         &self,
         kubectl: &Kubectl,
         pod: &Pod,
-        manifest: &Value,
+        image: &str,
+        deleted_claim: Option<&str>,
     ) -> Option<Result<Option<Ids>, Error>> {
         let utility = self.0.lock().get(&pod.name)?.clone();
         let mut utility = utility.lock().await;
         if utility.is_closed {
             return None;
         }
-        let head = utility.head_of_log(kubectl, pod, manifest).await;
+        let head = utility.head_of_log(kubectl, pod, image, deleted_claim).await;
         Some(head.map(|head| crate::inspect::ids(&STANDARD.decode(head).ok()?)))
     }
 
@@ -101,7 +106,8 @@ impl Utility {
         &mut self,
         kubectl: &Kubectl,
         pod: &Pod,
-        manifest: &Value,
+        image: &str,
+        deleted_claim: Option<&str>,
     ) -> Result<Vec<u8>, Error> {
         // The session is taken, so that a question that is cancelled leaves no answer for the next one.
         if let Some(mut session) =
@@ -111,7 +117,11 @@ impl Utility {
             self.session = Some(session);
             return Ok(head);
         }
-        self.start(kubectl, pod, manifest).await?;
+        // One that exists may be another operator's, until the session in it says otherwise.
+        let existing = kubectl.get(&["pod", &manifests::utility_name(&pod.name)]).await;
+        self.is_used |= !existing.is_ok_and(|found| runs(&found) == Ok(true));
+        let identity = self.identity(kubectl, pod, image).await?;
+        start(kubectl, pod, &manifests::utility(pod, image, &identity, deleted_claim)).await?;
         let shell = Shell::in_utility_of(&kubectl.flags, &pod.name, false);
         let script = shell
             .spawn(&format!(
@@ -133,52 +143,75 @@ impl Utility {
         Err(ended.ok().and_then(Result::err).unwrap_or(Error::Late))
     }
 
-    /// Returns when the utility pod runs.
-    async fn start(&mut self, kubectl: &Kubectl, pod: &Pod, manifest: &Value) -> Result<(), Error> {
-        let (name, began, mut is_new) = (utility_name(&pod.name), Instant::now(), false);
-        while began.elapsed() < host_timeout() {
-            match kubectl.get(&["pod", &name]).await {
-                Err(failure) if failure.reason == Reason::NotFound && is_new => {
-                    return Err(Error::Route(format!(
-                        "the pod {name} was deleted while it started"
-                    )));
-                }
-                Err(failure) if failure.reason == Reason::NotFound => {
-                    match kubectl.send(&["create", "--validate=false"], manifest).await {
-                        Ok(()) => (is_new, self.is_used) = (true, true),
-                        Err(failure) if failure.reason == Reason::AlreadyExists => {}
-                        Err(failure) => return Err(failure.into()),
-                    }
-                }
-                Err(failure) => return Err(failure.into()),
-                Ok(found) if found["metadata"]["labels"][UTILITY_LABEL] != pod.name.as_str() => {
-                    return Err(Error::Refused(format!(
-                        "the name {name} is needed for the utility pod, and another pod has it: remove that one"
-                    )));
-                }
-                Ok(found) if found["metadata"]["deletionTimestamp"].is_string() => {}
-                Ok(found) if found["metadata"]["ownerReferences"][0]["uid"] != pod.uid() => {
-                    delete(kubectl, &pod.name).await?
-                }
-                Ok(found) => match runs(&found) {
-                    Ok(true) => return Ok(()),
-                    Ok(false) => {}
-                    Err(why) if is_new => {
-                        return Err(Error::Failed(format!(
-                            "the utility pod {name} does not start: {why}"
-                        )));
-                    }
-                    Err(_) => delete(kubectl, &pod.name).await?,
-                },
-            }
-            sleep(POLL_EVERY).await;
+    /// Only an SELinux level changes when a pod is created again as it was.
+    async fn identity(
+        &mut self,
+        kubectl: &Kubectl,
+        pod: &Pod,
+        image: &str,
+    ) -> Result<Identity, Error> {
+        let shape = |pod: &Pod| (pod.node(), pod.json["metadata"]["labels"].clone(), pod.image());
+        if let Some((before, identity)) = &self.identity
+            && (before.uid() == pod.uid()
+                || identity.level.is_none() && shape(before) == shape(pod))
+        {
+            return Ok(identity.clone());
         }
-        Err(Error::Failed(format!(
-            "the utility pod {name} has not started in {} s: `kubectl -n {} events` says why, and --command-timeout allows more time",
-            host_timeout().as_secs(),
-            pod.namespace
-        )))
+        let identity = observe(kubectl, pod, image).await?;
+        self.identity = Some((pod.clone(), identity.clone()));
+        Ok(identity)
     }
+}
+
+/// Returns when the pod of the manifest runs.
+pub async fn start(kubectl: &Kubectl, pod: &Pod, manifest: &Value) -> Result<(), Error> {
+    let name = string(&manifest["metadata"]["name"]);
+    let user = |pod: &Value| pod["spec"]["containers"][0]["securityContext"]["runAsUser"].clone();
+    let (began, mut is_new) = (Instant::now(), false);
+    while began.elapsed() < host_timeout() {
+        match kubectl.get(&["pod", &name]).await {
+            Err(failure) if failure.reason == Reason::NotFound && is_new => {
+                return Err(Error::Route(format!("the pod {name} was deleted while it started")));
+            }
+            Err(failure) if failure.reason == Reason::NotFound => {
+                match kubectl.send(&["create", "--validate=false"], manifest).await {
+                    Ok(()) => is_new = true,
+                    Err(failure) if failure.reason == Reason::AlreadyExists => {}
+                    Err(failure) => return Err(failure.into()),
+                }
+            }
+            Err(failure) => return Err(failure.into()),
+            Ok(found) if found["metadata"]["labels"][UTILITY_LABEL] != pod.name.as_str() => {
+                return Err(Error::Refused(format!(
+                    "the name {name} is needed for the utility pod, and another pod has it: remove that one"
+                )));
+            }
+            Ok(found) if found["metadata"]["deletionTimestamp"].is_string() => {}
+            Ok(found) if found["metadata"]["ownerReferences"][0]["uid"] != pod.uid() => {
+                delete_named(kubectl, &name).await?
+            }
+            // Release 0.4.0 may have left one with another user.
+            Ok(found) if !is_new && user(&found) != user(manifest) => {
+                delete_named(kubectl, &name).await?
+            }
+            Ok(found) => match runs(&found) {
+                Ok(true) => return Ok(()),
+                Ok(false) => {}
+                Err(why) if is_new => {
+                    return Err(Error::Failed(format!(
+                        "the utility pod {name} does not start: {why}"
+                    )));
+                }
+                Err(_) => delete_named(kubectl, &name).await?,
+            },
+        }
+        sleep(POLL_EVERY).await;
+    }
+    Err(Error::Failed(format!(
+        "the utility pod {name} has not started in {} s: `kubectl -n {} events` says why, and --command-timeout allows more time. If the volume's driver refuses a second mount, allow that, as with `shared: \"yes\"` in the LVMVolume or ZFSVolume of OpenEBS",
+        host_timeout().as_secs(),
+        pod.namespace
+    )))
 }
 
 /// Whether all its containers run, or why they never will.
@@ -207,5 +240,10 @@ fn runs(utility: &Value) -> Result<bool, String> {
 pub async fn delete(kubectl: &Kubectl, member_pod: &str) -> Result<(), Error> {
     let selector = format!("--selector={UTILITY_LABEL}={member_pod}");
     kubectl.run(&["delete", "pods", &selector, "--ignore-not-found", "--wait=false"]).await?;
+    Ok(())
+}
+
+pub async fn delete_named(kubectl: &Kubectl, name: &str) -> Result<(), Error> {
+    kubectl.run(&["delete", "pod", name, "--ignore-not-found", "--wait=false"]).await?;
     Ok(())
 }

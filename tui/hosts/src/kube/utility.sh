@@ -29,7 +29,7 @@ answer_questions() {
             if [ -r "$segment" ]; then
                 head -c 256 "$segment" | base64 | tr -d '\n'
             elif [ -e "$segment" ] || [ ! -r "$above" ] || [ ! -x "$above" ]; then
-                fail "the user $(id -u) cannot read $1: set runAsUser in the StatefulSet"
+                fail "the user $(id -u) of its container cannot read $1: give that user the data directory"
             fi
             ;;
         others)

@@ -26,6 +26,7 @@ pub fn diagnose(inventory: &Inventory) -> Vec<Fault> {
 
 fn of_members(inventory: &Inventory) -> Vec<Fault> {
     if let Some(fault) = members::refusing_tokens(inventory)
+        .or_else(|| unfinished::refused_login(inventory))
         .or_else(|| quorum::no_access(inventory))
         .or_else(|| unfinished::recovery(inventory))
     {
@@ -49,7 +50,7 @@ fn of_members(inventory: &Inventory) -> Vec<Fault> {
     faults.extend(unfinished::restart(inventory));
     faults.extend(data::nearly_full(inventory));
     if faults.is_empty() {
-        faults.extend(members::too_few(inventory));
+        faults.extend(members::too_few(inventory).or_else(|| pods::not_ready(inventory)));
     }
     faults
 }

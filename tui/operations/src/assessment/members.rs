@@ -28,6 +28,11 @@ pub fn stopped(inventory: &Inventory) -> Vec<Fault> {
         else {
             continue;
         };
+        if state == State::Stopped
+            && let Some(fault) = pods::unsafe_start(inventory, member)
+        {
+            return vec![fault];
+        }
         let (cause, action) = match (&state, &site.runs) {
             (State::Paused, _) => (Cause::Paused, NodeAction::Resume),
             // The kubelet may be waiting minutes for its next attempt.
@@ -135,6 +140,7 @@ pub fn obstacle(inventory: &Inventory, member: &Witness, state: &State) -> Fault
             return Cause::DoesNotStart.by_hand(names, why, step, Some(PlanRequest::Act(NodeAction::Start, names.to_vec())));
         }
         (State::PodFails(_), _) if let Some(pod) = member.pod() => return pods::failure(inventory, member, pod, why),
+        (State::StuckInScript(_), _) => return pods::stuck_in_script(inventory, member, why),
         (State::CutOff, _) => {
             return Cause::Network.by_hand(names, why, REPAIR_NETWORK, None);
         }
@@ -179,7 +185,9 @@ fn replacement(inventory: &Inventory, member: &Witness, cause: Cause, why: Strin
         (from_ref(&member.name), PlanRequest::replace(word_for(member), Vec::new()));
     let Some(site) = member.host() else { return cause.repaired_by(names, why, in_place) };
     if let Some(refusal) = site.rebuild_refusal() {
-        return cause.by_hand(names, why, &format!("replace it by hand ({refusal})"), None);
+        let step = pods::replacement_without_volume(member)
+            .unwrap_or_else(|| format!("replace it by hand ({refusal})"));
+        return cause.by_hand(names, why, &step, None);
     }
     let ids: Vec<u64> = inventory.evidence.listed().map(|other| other.member.id).collect();
     let verification = Task::Verify { cluster: inventory.evidence.cluster_id().unwrap_or(0) };
@@ -242,6 +250,7 @@ pub fn to_change(inventory: &Inventory) -> Vec<Fault> {
             _ if wrong.contains(&member.name) => diverged.push(*member),
             State::DoesNotStart(_)
             | State::PodFails(_)
+            | State::StuckInScript(_)
             | State::CutOff
             | State::LinkFault
             | State::Unknown => faults.push(obstacle(inventory, member, state)),

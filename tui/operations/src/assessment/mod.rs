@@ -14,6 +14,7 @@ mod fault;
 mod finding;
 mod histories;
 mod hosts;
+mod leftovers;
 mod members;
 mod pods;
 mod quorum;
@@ -81,8 +82,8 @@ pub fn assess(inventory: &Inventory) -> Assessment {
     }
     findings.retain(|finding| inventory.wants(finding.check));
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    let mut assessment =
-        Assessment { health, faults, findings: Vec::new(), notes: data::notes(inventory) };
+    let notes = [data::notes(inventory), leftovers::notes(inventory, &faults)].concat();
+    let mut assessment = Assessment { health, faults, findings: Vec::new(), notes };
     findings.into_iter().for_each(|finding| assessment.add(finding));
     assessment.findings.sort_by_key(|finding| finding.check);
     if inventory.depth == Depth::Polls {

@@ -12,8 +12,16 @@ use super::fault::word_for;
 use super::state::{self, State};
 use super::{Cause, Fault};
 use crate::inventory::Inventory;
-use crate::maintenance::Witness;
+use crate::maintenance::{Contact, Witness};
 use crate::request::PlanRequest;
+
+/// A start script may wait for its peers for more than a minute, and the first readiness probe for another.
+const STARTS_WITHIN_SECONDS: i64 = 180;
+
+fn is_overdue(inventory: &Inventory, pod: &PodState) -> bool {
+    let now = (inventory.unix_ms / 1000) as i64;
+    !pod.is_ready && pod.started_at.is_some_and(|start| now - start > STARTS_WITHIN_SECONDS)
+}
 
 /// kubectl with the flags that lead to a member's pod.
 fn kubectl(member: &Witness) -> String {
@@ -26,7 +34,13 @@ fn kubectl(member: &Witness) -> String {
 }
 
 /// Why a member does not serve, from its pod and its log. A diagnosis starts no utility pod.
-pub fn state(member: &Witness, pod: &PodState) -> State {
+pub fn state(inventory: &Inventory, member: &Witness, pod: &PodState) -> State {
+    let is_stuck =
+        pod.is_stuck_in_script() || pod.runs_without_etcd > 0 && is_overdue(inventory, pod);
+    // Without a quorum, a sound member does not respond either, and a probe may end it.
+    let keeps_failing = inventory.has_quorum()
+        && member.status.is_none()
+        && (is_overdue(inventory, pod) || !pod.is_ready && pod.restarts > 2);
     let trouble = || format!("its pod {}", pod.trouble().unwrap_or_default());
     match (&pod.phase, pod.exit.as_ref().map(|exit| exit.kind)) {
         (PodPhase::Stopped | PodPhase::Crashing, _) if member.member.name.is_empty() => {
@@ -37,7 +51,11 @@ pub fn state(member: &Witness, pod: &PodState) -> State {
         (_, Some(ExitKind::LostData)) => State::WithoutData,
         (_, Some(ExitKind::DamagedData)) => State::Damaged(trouble()),
         (PodPhase::Stopped, _) => State::Stopped,
-        (PodPhase::Running | PodPhase::Temporary, _) if !pod.is_out_of_memory() => State::Unknown,
+        (_, None) if is_stuck && member.contact == Contact::Closed && !pod.is_out_of_memory() => {
+            State::StuckInScript(pod.trouble().unwrap_or_default())
+        }
+        (PodPhase::Running, None) if !pod.is_out_of_memory() && !keeps_failing => State::Unknown,
+        (PodPhase::Temporary, _) if !pod.is_out_of_memory() => State::Unknown,
         _ => State::PodFails(pod.trouble().unwrap_or_else(|| "has run out of memory".to_owned())),
     }
 }
@@ -128,6 +146,80 @@ pub fn failure(inventory: &Inventory, member: &Witness, pod: &PodState, why: Str
         ),
     };
     cause.by_hand(names, why, &step, then)
+}
+
+/// For [`State::StuckInScript`]. Both repairs examine the volume first, and start etcd without the script.
+pub fn stuck_in_script(inventory: &Inventory, member: &Witness, why: String) -> Fault {
+    let check = "make sure that its chart and its Secrets have not changed, and read what the script says with `logs`";
+    let (step, repair) = match replacement_without_volume(member) {
+        Some(by_hand) if inventory.has_quorum() => (format!("{check}. Then {by_hand}"), None),
+        None if inventory.evidence.voters().any(Witness::responds) => (
+            format!(
+                "{check}. If neither explains it, its data may be damaged or gone. The repair keeps that data, and shows etcd's own errors"
+            ),
+            Some(if inventory.has_quorum() {
+                PlanRequest::replace(word_for(member), Vec::new())
+            } else {
+                PlanRequest::recover()
+            }),
+        ),
+        _ => (format!("{check}. `recover --dry-run` examines the data on the volumes"), None),
+    };
+    Cause::DoesNotStart.by_hand(from_ref(&member.name), why, &step, repair)
+}
+
+/// The steps for a member whose data is on no persistent volume, which no utility pod can mount.
+pub fn replacement_without_volume(member: &Witness) -> Option<String> {
+    let pod = member.pod().filter(|pod| pod.has_volatile_data)?;
+    let removal = if member.is_listed {
+        format!("`etcdctl member remove {:x}`, ", member.member.id)
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "save the data with `snapshot save`, because the pods have no persistent volumes. In the chart, set updateStrategy to OnDelete, so that no other pod is deleted, and initial-cluster-state to existing. \
+         Then run {removal}`etcdctl member add {} --peer-urls={}` and `{} delete pod/{}`",
+        text::shell::quote(&member.name),
+        text::shell::quote(&member.member.peer_urls.join(",")),
+        kubectl(member),
+        pod.name
+    ))
+}
+
+/// The fault of a stopped pod whose start script would delete its data.
+pub fn unsafe_start(inventory: &Inventory, member: &Witness) -> Option<Fault> {
+    if inventory.has_quorum() || !member.pod()?.restores_snapshot() {
+        return None;
+    }
+    let why = format!(
+        "there is no quorum, and a start is not safe: {}",
+        Hazard::RestoresSnapshot.describe(&member.name)
+    );
+    Some(Cause::QuorumLost.repaired_by(from_ref(&member.name), why, PlanRequest::recover()))
+}
+
+/// Serving members that get no clients of the Service. An alarm fails the usual probes, and is a fault of its own.
+pub fn not_ready(inventory: &Inventory) -> Option<Fault> {
+    let serving = || inventory.evidence.voters().filter(|voter| voter.serves());
+    let unready = Vec::from_iter(
+        serving().filter(|voter| voter.pod().is_some_and(|pod| is_overdue(inventory, pod))),
+    );
+    let first = unready.first().filter(|_| inventory.alarms().is_empty())?;
+    let pod = first.pod()?;
+    let names = Vec::from_iter(unready.iter().map(|member| member.name.clone()));
+    let why = format!(
+        "etcd serves in {}, but Kubernetes does not count that as ready, and sends no clients there",
+        listed(&names)
+    );
+    let mut step = format!(
+        "see with `{} describe pod/{}` whether its probe fails; if it does not, `restart` the member",
+        kubectl(first),
+        pod.name
+    );
+    if let Some(source) = &pod.root_password {
+        step += &format!(". A probe that logs in needs the password of root in {source}");
+    }
+    Some(Cause::PodNotRunning.by_hand(&names, why, &step, None))
 }
 
 /// The faults of pods whose members serve.

@@ -21,6 +21,15 @@ pub fn no_access(inventory: &Inventory) -> Option<Fault> {
         FailureKind::Route if !has_hosts => {
             Some(Fault::without_route(failure.text.clone(), inventory.backup_store.clone()))
         }
+        FailureKind::Login
+            if let Some(source) =
+                inventory.sites().find_map(|site| site.pod.as_ref()?.root_password.as_ref()) =>
+        {
+            let step = format!(
+                "log in with --user, as a user with the role root. A chart that is installed again generates a new password, while its volumes keep the old one: then put the old one into {source}. If it is lost, `stop all` and `restore` a backup, which gives root the new one"
+            );
+            Some(Cause::NoAccess.by_hand(&[], why, &step, None).or(Choice::ChangeConnection))
+        }
         kind if kind.is_about_rights() && (inventory.has_quorum() || !has_hosts) => Some(
             Cause::NoAccess
                 .by_hand(&[], why, "log in with --user, as a user with the role root", None)
@@ -121,7 +130,10 @@ fn as_far_as_seen(inventory: &Inventory) -> Fault {
     let telling = voters.iter().filter(|(_, state)| !state.is_lost());
     match telling.min_by_key(|(member, state)| {
         (
-            !matches!(state, State::CutOff | State::LinkFault | State::PodFails(_)),
+            !matches!(
+                state,
+                State::CutOff | State::LinkFault | State::PodFails(_) | State::StuckInScript(_)
+            ),
             member.host().is_some(),
         )
     }) {

@@ -15,6 +15,7 @@ fn seen(inventory: &Inventory, voter: &Witness) -> Seen {
     let is_failing = voter.contact == Contact::Leaderless
         || voter.contact == Contact::Silent && voter.status.is_some();
     let is_gone = voter.is_down()
+        || voter.runs_only_container()
         || voter.is_displaced() && voter.host().is_some()
         || voter.member.name.is_empty();
     match inventory.polls.member(voter.member.id).map(|polled| &polled.seen) {
@@ -104,7 +105,7 @@ pub fn finding(inventory: &Inventory, health: &Health) -> Finding {
             _ if inventory
                 .evidence
                 .listed()
-                .any(|member| member.host().is_some() && member.runs()) =>
+                .any(|member| member.host().is_some() && member.runs_etcd()) =>
             {
                 problem(
                     Severity::Critical,

@@ -25,6 +25,8 @@ pub enum State {
     Bootstrapped,
     /// With what Kubernetes says about its pod.
     PodFails(String),
+    /// Its container gets no further than its start script. With the same words.
+    StuckInScript(String),
     NeverStarted,
     Moved,
     /// With ssh's words.
@@ -43,7 +45,7 @@ impl State {
             return Self::Serves;
         }
         match (&member.site, member.host()) {
-            _ if let Some(pod) = member.pod() => super::pods::state(member, pod),
+            _ if let Some(pod) = member.pod() => super::pods::state(inventory, member, pod),
             (_, Some(site)) => Self::on_host(inventory, member, site),
             _ if member.member.name.is_empty() && inventory.evidence.quorum().is_some() => {
                 Self::NeverStarted
@@ -102,6 +104,9 @@ impl State {
             Self::Damaged(line) => format!("the data of {name} is damaged ({line})"),
             Self::WithoutData | Self::Bootstrapped => format!("the data of {name} is gone"),
             Self::PodFails(trouble) => format!("the pod of {name} {trouble}"),
+            Self::StuckInScript(trouble) => format!(
+                "the pod of {name} {trouble}, and its start script does not bring etcd up or show its output"
+            ),
             Self::Displaced => format!("the host of {name} has the data of another member"),
             Self::NeverStarted => format!("{name} was added at {urls}, and has never started"),
             Self::Moved => {

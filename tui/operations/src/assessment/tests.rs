@@ -247,3 +247,52 @@ fn a_certificate_file_that_is_empty_is_a_fault_and_one_that_was_not_read_is_not(
         assert_eq!(advice(&found), expected);
     }
 }
+
+#[test]
+fn a_start_script_that_hides_etcd_leads_to_a_repair_only_beside_a_member_that_responds() {
+    for (states, runs, expected) in [
+        ("serves serves down", 2, Some("replace n3")),
+        ("serves serves down", 1, None),
+        ("runs down down", 2, Some("recover")),
+        ("down down down", 2, None),
+    ] {
+        let found = in_pods(states, |pod| pod.runs_without_etcd = runs);
+        let Remedy::Manual(_, then) = assess(&found).faults.remove(0).remedy else { panic!() };
+        assert_eq!(then.map(|repair| repair.words().join(" ")).as_deref(), expected, "{states}");
+    }
+}
+
+#[test]
+fn a_container_without_data_or_without_etcd_is_no_running_member() {
+    for (state, runs_without_etcd, runs) in
+        [("wiped", 0, false), ("down", 2, false), ("down", 1, true)]
+    {
+        let found = in_pods(state, |pod| pod.runs_without_etcd = runs_without_etcd);
+        let mut member = found.evidence.witnesses[0].clone();
+        member.site.as_mut().unwrap().process = Some(Process::default());
+        assert_eq!(member.runs_etcd(), runs, "{state}");
+    }
+}
+
+#[test]
+fn no_start_is_advised_that_would_delete_the_data() {
+    let stopped = |pod: &mut PodState| {
+        (pod.phase, pod.hazards) = (PodPhase::Stopped, vec![Hazard::RestoresSnapshot])
+    };
+    assert_eq!(advice(&in_pods("serves serves down", stopped)), "start n3");
+    assert_eq!(advice(&in_pods("runs down down", stopped)), "recover");
+}
+
+#[test]
+fn old_data_is_offered_for_deletion_only_while_all_voters_serve() {
+    for (states, is_offered) in [("serves serves serves", true), ("serves serves wiped", false)] {
+        let mut found = inventory(states);
+        let Some(Fact::Known(condition)) = found.conditions.get_mut("n1") else { panic!() };
+        condition
+            .leftovers
+            .push(::hosts::Leftover { path: "/my data/etcd-tui-1".into(), kib: 2048 });
+        let note = assess(&found).notes.remove(0);
+        assert!(note.contains("MiB"), "{note}");
+        assert_eq!(note.contains("rm -r '/my data/etcd-tui-1'"), is_offered, "{note}");
+    }
+}

@@ -5,7 +5,7 @@
 use client::FailureKind;
 
 use super::state::{self, State};
-use super::{Cause, Fault};
+use super::{Cause, Choice, Fault};
 use crate::cluster::saved_plan::{Choices, SavedPlan};
 use crate::inventory::Inventory;
 use crate::maintenance::Witness;
@@ -19,6 +19,27 @@ fn fault(plan: &SavedPlan, members: &[String], repair: PlanRequest) -> Fault {
     )
 }
 
+/// A restore that has stopped because its new cluster has the passwords of the backup.
+pub fn refused_login(inventory: &Inventory) -> Option<Fault> {
+    let (plan, recovery) =
+        inventory.saved_plans.iter().find_map(|plan| Some((plan, plan.choices.recovery()?)))?;
+    let refusal =
+        inventory.polls.refusal.as_ref().filter(|refusal| refusal.kind == FailureKind::Login)?;
+    if recovery.snapshot.is_none() || recovery.expects_writes() {
+        return None;
+    }
+    let why = format!(
+        "the plan \"{}\" has not finished, because the restored cluster refuses this login ({refusal})",
+        plan.title
+    );
+    let step = "use the password that was valid when the backup was taken";
+    Some(
+        Cause::NoAccess
+            .by_hand(&[], why, step, Some(PlanRequest::recover()))
+            .or(Choice::ChangeConnection),
+    )
+}
+
 pub fn recovery(inventory: &Inventory) -> Option<Fault> {
     let (plan, recovery) =
         inventory.saved_plans.iter().find_map(|plan| Some((plan, plan.choices.recovery()?)))?;
@@ -29,17 +50,6 @@ pub fn recovery(inventory: &Inventory) -> Option<Fault> {
             plan.title
         );
         return Some(Cause::UnfinishedPlan.repaired_by(&[], why, again));
-    }
-    if recovery.snapshot.is_some()
-        && inventory
-            .polls
-            .refusal
-            .as_ref()
-            .is_some_and(|refusal| refusal.kind == FailureKind::Login)
-    {
-        let why = "the restored cluster refuses this login".to_owned();
-        let step = "use the password that was valid when the backup was taken";
-        return Some(Cause::NoAccess.by_hand(&[], why, step, Some(again)));
     }
     // The plan can add no member beside a learner whose host has failed.
     if inventory.has_quorum()

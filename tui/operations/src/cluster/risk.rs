@@ -63,8 +63,8 @@ impl RiskKind {
     /// a member would be removed.
     pub fn is_asked_early(&self) -> bool {
         match self {
-            // The steps before it may make the other pod ready.
-            Self::Pod(_, hosts::Hazard::WaitsFor(_)) => false,
+            // The steps before it may make the other pods ready.
+            Self::Pod(_, hosts::Hazard::WaitsFor(_) | hosts::Hazard::RestoresSnapshot) => false,
             Self::DeadAddress(_) | Self::ClearsHost(..) | Self::Pod(..) => true,
             _ => false,
         }

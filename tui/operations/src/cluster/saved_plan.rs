@@ -191,6 +191,9 @@ pub struct Recovery {
     /// Why the snapshot may be of another cluster. It is saved among the losses.
     #[serde(skip)]
     pub doubt: Option<String>,
+    /// The one that root gets in the snapshot. It is needed only until the members are stopped.
+    #[serde(skip)]
+    pub root_password: Option<hosts::PasswordHash>,
 }
 
 /// The last entry of a log.

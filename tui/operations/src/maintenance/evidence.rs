@@ -111,6 +111,20 @@ impl Witness {
         self.responds() || self.host().is_some_and(|site| site.process.is_some())
     }
 
+    /// Whether the container of its pod runs, but is proven not to run this member: it has no data, or its start keeps
+    /// failing. etcd opens its ports before its data.
+    pub fn runs_only_container(&self) -> bool {
+        let Some((site, pod)) = self.host().zip(self.pod()) else { return false };
+        let fails = pod.is_stuck_in_script() || pod.exit.is_some();
+        site.process.is_some()
+            && (site.has_lost_data() && !self.responds()
+                || fails && self.contact == Contact::Closed)
+    }
+
+    pub fn runs_etcd(&self) -> bool {
+        self.runs() && !self.runs_only_container()
+    }
+
     /// Whether it is proven to be stopped or paused.
     pub fn is_down(&self) -> bool {
         let is_idle = |site: &Site| site.process.as_ref().is_none_or(|it| it.is_paused);

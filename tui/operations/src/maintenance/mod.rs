@@ -11,7 +11,7 @@ pub mod probe;
 mod request;
 
 pub use evidence::{Contact, Evidence, Rival, Witness};
-pub use request::{Answer, Maintenance, MemberChange};
+pub use request::{Answer, BackupLogin, Maintenance, MemberChange};
 
 use client::keys::{PROBE_KEY, kv};
 use client::members::{self, Alarm};
@@ -75,7 +75,9 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         | Maintenance::TestSaving
         | Maintenance::Lock(_)
         | Maintenance::Unlock
-        | Maintenance::RemoveUtilityPods
+        | Maintenance::CleanUp(_)
+        | Maintenance::InTurn(_)
+        | Maintenance::CompareLogin { .. }
         | Maintenance::Host(..)
         | Maintenance::Snapshot { .. } => {
             return Err(Failure::local("this session cannot do that"));

@@ -13,6 +13,16 @@ use super::Evidence;
 use super::copies::Replica;
 use super::lock::{Coverage, LockRequest};
 
+/// The login of this session, compared with a backup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupLogin {
+    pub user: String,
+    pub password: hosts::PasswordHash,
+    /// Where the password was found, unless the user has given it.
+    pub origin: Option<String>,
+    pub stored: hosts::StoredLogin,
+}
+
 /// The answer to a [`Maintenance`] request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
@@ -33,6 +43,8 @@ pub enum Answer {
         revision: i64,
         members: Vec<hosts::Member>,
     },
+    /// `None` if this session has no password.
+    BackupLogin(Option<BackupLogin>),
     /// Whether the context has changed.
     Context(bool),
     Signed(Certificate),
@@ -65,6 +77,8 @@ pub enum Answer {
 pub enum Maintenance {
     /// Send these requests at the same time.
     All(Vec<Maintenance>),
+    /// Send them one after the other, up to the first that fails. The answer is [`Answer::All`].
+    InTurn(Vec<Maintenance>),
     /// Check that this machine can read and save the progress of plans.
     TestSaving,
     /// The status of one member, now and not at the next round of polling.
@@ -107,6 +121,9 @@ pub enum Maintenance {
     ReadBackup {
         backup: PathBuf,
     },
+    CompareLogin {
+        backup: PathBuf,
+    },
     /// Make the saved context lead to the present members. With `accepts_size`, their number is intended.
     UpdateContext {
         accepts_size: bool,
@@ -126,7 +143,8 @@ pub enum Maintenance {
     /// Take the operator lock, or confirm that it is still held.
     Lock(LockRequest),
     Unlock,
-    RemoveUtilityPods,
+    /// Remove these preparations, each with its member and its directory, and the utility pods.
+    CleanUp(Vec<(String, String)>),
     Authentication,
     Listens {
         url: String,
@@ -218,11 +236,12 @@ impl Maintenance {
             | Self::OwnCertificate
             | Self::InstallOwnCertificate { .. }
             | Self::Unlock
-            | Self::RemoveUtilityPods
+            | Self::CleanUp(_)
+            | Self::CompareLogin { .. }
             | Self::TestSaving
             | Self::Authentication
             | Self::TestRead { .. } => false,
-            Self::All(requests) => requests.iter().any(Self::writes),
+            Self::All(requests) | Self::InTurn(requests) => requests.iter().any(Self::writes),
             Self::Host(_, task) => task.writes(),
             Self::Compact { .. }
             | Self::Defragment { .. }
@@ -244,7 +263,9 @@ impl Maintenance {
     pub fn etcdctl(&self) -> String {
         match self {
             Self::Status { endpoint } => format!("etcdctl {} endpoint status", at(endpoint)),
-            Self::All(requests) => Vec::from_iter(requests.iter().map(Self::etcdctl)).join("; "),
+            Self::All(requests) | Self::InTurn(requests) => {
+                Vec::from_iter(requests.iter().map(Self::etcdctl)).join("; ")
+            }
             Self::TestSaving => "# save the progress of the plan".to_owned(),
             Self::Alarms => "etcdctl alarm list".to_owned(),
             Self::History => "etcdctl watch --rev 1 KEY".to_owned(),
@@ -271,9 +292,8 @@ impl Maintenance {
             }
             Self::CompareKeys(_) => "etcdctl get '' --prefix --consistency=s".to_owned(),
             Self::Inspect(_) => "etcdctl endpoint health --cluster".to_owned(),
-            Self::RemoveUtilityPods => {
-                "kubectl delete pods --selector=etcd-tui/utility-of".to_owned()
-            }
+            Self::CleanUp(_) => "# remove what the plan has prepared".to_owned(),
+            Self::CompareLogin { .. } => "# compare the login with the backup".to_owned(),
             Self::Lock(_) | Self::Unlock => "etcdctl get /etcd-tui/lock".to_owned(),
             Self::Authentication => "etcdctl auth status".to_owned(),
             Self::Listens { url } | Self::Presented { url } => {

@@ -85,6 +85,8 @@ pub struct Driver {
     /// The step that starts when `polls_wanted` has reached zero.
     due: Option<usize>,
     polls_wanted: u32,
+    /// The members on whose hosts a new cluster was prepared, each with the directory.
+    prepared: Vec<(String, String)>,
 }
 
 impl Driver {
@@ -98,6 +100,7 @@ impl Driver {
             then: Then::Pause,
             due: None,
             polls_wanted: 0,
+            prepared: Vec::new(),
         }
     }
 
@@ -119,22 +122,33 @@ impl Driver {
         self.then == Then::Stop
     }
 
-    /// Whether the plan starts utility pods, which are to be removed when it ends or is left.
-    pub fn has_utility_pods(&self) -> bool {
-        self.runner.rows.iter().any(|row| row.step.id() == StepId::StartUtilities)
+    /// The request that removes its utility pods, and what it has prepared and will not use. It is due when the plan
+    /// ends or is left. A plan on a screen can go on afterwards, and then makes them again.
+    pub fn clean_up(&mut self) -> Option<Maintenance> {
+        let is_in_use = |work: &String| {
+            matches!(self.plan.choices(), Some(Choices::Recover(recovery))
+                if recovery.work == *work && recovery.has_begun && !(self.mode == Mode::Command && recovery.expects_writes()))
+        };
+        let (kept, unused): (Vec<_>, Vec<_>) =
+            self.prepared.drain(..).partition(|(_, work)| is_in_use(work));
+        self.prepared = kept;
+        let is_paused = self.mode == Mode::Screen && self.next().is_some();
+        let mut has_pods = false;
+        for row in &mut self.runner.rows {
+            let starts_pods = row.step.id() == StepId::StartUtilities;
+            has_pods |= starts_pods;
+            let is_undone =
+                row.step.id() == StepId::Prepare && !unused.is_empty() && self.prepared.is_empty();
+            if is_paused && (starts_pods || is_undone) {
+                row.state = State::Waiting;
+            }
+        }
+        if has_pods || !unused.is_empty() { Some(Maintenance::CleanUp(unused)) } else { None }
     }
 
-    /// After their removal, a plan that has not ended starts them again.
-    pub fn forget_utility_pods(&mut self) {
-        let is_paused = self.next().is_some();
-        for row in self
-            .runner
-            .rows
-            .iter_mut()
-            .filter(|row| is_paused && row.step.id() == StepId::StartUtilities)
-        {
-            row.state = State::Waiting;
-        }
+    /// Reports a failure of that request.
+    pub fn not_cleaned_up(&mut self, failure: &Failure) {
+        self.runner.warn(Rule::Preflight, failure.text.clone());
     }
 
     /// Whether the cluster with this id is one that the plan has made.
@@ -377,7 +391,13 @@ impl Driver {
     fn pass_on(&mut self, index: usize, signals: Vec<Signal>, orders: &mut Vec<Order>) {
         for signal in signals {
             match signal {
-                Signal::Ask(request) => orders.push(Order::Ask(request)),
+                Signal::Ask(request) => {
+                    if let Maintenance::Host(name, hosts::Task::Prepare { work, .. }) = &*request {
+                        self.prepared.push((name.clone(), work.clone()));
+                        self.prepared.dedup();
+                    }
+                    orders.push(Order::Ask(request));
+                }
                 Signal::Confirm(risks) if self.consent.covers(&risks) => {
                     self.runner.accept(&risks);
                     self.due = Some(index);

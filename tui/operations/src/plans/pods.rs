@@ -333,11 +333,20 @@ impl Release {
             return has_ended(seen, &self.name, since)
                 .unwrap_or(Next::Wait("waiting for the new pod".to_owned()));
         }
+        // Such a script starts etcd on trial and stops it again, and the next one must not find it missing.
+        let is_awaited =
+            self.is_last || pod(seen, &self.name).is_some_and(PodState::restores_snapshot);
         // An alarm fails the usual readiness probes.
-        if !self.is_last || !seen.cluster.alarms.is_empty() {
+        if !is_awaited || !seen.cluster.alarms.is_empty() {
             return Next::Done("it serves from a new pod".to_owned());
         }
-        await_ready(seen, &self.name, since)
+        let is_released = |site: &&hosts::Site| {
+            let is_running = site.pod.as_ref().is_some_and(|pod| pod.phase == PodPhase::Running);
+            site.name == self.name || self.recovery.is_some() && site.is_listed && is_running
+        };
+        let mut released = seen.cluster.sites.iter().filter(is_released);
+        released
+            .find_map(|site| await_ready(seen, &site.name, since))
             .unwrap_or(Next::Done("its new pod is ready".to_owned()))
     }
 }

@@ -184,9 +184,26 @@ impl Preflight {
         }
     }
 
-    /// The request of the next test, and what is shown until it is answered.
+    /// Hashes take long, and need no host. The tests of the hosts stay in turn, because they share disks and ports.
+    fn runs_beside_hashes(&self) -> bool {
+        matches!(self.due[..], [Test::Hashes { .. }, Test::Host(..) | Test::Stored(_), ..])
+    }
+
+    /// The next request, and what is shown until it is answered.
     pub fn request(&self) -> Option<(Maintenance, String)> {
-        Some(match self.due.first()? {
+        let (first, doing) = Self::request_of(self.due.first()?);
+        if !self.runs_beside_hashes() {
+            return Some((first, doing));
+        }
+        let others = self.due[1..].iter().map(|test| Self::request_of(test).0).collect();
+        Some((
+            Maintenance::All(vec![first, Maintenance::InTurn(others)]),
+            format!("{doing}, and checking the hosts"),
+        ))
+    }
+
+    fn request_of(test: &Test) -> (Maintenance, String) {
+        match test {
             Test::Host(name, need) => (
                 Maintenance::Host(name.clone(), Task::Check(need.clone())),
                 format!("checking the host of {name}"),
@@ -210,11 +227,27 @@ impl Preflight {
                 format!("reading the data of {name}"),
             ),
             Test::Saving => (Maintenance::TestSaving, "saving the plan".to_owned()),
-        })
+        }
     }
 
     /// Takes the answer to [`Self::request`].
     pub fn take(
+        &mut self,
+        answer: Result<Answer, Failure>,
+        findings: &mut Findings,
+    ) -> Result<(), Objection> {
+        match answer {
+            Ok(Answer::All(mut answers)) if self.runs_beside_hashes() => {
+                if let Some(Ok(Answer::All(of_hosts))) = answers.pop() {
+                    answers.extend(of_hosts);
+                }
+                answers.into_iter().try_for_each(|answer| self.take_one(answer, findings))
+            }
+            answer => self.take_one(answer, findings),
+        }
+    }
+
+    fn take_one(
         &mut self,
         answer: Result<Answer, Failure>,
         findings: &mut Findings,

@@ -47,10 +47,11 @@ impl ClusterSession {
                     self.means.lock.take(&self.pool, &sites, &self.cluster, &request).await,
                 ));
             }
-            Maintenance::RemoveUtilityPods => {
-                self.remove_utility_pods().await;
-                return Ok(Answer::Done);
+            Maintenance::InTurn(requests) => {
+                return Ok(Answer::All(self.maintain_in_turn(requests).await));
             }
+            Maintenance::CompareLogin { backup } => return self.compare_login(backup).await,
+            Maintenance::CleanUp(prepared) => return self.clean_up(prepared).await,
             Maintenance::Unlock => {
                 self.means.lock.release(&self.pool).await;
                 return Ok(Answer::Done);
@@ -70,6 +71,22 @@ impl ClusterSession {
     ) -> BoxFuture<'static, Vec<Result<Answer, Failure>>> {
         let answers = requests.into_iter().map(|request| self.clone().maintain(request));
         Box::pin(futures::future::join_all(answers))
+    }
+
+    fn maintain_in_turn(
+        self,
+        requests: Vec<Maintenance>,
+    ) -> BoxFuture<'static, Vec<Result<Answer, Failure>>> {
+        Box::pin(async move {
+            let mut answers = Vec::new();
+            for request in requests {
+                answers.push(self.clone().maintain(request).await);
+                if answers.last().is_some_and(Result::is_err) {
+                    break;
+                }
+            }
+            answers
+        })
     }
 
     /// Does the work, and writes an entry with this text, the command that does the same, and the

@@ -13,8 +13,8 @@ use protocol::identity::ClusterIdentity;
 
 use super::{ClusterSession, EditOutcome, OtherCluster};
 use crate::journal::JournalEntry;
-use crate::maintenance::Answer;
 use crate::maintenance::lock::Lock;
+use crate::maintenance::{Answer, BackupLogin};
 use crate::request::BackupState;
 use crate::time::unix_ms;
 
@@ -135,10 +135,39 @@ impl ClusterSession {
         }
     }
 
-    pub async fn remove_utility_pods(&self) {
-        if let Some(control) = self.means.control.clone() {
-            control.remove_utility_pods().await;
+    pub(super) async fn clean_up(
+        &self,
+        prepared: Vec<(String, String)>,
+    ) -> Result<Answer, Failure> {
+        let Some(control) = self.means.control.clone() else { return Ok(Answer::Done) };
+        let mut outcome = Ok(Answer::Done);
+        for (name, work) in prepared {
+            let site =
+                control.sites().into_iter().find(|site| site.name == name).unwrap_or_default();
+            let path = site.work_path(&work);
+            if let Err(why) = self.on_host(name.clone(), Task::Unprepare { work }).await {
+                outcome = Err(Failure::local(format!(
+                    "{path} of {name} may have a copy of the data, and could not be removed ({why}): delete it yourself"
+                )));
+            }
         }
+        control.remove_utility_pods().await;
+        outcome
+    }
+
+    pub(super) async fn compare_login(&self, backup: PathBuf) -> Result<Answer, Failure> {
+        let session = &self.pool.credentials().session;
+        let Some(user) = session.user() else { return Ok(Answer::BackupLogin(None)) };
+        let origin = session.origins().password;
+        let compare = move || {
+            let stored =
+                hosts::login_in_snapshot(&backup, &user.name, &user.password).map_err(failure)?;
+            let password = hosts::PasswordHash::of(&user.password).map_err(failure)?;
+            Ok(Answer::BackupLogin(Some(BackupLogin { user: user.name, password, origin, stored })))
+        };
+        tokio::task::spawn_blocking(compare)
+            .await
+            .map_err(|error| Failure::local(error.to_string()))?
     }
 
     pub(super) fn update_context(&self, accepts_size: bool) -> Result<bool, Failure> {

@@ -59,6 +59,11 @@ impl PlanScreen {
         }
     }
 
+    /// The request that undoes the preparations of a plan that is left with the session.
+    pub fn last_request(&mut self) -> Option<operations::maintenance::Maintenance> {
+        self.open.as_mut()?.driver.clean_up()
+    }
+
     pub fn is_cleaning_up(&self) -> bool {
         self.open.as_ref().is_some_and(|open| !open.cleaning_up.is_empty())
     }
@@ -97,7 +102,7 @@ impl PlanScreen {
     /// What it has found out about the hosts ends with the connection. Its saved progress stays.
     pub fn close_unfinished(&mut self, out: &mut Outbox) {
         if let Some(mut open) = self.open.take_if(|open| !open.is_done()) {
-            open.remove_utility_pods(out);
+            open.undo_preparations(out);
             self.queue = Queue::default();
         }
     }
@@ -185,7 +190,12 @@ impl Screen for PlanScreen {
     fn receive(&mut self, shared: &Shared, out: &mut Outbox, msg: Msg) -> Option<Msg> {
         let msg = self.queue.receive(shared, msg)?;
         let Some(open) = &mut self.open else { return Some(msg) };
-        if let Msg::Reply(id, _) = &msg {
+        if let Msg::Reply(id, outcome) = &msg {
+            if let Err(failure) = outcome
+                && open.cleaning_up.contains(id)
+            {
+                out.notify(Tone::Warn, failure.text.clone());
+            }
             open.cleaning_up.retain(|own| own != id);
         }
         let (id, answer) = match msg {

@@ -32,7 +32,7 @@ pub struct OpenPlan {
     argument: Option<Argument>,
     /// It waits for the page to be shown.
     pub prompt: Option<Prompt>,
-    /// The requests that release its lock and its pods.
+    /// The requests that release its lock, and undo its preparations.
     pub cleaning_up: Vec<RequestId>,
     /// Whether the session was told that it is done.
     pub has_ended: bool,
@@ -237,7 +237,7 @@ impl OpenPlan {
             Action::StopPlan if self.driver.is_busy() => self.drive(shared, out, Driver::stop),
             Action::Back if self.driver.is_busy() => self.ask_to_leave(shared, out),
             Action::Back => {
-                self.remove_utility_pods(out);
+                self.undo_preparations(out);
                 out.run(Command::Return);
             }
             Action::CopyCommand => self.copy_command(shared, out),
@@ -248,10 +248,9 @@ impl OpenPlan {
         }
     }
 
-    pub fn remove_utility_pods(&mut self, out: &mut Outbox) {
-        if self.driver.has_utility_pods() {
-            self.driver.forget_utility_pods();
-            self.clean_up(out, Maintenance::RemoveUtilityPods);
+    pub fn undo_preparations(&mut self, out: &mut Outbox) {
+        if let Some(request) = self.driver.clean_up() {
+            self.clean_up(out, request);
         }
     }
 
@@ -309,7 +308,7 @@ impl OpenPlan {
             self.list.cursor = next;
         }
         if running.is_none() && self.driver.next().is_none() {
-            self.remove_utility_pods(out);
+            self.undo_preparations(out);
         }
         if running.is_none() && !is_shown && self.prompt.is_none() {
             let title = self.driver.plan().title(&shared.situation());

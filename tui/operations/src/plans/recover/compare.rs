@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use health::sides::{self, KeyTable, Side, describe};
 use hosts::{Member, Need, Outcome, Site, Task};
 
+use super::login::{self, LoginChange};
 use super::logs::Logs;
 use super::{Shared, is_controlled, survivors};
 use crate::cluster::quorum::Severity;
@@ -33,6 +34,7 @@ struct Found {
     evidence: Option<Evidence>,
     are_hashes_compared: bool,
     hashes: Option<String>,
+    login: Option<LoginChange>,
     logs: Logs,
     /// Of one member of each history, if there are several.
     keys: HashMap<String, KeyTable>,
@@ -264,7 +266,7 @@ impl Found {
                 is_unreached,
                 cause(&self.unexamined, name).is_some(),
                 cause(&self.unfit, name).is_some(),
-                !witness(name).is_some_and(Witness::runs),
+                !witness(name).is_some_and(Witness::runs_etcd),
             )
         };
         let mut candidates = match recovery.snapshot {
@@ -346,6 +348,7 @@ impl Found {
         let chosen = self.choose(recovery).map_err(|error| Next::Failed(error.to_string()))?;
         let mut losses = vec![self.lost_writes(recovery, &chosen, recovery.quorum.is_some())];
         losses.splice(..0, recovery.foreign_origin().or(recovery.doubt.clone()));
+        losses.extend(self.login.iter().filter_map(|login| login.consequence.clone()));
         let (source, lacks) = chosen;
         if let (Some(why), None) = (cause(&self.unexamined, &source), &recovery.snapshot) {
             losses.push(format!("whether the database of {source} is intact is unknown ({why})"));
@@ -424,6 +427,10 @@ impl Found {
             survivors::rule_out_unseen_data(evidence, recovery)?;
             self.hashes = survivors::compare_hashes(context, event(), evidence, recovery)?;
             self.are_hashes_compared = true;
+        }
+        if self.login.is_none() {
+            let change = self.login.insert(login::compare(context, event(), recovery)?);
+            recovery.root_password.clone_from(&change.root_password);
         }
         if self.tasks.is_none() {
             self.logs.read(context, event(), recovery)?;

@@ -7,6 +7,7 @@ use hosts::{LogEnd, Outcome, Task};
 
 use super::{has_new_data, is_controlled, is_founded};
 use crate::cluster::saved_plan::{LogMark, Recovery};
+use crate::maintenance::{Answer, Maintenance};
 use crate::plans::on_host;
 use crate::plans::step::{Context, Event, Next, Situation};
 
@@ -61,37 +62,60 @@ fn unasked(
 }
 
 impl Logs {
-    /// Succeeds when all are read. `Started` begins again.
+    /// Succeeds when all are read, which happens at the same time. `Started` begins again.
     pub fn read(
         &mut self,
         context: &Context<'_>,
-        mut event: Event,
+        event: Event,
         recovery: &Recovery,
     ) -> Result<(), Next> {
-        if event == Event::Started {
-            self.0.clear();
+        let doing = "reading the members' logs".to_owned();
+        match event {
+            Event::Started => self.0.clear(),
+            Event::Polled if context.awaiting => return Err(Next::Wait(doing)),
+            Event::Answered(Ok(Answer::All(answers))) => {
+                for (name, answer) in self.unread(recovery).into_iter().zip(answers) {
+                    let log = match on_host::ask(
+                        context,
+                        Event::Answered(answer),
+                        name,
+                        Task::ReadLog,
+                        &doing,
+                    ) {
+                        Ok(Outcome::Log(log)) => Ok(log),
+                        Ok(_) => Err("its log cannot be read".to_owned()),
+                        Err(Next::Failed(why)) => Err(why),
+                        Err(next) => return Err(next),
+                    };
+                    self.add(context.seen, name, log);
+                }
+            }
+            Event::Polled | Event::Answered(_) => {}
         }
-        while let Some((name, _)) = recovery.members.get(self.0.len()) {
-            let (event, doing) = (
-                std::mem::replace(&mut event, Event::Started),
-                format!("reading the log of {name}"),
-            );
-            let is_asked = matches!(event, Event::Answered(Ok(_)))
-                || event == Event::Polled && context.awaiting;
-            let log = match unasked(context.seen, recovery, name).filter(|_| !is_asked) {
-                Some(log) => log,
-                None => match on_host::ask(context, event, name, Task::ReadLog, &doing) {
-                    Ok(Outcome::Log(log)) => Ok(log),
-                    Ok(_) => Err("its log cannot be read".to_owned()),
-                    Err(Next::Failed(why)) => Err(why),
-                    Err(next) => return Err(next),
-                },
-            };
-            let is_present =
-                context.seen.cluster.site(name).is_some_and(|site| site.data.is_some());
-            self.0.push(Reading { name: name.clone(), log, is_present });
+        let mut requests = Vec::new();
+        for name in self.unread(recovery) {
+            match unasked(context.seen, recovery, name) {
+                Some(log) => self.add(context.seen, name, log),
+                None => requests.push(Maintenance::Host(name.clone(), Task::ReadLog)),
+            }
         }
+        if !requests.is_empty() {
+            return Err(Next::Ask(Maintenance::All(requests), doing));
+        }
+        self.0.sort_by_key(|reading| {
+            recovery.members.iter().position(|(name, _)| *name == reading.name)
+        });
         Ok(())
+    }
+
+    fn unread<'a>(&self, recovery: &'a Recovery) -> Vec<&'a String> {
+        let names = recovery.members.iter().map(|(name, _)| name);
+        names.filter(|name| self.0.iter().all(|reading| reading.name != **name)).collect()
+    }
+
+    fn add(&mut self, seen: &Situation<'_>, name: &str, log: Result<LogEnd, String>) {
+        let is_present = seen.cluster.site(name).is_some_and(|site| site.data.is_some());
+        self.0.push(Reading { name: name.to_owned(), log, is_present });
     }
 
     fn ends(&self) -> impl Iterator<Item = (&str, &LogEnd)> {

@@ -10,6 +10,7 @@
 //! - Every member's old data stays on its host.
 
 mod compare;
+mod login;
 mod logs;
 mod new_cluster;
 mod rejoin;

@@ -41,9 +41,9 @@ impl OnSource {
     }
 
     fn task(&self) -> Task {
-        let Recovery { work, snapshot, revision, cluster, .. } = self.shared.get();
+        let Recovery { work, snapshot, revision, cluster, root_password, .. } = self.shared.get();
         match self.phase {
-            Phase::Prepare => Task::Prepare { work, snapshot, revision },
+            Phase::Prepare => Task::Prepare { work, snapshot, revision, root_password },
             Phase::Copy => Task::Copy { work },
             Phase::Start => {
                 Task::NewCluster { work, is_from_snapshot: snapshot.is_some(), cluster }

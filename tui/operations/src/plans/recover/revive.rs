@@ -35,6 +35,8 @@ fn revival(site: &Site) -> Option<(String, NodeAction)> {
         None if site.data.is_some_and(|ids| ids.member == site.member.id) => match site.runs {
             // The kubelet may be waiting minutes for its next attempt.
             Some(Runs::StaticPod { .. }) => NodeAction::Restart,
+            // Without a quorum, its start script would delete its data.
+            _ if site.pod.as_ref().is_some_and(hosts::PodState::restores_snapshot) => return None,
             // A new pod would fail like the last one.
             _ if site.pod.as_ref().and_then(|pod| pod.exit.as_ref()).is_some_and(|exit| {
                 matches!(exit.kind, ExitKind::DamagedData | ExitKind::LostData)

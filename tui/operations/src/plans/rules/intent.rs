@@ -286,13 +286,9 @@ impl Intent {
 
     /// The checks of the pods that an action other than a restart deletes.
     pub fn pod_checks(&self, evidence: &Evidence) -> Vec<(String, Need)> {
-        let Self::Act(names, action @ (NodeAction::Kill | NodeAction::Start)) = self else {
-            return Vec::new();
-        };
-        // The start of a utility pod has made the same checks.
+        let Self::Act(names, action) = self else { return Vec::new() };
         let is_due = |member: &&Witness| {
-            super::pods::deletes(member, *action)
-                && member.pod().is_some_and(|pod| !pod.has_utility)
+            *action != NodeAction::Restart && super::pods::deletes(member, *action)
         };
         let members = names.iter().filter_map(|name| evidence.named(name));
         members.filter(is_due).map(|member| (member.name.clone(), Need::Start)).collect()

@@ -31,6 +31,14 @@ fn runs_hook(member: &Witness) -> bool {
     member.runs() && member.pod().is_some_and(|pod| !pod.is_held())
 }
 
+/// Whether a start script finds fewer than half of all members healthy while these are away.
+fn finds_too_few(evidence: &Evidence, away: &[String]) -> bool {
+    let healthy = evidence.voters().filter(|voter| voter.serves() && !away.contains(&voter.name));
+    let pods =
+        evidence.witnesses.iter().filter(|member| member.is_listed || member.pod().is_some());
+    healthy.count() < pods.count().div_ceil(2)
+}
+
 /// The hooks that a stop of all members runs.
 pub fn hooks(evidence: &Evidence) -> Vec<Risk> {
     let responding = evidence.listed().filter(|member| member.responds() && runs_hook(member));
@@ -59,6 +67,11 @@ pub fn act(evidence: &Evidence, targets: &[String], action: NodeAction) -> Vec<R
             Hazard::Hook(_) => runs_hook(member) && action != NodeAction::Start,
             // A rolling update that is stuck goes on only when the broken pod is deleted.
             Hazard::Rollout => member.serves() && action != NodeAction::Start,
+            Hazard::RestoresSnapshot => {
+                let starts =
+                    deletes(member, action) || action == NodeAction::Start && !member.runs();
+                starts && finds_too_few(evidence, targets)
+            }
             _ => deletes(member, action),
         }));
         if action == NodeAction::Wipe && member.responds() {
@@ -125,11 +138,12 @@ pub fn upgrade(evidence: &Evidence, id: u64) -> Vec<Risk> {
         member.host().is_some_and(|site| site.refusal(NodeAction::Restart).is_none())
     };
     let Some(member) = evidence.member(id).filter(is_deleted) else { return Vec::new() };
-    hazards(member, |hazard| {
-        !matches!(
-            hazard,
-            Hazard::NewImage { .. } | Hazard::MovingTag(_) | Hazard::Rollout | Hazard::Unknown(_)
-        )
+    hazards(member, |hazard| match hazard {
+        Hazard::NewImage { .. } | Hazard::MovingTag(_) | Hazard::Rollout | Hazard::Unknown(_) => {
+            false
+        }
+        Hazard::RestoresSnapshot => finds_too_few(evidence, std::slice::from_ref(&member.name)),
+        _ => true,
     })
 }
 
@@ -147,8 +161,11 @@ pub fn hold(evidence: &Evidence, name: &str) -> Judgement {
 /// The step itself waits for the pods that must be ready before this one.
 pub fn release(evidence: &Evidence, name: &str) -> Vec<Risk> {
     let Some(member) = evidence.named(name) else { return Vec::new() };
-    let mut risks =
-        hazards(member, |hazard| !matches!(hazard, Hazard::Hook(_) | Hazard::WaitsFor(_)));
+    let mut risks = hazards(member, |hazard| match hazard {
+        Hazard::Hook(_) | Hazard::WaitsFor(_) => false,
+        Hazard::RestoresSnapshot => finds_too_few(evidence, std::slice::from_ref(&member.name)),
+        _ => true,
+    });
     // Until a pod is ready, the Service has no clients that could notice an outage.
     let has_clients = evidence.listed().filter_map(Witness::pod).any(|pod| pod.is_ready);
     if has_clients && member.pod().is_some_and(PodState::is_held) && member.member.id != 0 {

@@ -134,10 +134,10 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
     if recovery.expects_writes() {
         return Ok(());
     }
-    if recovery.majority(among(&old, Witness::runs)) == Some(true) && !evidence.cannot_meet() {
+    if recovery.majority(among(&old, Witness::runs_etcd)) == Some(true) && !evidence.cannot_meet() {
         return Err(Rule::Evidence.awaits(format!(
             "a majority is running ({}), so the quorum is not proven to be lost: check this client's access, the network between the members, and their logs",
-            those(Witness::runs)
+            those(Witness::runs_etcd)
         )));
     }
     let is_unproven = |it: &&&Witness| {
@@ -145,7 +145,10 @@ pub fn proves_loss(evidence: &Evidence, recovery: &Recovery) -> Result<(), Objec
             || it.status.as_ref().is_some_and(|own| own.leader != 0 && it.runs() && !own.learner)
     };
     match old.iter().find(is_unproven) {
-        Some(it) if recovery.may_be_majority(among(&old, |it| !it.is_down())) => {
+        Some(it)
+            if recovery
+                .may_be_majority(among(&old, |it| !it.is_down() && !it.runs_only_container())) =>
+        {
             Err(Rule::Evidence.awaits(format!(
                 "{}, so it may be part of a quorum: fix that, or stop it",
                 it.absence()

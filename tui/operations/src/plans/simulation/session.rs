@@ -278,7 +278,27 @@ impl Session {
         self.token = world.etcd.new_id();
     }
 
-    /// Responds to a request that runs no script.
+    /// A task that is sent together with others.
+    fn read_host(
+        &mut self,
+        world: &mut World,
+        name: &str,
+        task: &hosts::Task,
+        warrant: &Warrant,
+    ) -> Result<Answer, Failure> {
+        assert!(!task.writes(), "{task:?}");
+        let at = host_of(name);
+        self.look(world, Some(at));
+        if !world.is_routed(at) {
+            return Err(failure(FailureKind::Route));
+        }
+        match hosts::refusal(self.cluster.site(name).unwrap(), task, &[]) {
+            Some(why) => Err(Failure::local(why)),
+            None => world.run(at, task, warrant).map(Answer::Host),
+        }
+    }
+
+    /// Responds to a request that changes no host.
     pub fn call(
         &mut self,
         world: &mut World,
@@ -290,7 +310,9 @@ impl Session {
             Maintenance::Inspect(evidence) => {
                 return Ok(Answer::Evidence(self.inspect(world, evidence)));
             }
-            Maintenance::All(requests) => {
+            Maintenance::CompareLogin { .. } => return Ok(Answer::BackupLogin(None)),
+            Maintenance::Host(name, task) => return self.read_host(world, &name, &task, warrant),
+            Maintenance::All(requests) | Maintenance::InTurn(requests) => {
                 let answers =
                     requests.into_iter().map(|request| self.call(world, request, warrant));
                 return Ok(Answer::All(answers.collect()));

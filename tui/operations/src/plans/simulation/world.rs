@@ -322,6 +322,7 @@ impl World {
                     .entry(work.clone())
                     .or_insert(Some(Data { log, ..Data::default() }));
             }
+            Task::Unprepare { work } => drop(self.etcd.hosts[at].prepared.remove(work)),
             Task::Copy { work } => {
                 self.etcd.hosts[at].prepared.entry(work.clone()).or_insert(Some(data));
             }
