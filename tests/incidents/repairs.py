@@ -1,6 +1,7 @@
 """Repairs that an operator chooses, and that `check` therefore does not lead to. Each takes an incident."""
 
 import shutil
+import subprocess
 
 from world import certify, shell
 
@@ -17,7 +18,12 @@ def roll_back(incident):
     world, host = incident.world, incident.world.hosts[0]
     revision = world.must(host, "put", "unwanted", "1")["header"]["revision"]
     says(incident, 0, "restore backup.db --dry-run", "are discarded")
+    operator = incident.operator
+    declined = subprocess.run([operator.program, "restore", "backup.db", "--write", *operator.naming()], env=operator.variables,
+                              input="", capture_output=True, text=True, check=False)
+    assert "--force" in declined.stdout and not any(list(own.data.glob("etcd-tui-*/new")) for own in world.hosts), declined
     says(incident, 0, "restore backup.db --write", "are discarded")
+    assert "run `rm -r /var/lib/lab/etcd-tui-" in " ".join(operator.run(["check", *operator.naming()])[1].split())
     after = world.must(host, "get", "unwanted")
     assert "kvs" not in after and after["header"]["revision"] > revision, after
     assert not world.etcdctl(host, "get", "marker", f"--rev={revision}"), "old revisions are not compacted"

@@ -186,6 +186,18 @@ fn no_action_deletes_a_pod_whose_secret_is_gone() {
     for words in ["restart n2", "kill n2", "kill n1,n2"] {
         shop.says(&format!("{words} --write --force"), "secret/tls is gone");
     }
+    let running = shop.objects()[1].clone();
+    // As during a repair.
+    shop.edit(|objects| {
+        objects[1]["metadata"]["annotations"] =
+            json!({"etcd-tui/stopped": "", "etcd-tui/image": "etcd:3.7.4"});
+        objects[1]["spec"]["containers"][0]["image"] = json!("STOPPED-BY-ETCD-TUI");
+        objects[1]["spec"]["ephemeralContainers"] = json!([{"name": "etcd-tui-1"}]);
+    });
+    for words in ["stop n2", "wipe n2"] {
+        shop.says(&format!("{words} --write --force"), "secret/tls is gone");
+    }
+    shop.edit(|objects| objects[1] = running);
     shop.crash(1);
     shop.says("start n2 --write", "secret/tls is gone");
     assert_eq!(shop.uids(), ["first"; 3]);
@@ -235,4 +247,29 @@ fn a_pod_that_is_ahead_of_its_leader_shows_a_second_cluster_with_the_same_ids() 
         });
     }
     shop.says("check", "n1 has an unknown number of keys at revision 500");
+}
+
+#[test]
+fn a_chart_is_judged_by_its_etcd_and_not_by_its_containers() {
+    let mut shop = Shop::start();
+    shop.edit(|objects| {
+        objects[0]["status"]["conditions"] =
+            json!([{"type": "Ready", "status": "False"}, {"type": "ContainersReady", "status": "True"}]);
+        objects[2]["spec"]["containers"][0]["env"] = json!([
+            {"name": "ETCD_DISASTER_RECOVERY", "value": "yes"},
+            {"name": "ETCD_INITIAL_CLUSTER", "value": "n1=http://db-0.db:2380,n2=http://db-1.db:2380,n3=http://db-2.db:2380"}]);
+    });
+    shop.says("ps", ": healthy");
+    assert!(!shop.says("restart n3 --dry-run", "").contains("deletes its data"));
+    shop.crash(1);
+    shop.edit(|objects| {
+        objects[1]["status"]["containerStatuses"][0]["state"] = json!({"running": {}});
+        objects[1]["log"] = json!("\x1b[38;5;6mchart\x1b[0m found data");
+    });
+    shop.says("logs n2", "chart found data");
+    eventually("the advice", || match shop.says("check --skip metrics", "") {
+        said if said.contains("start script") && said.contains("replace n2") => Ok(()),
+        said => Err(said),
+    });
+    shop.says("restart n3 --dry-run", "its start script deletes its data");
 }

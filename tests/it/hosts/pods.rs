@@ -39,13 +39,24 @@ impl Tools {
         self.run(&format!("kubectl {words}")).unwrap()
     }
 
+    /// Each installation has new secrets.
+    fn install(&self) {
+        let script =
+            "password=$(openssl rand -hex 5); openssl genrsa -traditional -out jwt-token.pem 2048
+            if grep -q 'name: password' chart.yaml; then echo --user=root:$password; fi >login
+            kubectl create secret generic etcd --from-literal=etcd-root-password=$password
+            kubectl create secret generic jwt --from-file=jwt-token.pem
+            kubectl apply -f chart.yaml";
+        self.run(script).unwrap();
+    }
+
     fn etcdctl(&self, address: &str, words: &str) -> Result<String, String> {
         let tls =
             "--cert tls/tls.crt --key tls/tls.key --insecure-skip-tls-verify --endpoints https://";
         let (program, flags) =
             (Ctl::V35.program().unwrap(), if self.has_tls { tls } else { "--endpoints " });
         self.run(&format!(
-            "{} --dial-timeout 10s --command-timeout 10s {flags}{address}:2379 {words}",
+            "{} $(cat login) --dial-timeout 10s --command-timeout 10s {flags}{address}:2379 {words}",
             program.display()
         ))
     }
@@ -94,17 +105,36 @@ struct StatefulSet {
     seen: Arc<Mutex<Seen>>,
     /// The data directory inside a volume.
     data: &'static str,
+    /// Whether a start script hides the errors of etcd.
+    is_scripted: bool,
 }
 
 impl StatefulSet {
+    /// `default` and `apisix` are the two sets of values of `scripted.yaml`.
     fn start(name: &str, data: &'static str) -> Self {
         let lab = Lab::kubernetes();
         let tools = Tools { lab: lab.directory.path().to_owned(), has_tls: name == "plain" };
+        let charts = format!("{ROOT}/tests/hosts/kubernetes");
+        let render = match name {
+            "default" => format!(
+                "kubectl label namespace default pod-security.kubernetes.io/enforce=restricted; cat {charts}/scripted.yaml"
+            ),
+            "apisix" => format!("grep -v '# default$' {charts}/scripted.yaml"),
+            _ => format!("cat {charts}/{name}.yaml"),
+        };
+        tools.run(&format!("{render} >chart.yaml")).unwrap();
         tools.kubectl("create secret generic tls --from-file=tls");
-        tools.kubectl(&format!("apply -f {ROOT}/tests/hosts/kubernetes/{name}.yaml -f {ROOT}/docs/how-to/kubernetes-roles.yaml"));
+        tools.install();
+        tools.kubectl(&format!("apply -f {ROOT}/docs/how-to/kubernetes-roles.yaml"));
         tools.kubectl("create rolebinding read --role=etcd-tui-read --user=reader --user=repairer");
         tools.kubectl("create rolebinding repair --role=etcd-tui-repair --user=repairer");
-        let set = Self { lab, tools: tools.clone(), seen: Arc::default(), data };
+        let set = Self {
+            lab,
+            tools: tools.clone(),
+            seen: Arc::default(),
+            data,
+            is_scripted: matches!(name, "default" | "apisix"),
+        };
         let seen = Arc::downgrade(&set.seen);
         std::thread::spawn(move || write(&tools, &seen));
         set.assert_whole();
@@ -164,6 +194,7 @@ impl StatefulSet {
     /// Waits until `check` names this cause, and returns the command that it advises.
     fn advice(&self, cluster: &str, cause: &str) -> String {
         within(BOOT, cause, || {
+            std::thread::sleep(WRITES_EVERY);
             let output = self.lab.command(&format!("check {cluster}")).output().unwrap();
             let said = String::from_utf8_lossy(&output.stdout).into_owned();
             let first = said
@@ -172,6 +203,7 @@ impl StatefulSet {
                 .filter(|first| first.contains(cause))
                 .ok_or(said.clone())?;
             let (_, command) = first.split_once("  etcd-tui ").ok_or(said.clone())?;
+            println!("{said}");
             Ok(command.split(" --").next().unwrap().to_owned())
         })
     }
@@ -203,8 +235,13 @@ impl StatefulSet {
     fn damaged_volume(&self) {
         self.crash("etcd-1", &format!("yes damaged | dd of={}/member/snap/db bs=4096 count=4 conv=notrunc iflag=fullblock", self.data));
         let reader = "--kube reader/default --read-key";
-        let command = self.advice(reader, "the data of etcd-1 is damaged");
-        self.lab.says(0, &format!("logs etcd-1 {reader}"), "invalid database");
+        let (cause, line) = if self.is_scripted {
+            ("its start script does not bring etcd up", "chart trying whether")
+        } else {
+            ("the data of etcd-1 is damaged", "invalid database")
+        };
+        let command = self.advice(reader, cause);
+        self.lab.says(0, &format!("logs etcd-1 {reader}"), line);
         self.lab.says(1, &format!("{command} {reader} --write"), "etcd-tui-repair");
         self.says(0, &command, "writes work");
         self.assert_whole();
@@ -260,6 +297,53 @@ impl StatefulSet {
         self.assert_whole();
     }
 
+    /// The scripts of the two new pods run, and bring no etcd up.
+    fn deleted_majority(&self) {
+        self.tools
+            .kubectl("delete pvc/data-etcd-1 pvc/data-etcd-2 pod/etcd-1 pod/etcd-2 --wait=false");
+        self.tools.kubectl("wait pod/etcd-0 --for=condition=Ready=false --timeout=9m");
+        let command =
+            self.advice("--context prod", "the data of etcd-1 is gone; the data of etcd-2 is gone");
+        assert_eq!(command, "recover");
+        self.says(0, "recover --force", "etcd-0 has the newest data");
+        self.assert_whole();
+    }
+
+    /// `announced` is part of the question.
+    fn restore_after_fresh_install(&self, announced: &str) {
+        let kept = self.seen.lock().unwrap().acknowledged.clone();
+        let file = self.tools.lab.join("backup.db").display().to_string();
+        self.lab.says(0, &format!("snapshot save {file} --context prod"), "");
+        self.tools.kubectl("delete -f chart.yaml --cascade=foreground");
+        self.tools.kubectl("delete pvc,secrets --all");
+        self.seen.lock().unwrap().acknowledged.clear();
+        self.tools.install();
+        self.assert_whole();
+        self.lab.says(2, "check prod", "`restore` a backup");
+        self.says(1, &format!("restore {file}"), announced);
+        for pod in ["etcd-0", "etcd-1", "etcd-2"] {
+            assert_eq!(self.on_volume(pod, "find . -name 'etcd-tui*'"), "");
+        }
+        self.says(0, &format!("restore {file} --force"), "writes work");
+        self.seen.lock().unwrap().acknowledged = kept;
+        assert_eq!(self.tools.endpoints().unwrap().len(), 3);
+        self.assert_whole();
+    }
+
+    /// The start script must accept each member as it is.
+    fn delete_each_pod(&self) {
+        let members = || {
+            let address = self.assert_whole().remove(0).1;
+            within(BOOT, "the members", || self.tools.etcdctl(&address, "member list"))
+        };
+        let before = members();
+        for pod in ["etcd-0", "etcd-1", "etcd-2"] {
+            self.tools.kubectl(&format!("delete pod {pod}"));
+            assert_eq!(members(), before);
+        }
+        self.lab.says(0, "check prod --skip metrics", "3 of 3 voters serve");
+    }
+
     /// The annotation of a stopped pod has a command that starts it.
     fn stop_and_start(&self) {
         self.says(0, "stop etcd-1", "etcd-1 is stopped");
@@ -288,8 +372,8 @@ fn plain_one_member() {
 }
 
 #[test(Hosts)]
-fn scripted_one_member() {
-    let set = StatefulSet::start("scripted", "data");
+fn hooked_one_member() {
+    let set = StatefulSet::start("hooked", "data");
     set.damaged_volume();
     set.deleted_claim();
     set.says(1, "rolling-restart", "preStop hook");
@@ -304,8 +388,28 @@ fn plain_whole_cluster() {
 }
 
 #[test(Hosts)]
-fn scripted_whole_cluster() {
-    let set = StatefulSet::start("scripted", "data");
+fn hooked_whole_cluster() {
+    let set = StatefulSet::start("hooked", "data");
     set.backup();
     set.lost_quorum();
+}
+
+fn all_incidents_of_the_chart(values: &str, announced: &str) {
+    let set = StatefulSet::start(values, "data");
+    set.deleted_majority();
+    set.damaged_volume();
+    set.deleted_claim();
+    set.delete_each_pod();
+    set.restore_after_fresh_install(announced);
+    set.delete_each_pod();
+}
+
+#[test(Hosts)]
+fn scripted_with_defaults() {
+    all_incidents_of_the_chart("default", "replaced by the one in secret etcd:etcd-root-password");
+}
+
+#[test(Hosts)]
+fn scripted_with_the_values_of_apisix() {
+    all_incidents_of_the_chart("apisix", "are discarded");
 }

@@ -213,7 +213,12 @@ fn dynamic() {
 
 #[test(Hosts)]
 fn docker() {
-    Matrix::start("docker", "etcd36")
+    let matrix = Matrix::start("docker", "etcd36");
+    // With files of its own, the client does not depend on the one that is damaged next.
+    let at = matrix.lab.directory.path().display();
+    let files = format!("--cacert {at}/ca.crt --cert {at}/client.crt --key {at}/client.key");
+    matrix.lab.says(0, &format!("context add prod --ssh cp1 {files}"), "saved prod");
+    matrix
         .refuses("/etc/lab/ca.crt", "3d", FAILED)
         .run("docker container etcd", (NEW, Err("keeps its image")));
 }

@@ -46,6 +46,11 @@ fn units_behind_a_bastion_are_seen_killed_and_replaced() {
     );
     assert!(!Command::new("grep").args(["-rq", "PRIVATE KEY", &home]).status().unwrap().success());
 
+    for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        lab.etcdctl(1, words);
+    }
+    lab.says(1, "get key --context prod", "the user is that of the certificate from");
+
     lab.output("inside", &["ip", "route", "add", "unreachable", "192.0.2.2"]);
     lab.says(3, "check prod", "the route is down: ssh bastion");
 }
