@@ -11,7 +11,10 @@ pub fn assign_sites(sites: &mut Vec<Site>, members: Vec<Member>) {
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
 
     sites.iter_mut().for_each(|site| site.is_listed = false);
+    let urls = Vec::from_iter(members.iter().flat_map(|member| member.client_urls.clone()));
     for mut member in members {
+        // A member is asked at its first URL. One that others advertise too leads to any of them.
+        member.client_urls.sort_by_key(|own| urls.iter().filter(|url| *url == own).count());
         let free = |it: &Site| !it.is_listed;
         let at =
             (sites.iter().position(|it| free(it) && member.id != 0 && it.member.id == member.id))
@@ -61,5 +64,22 @@ pub fn settle_names(sites: &mut Vec<Site>) {
                 own.name.clone_from(&name);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shared_url_is_not_the_first_of_a_site() {
+        let member = |name: &str| Member {
+            name: name.into(),
+            client_urls: vec!["all".into(), name.into()],
+            ..Member::default()
+        };
+        let mut sites = Vec::new();
+        assign_sites(&mut sites, vec![member("n1"), member("n2")]);
+        assert_eq!(sites[1].member.client_urls, ["n2", "all"]);
     }
 }

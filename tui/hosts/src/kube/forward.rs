@@ -1,7 +1,7 @@
 //! The processes of `kubectl port-forward`. One refused connection ends such a process, so each port has
 //! its own.
 //!
-//! Invariant: a forward that has ended, or whose new connections get no answer, is replaced by the next
+//! Invariant: a forward that has ended, or whose new connections get no answer, is replaced by a later
 //! connection.
 
 use std::collections::HashMap;
@@ -20,6 +20,8 @@ use super::kubectl::{Failure, Kubectl, answer_within};
 use crate::{Error, child};
 
 const HANGS_AFTER_SECONDS: u64 = 8;
+/// A pod in which nothing listens ends each forward at once, and each costs the API server and the kubelet work.
+const REPLACED_AFTER: Duration = Duration::from_secs(3);
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// When the first connection was opened after which none has received anything.
@@ -32,6 +34,7 @@ struct Forward {
     run: Option<String>,
     kubectl: Child,
     local_port: u16,
+    started: Instant,
     unanswered: Unanswered,
 }
 
@@ -57,6 +60,7 @@ impl Forward {
                     run: pod.run(),
                     kubectl,
                     local_port,
+                    started: Instant::now(),
                     unanswered: Arc::default(),
                 });
             }
@@ -68,7 +72,12 @@ impl Forward {
     fn works_for(&mut self, pod: &Pod) -> bool {
         let limit = Duration::from_secs(crate::timeout::seconds_or(HANGS_AFTER_SECONDS));
         let hangs = self.unanswered.lock().is_some_and(|since| since.elapsed() > limit);
-        !hangs && self.run == pod.run() && matches!(self.kubectl.try_wait(), Ok(None))
+        let has_ended = !matches!(self.kubectl.try_wait(), Ok(None));
+        !hangs && self.run == pod.run() && !has_ended
+    }
+
+    fn is_to_be_replaced(&mut self, pod: &Pod) -> bool {
+        self.run != pod.run() || !self.works_for(pod) && self.started.elapsed() > REPLACED_AFTER
     }
 
     async fn connect(&self) -> io::Result<UnixStream> {
@@ -120,7 +129,7 @@ impl Forwards {
     /// Starts a forward, unless one works.
     pub async fn start(&self, kubectl: &Kubectl, pod: &Pod, port: u16) -> Result<(), Error> {
         let mut slot = self.slot(pod, port).lock_owned().await;
-        slot.take_if(|forward| !forward.works_for(pod));
+        slot.take_if(|forward| forward.is_to_be_replaced(pod));
         if slot.is_none() {
             let late = |_| Error::Route("kubectl: port-forward does not respond".to_owned());
             *slot = Some(
@@ -135,10 +144,14 @@ impl Forwards {
     /// A connection through a forward that works.
     pub async fn connect(&self, pod: &Pod, port: u16) -> Option<UnixStream> {
         let mut slot = self.slot(pod, port).lock_owned().await;
-        slot.take_if(|forward| !forward.works_for(pod));
-        let stream = slot.as_ref()?.connect().await.ok();
+        let forward = slot.as_mut()?;
+        if !forward.works_for(pod) {
+            return None;
+        }
+        let stream = forward.connect().await.ok();
         if stream.is_none() {
-            *slot = None;
+            // It may have ended already.
+            let _ = forward.kubectl.start_kill();
         }
         stream
     }

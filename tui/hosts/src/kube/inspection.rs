@@ -58,6 +58,10 @@ impl Kube {
                     if site.member.client_urls.is_empty() {
                         site.member.client_urls.push(pod.client_url());
                     }
+                    // That of a Service leads to any pod, even if only one member advertises it.
+                    site.member
+                        .client_urls
+                        .sort_by_key(|url| !crate::host_of(url).is_some_and(|host| pod.has(&host)));
                     // Also one that cannot be inspected is known to be in a pod.
                     site.runs.get_or_insert_with(|| self.runs_in(pod, None));
                     site.pod.get_or_insert_with(|| pod.state());

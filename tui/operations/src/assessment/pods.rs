@@ -12,7 +12,7 @@ use super::fault::word_for;
 use super::state::{self, State};
 use super::{Cause, Fault};
 use crate::inventory::Inventory;
-use crate::maintenance::{Contact, Witness};
+use crate::maintenance::Witness;
 use crate::request::PlanRequest;
 
 /// A start script may wait for its peers for more than a minute, and the first readiness probe for another.
@@ -51,7 +51,12 @@ pub fn state(inventory: &Inventory, member: &Witness, pod: &PodState) -> State {
         (_, Some(ExitKind::LostData)) => State::WithoutData,
         (_, Some(ExitKind::DamagedData)) => State::Damaged(trouble()),
         (PodPhase::Stopped, _) => State::Stopped,
-        (_, None) if is_stuck && member.contact == Contact::Closed && !pod.is_out_of_memory() => {
+        (_, None)
+            if is_stuck
+                && !member.responds()
+                && member.status.is_none()
+                && !pod.is_out_of_memory() =>
+        {
             State::StuckInScript(pod.trouble().unwrap_or_default())
         }
         (PodPhase::Running, None) if !pod.is_out_of_memory() && !keeps_failing => State::Unknown,

@@ -73,6 +73,10 @@ async fn has_moved(pool: &Pool, witness: &Witness, all: &[Witness]) -> bool {
     let usual = &pool.credentials().connector;
     let connector = hosts::own_route(site).map_or_else(|| usual.clone(), |route| usual.by(route));
     for url in &witness.member.peer_urls {
+        // A port-forward cannot show what the other pods reach on their own loopback, such as a proxy.
+        if site.pod.is_some() && hosts::host_of(url).is_some_and(|host| hosts::is_loopback(&host)) {
+            return false;
+        }
         let mut others =
             all.iter().filter_map(Witness::host).filter(|other| other.name != site.name);
         // Hosts may have swapped their addresses.

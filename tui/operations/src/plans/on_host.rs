@@ -11,7 +11,7 @@ use crate::maintenance::{Answer, Maintenance};
 use crate::time::Now;
 
 /// How long a task is tried again while the route is down.
-const ROUTE_PATIENCE_MS: u64 = 120_000;
+pub const ROUTE_PATIENCE_MS: u64 = 120_000;
 /// How long a slow host is waited for: its inspections time out, or its owner still works on a start.
 const SLOW_HOST_MS: u64 = 10 * 60_000;
 /// How long a member may be without a process after its start. A kubelet looks every 20 s.

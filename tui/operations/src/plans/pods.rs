@@ -151,16 +151,23 @@ impl Step for StartUtilities {
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         let doing = "waiting for Kubernetes".to_owned();
         match event {
-            Event::Started => {
+            Event::Polled if context.awaiting => Next::Wait(doing),
+            Event::Started | Event::Polled => {
                 let start = |name| Maintenance::Host(name, Task::Pod(PodTask::StartUtility));
                 Next::Ask(
                     Maintenance::All(self.reachable(context.seen).into_iter().map(start).collect()),
                     doing,
                 )
             }
-            Event::Polled => Next::Wait(doing),
             Event::Answered(Ok(Answer::All(answers))) => {
                 match answers.into_iter().find_map(Result::err) {
+                    // A pod may just be created again.
+                    Some(failure)
+                        if failure.kind.is_temporary()
+                            && context.running_ms < on_host::ROUTE_PATIENCE_MS =>
+                    {
+                        Next::Wait(failure.text)
+                    }
                     Some(failure) => Next::Failed(failure.text),
                     None => Next::Done("Kubernetes allows each request of this plan".to_owned()),
                 }
