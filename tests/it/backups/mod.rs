@@ -5,6 +5,7 @@ mod mock_s3;
 mod put_back;
 mod random;
 mod s3;
+mod s3_settings;
 mod unattended;
 
 use std::fs;

@@ -24,6 +24,7 @@ use ureq::http::{Request, Response};
 
 use super::RESPONSE_WITHIN;
 use super::http::{self, variable};
+use super::profiles::{self, Profiles};
 use crate::{Error, Result};
 
 const RENEWED_BEFORE: Duration = Duration::from_secs(5 * 60);
@@ -36,12 +37,11 @@ const NONE: &str = "S3 needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_A
 type Found<T> = reqsign_core::Result<T>;
 
 pub struct Credentials {
-    context: Context,
+    agent: ureq::Agent,
     /// Those of the variables, which cannot be renewed.
     fixed: Option<rusty_s3::Credentials>,
     /// With the time at which their source was last asked.
     current: Mutex<Option<(aws::Credential, Instant)>>,
-    pub profile: Option<aws::Profile>,
 }
 
 fn for_signing(key: String, secret: String, token: Option<String>) -> rusty_s3::Credentials {
@@ -63,30 +63,17 @@ fn failed(error: reqsign_core::Error) -> Error {
 
 impl Credentials {
     pub fn new(agent: &ureq::Agent) -> Result<Self> {
-        let envs: HashMap<String, String> = std::env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-            .filter(|(_, value)| !value.is_empty())
-            .collect();
-        let host = Host(agent.clone());
-        let context = Context::new()
-            .with_env(StaticEnv { home_dir: std::env::home_dir(), envs })
-            .with_file_read(host.clone())
-            .with_http_send(host.clone())
-            .with_command_execute(host.clone())
-            .with_crypto(host);
         let names = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
-        let (fixed, profile) = match names.map(|name| variable(&[name])) {
-            [Some(key), Some(secret), token] => (Some(for_signing(key, secret, token)), None),
-            [None, None, _] => {
-                (None, Some(block_on(aws::SharedConfig::new().load(&context)).map_err(failed)?))
-            }
+        let fixed = match names.map(|name| variable(&[name])) {
+            [Some(key), Some(secret), token] => Some(for_signing(key, secret, token)),
+            [None, None, _] => None,
             _ => {
                 return Err(Error::Credentials(
                     "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned(),
                 ));
             }
         };
-        Ok(Self { context, fixed, current: Mutex::default(), profile })
+        Ok(Self { agent: agent.clone(), fixed, current: Mutex::default() })
     }
 
     pub fn get(&self) -> Result<rusty_s3::Credentials> {
@@ -115,37 +102,71 @@ impl Credentials {
 
     fn load(&self) -> Result<aws::Credential> {
         let missing = |text: String| Error::io("get", "credentials")(io::Error::other(text));
-        if let Some(found) = block_on(self.configured()).map_err(failed)? {
-            return Ok(found);
-        }
-        if let Some(profile) = &self.profile
-            && profile.get("aws_access_key_id").or(profile.get("aws_secret_access_key")).is_some()
+        // Another program may have rotated the keys in the files.
+        let profiles = Profiles::read().map_err(|error| missing(error.to_string()))?;
+        // For these roles, the library ignores every endpoint.
+        if profiles.get("role_arn").is_some()
+            && profiles.get("source_profile").or(profiles.get("credential_source")).is_some()
+            && super::address::has_private_sts(&profiles)
         {
             return Err(missing(format!(
-                "the profile {} needs both aws_access_key_id and aws_secret_access_key",
-                profile.name()
+                "the role of the profile {} can only be assumed at Amazon, and a private endpoint is configured: \
+                 use a credential_process, or name an endpoint that is only for S3 with AWS_ENDPOINT_URL_S3",
+                profiles::name()
             )));
         }
-        // A profile that only sets the region relies on the role of the instance.
-        if let Some(name) = variable(&["AWS_PROFILE"])
-            && self.profile.as_ref().is_none_or(|profile| profile.get("region").is_none())
+        let context = self.context(&profiles);
+        if let Some(found) = block_on(Self::configured(&context, &profiles)).map_err(failed)? {
+            return Ok(found);
+        }
+        if profiles.get("aws_access_key_id").or(profiles.get("aws_secret_access_key")).is_some() {
+            return Err(missing(format!(
+                "the profile {} needs both aws_access_key_id and aws_secret_access_key",
+                profiles::name()
+            )));
+        }
+        // A profile that only says where S3 is relies on the role of the instance.
+        if let Some(name) = profiles::chosen()
+            && ["region", "endpoint_url", "services"].iter().all(|key| profiles.get(key).is_none())
         {
             return Err(missing(format!(
                 "the profile {name} is missing or has none: check AWS_PROFILE"
             )));
         }
-        match block_on(aws::IMDSv2CredentialProvider::default().provide_credential(&self.context)) {
+        match block_on(aws::IMDSv2CredentialProvider::default().provide_credential(&context)) {
             Ok(Some(found)) => Ok(found),
             Ok(None) => Err(missing(NONE.to_owned())),
             Err(error) => Err(missing(format!("{NONE} ({error})"))),
         }
     }
 
+    fn context(&self, profiles: &Profiles) -> Context {
+        let mut envs: HashMap<String, String> = std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+            .filter(|(_, value)| !value.is_empty())
+            .collect();
+        envs.extend(profiles::chosen().map(|name| ("AWS_PROFILE".to_owned(), name)));
+        let mut files = HashMap::new();
+        for (name, sections) in [
+            ("AWS_CONFIG_FILE", &profiles.config),
+            ("AWS_SHARED_CREDENTIALS_FILE", &profiles.credentials),
+        ] {
+            envs.insert(name.to_owned(), name.to_owned());
+            files.insert(name, profiles::for_library(sections));
+        }
+        let host = Host(self.agent.clone());
+        Context::new()
+            .with_env(StaticEnv { home_dir: std::env::home_dir(), envs })
+            .with_file_read(Files(files))
+            .with_http_send(host.clone())
+            .with_command_execute(host.clone())
+            .with_crypto(host)
+    }
+
     /// The library's own chain would pass over a source that fails.
-    async fn configured(&self) -> Found<Option<aws::Credential>> {
-        let context = &self.context;
+    async fn configured(context: &Context, profiles: &Profiles) -> Found<Option<aws::Credential>> {
         let mut of_profile = aws::DefaultCredentialProvider::builder();
-        if self.profile.as_ref().is_none_or(|profile| profile.get("role_arn").is_none()) {
+        if profiles.get("role_arn").is_none() {
             of_profile = of_profile.no_web_identity().no_process().no_ecs().no_imds();
         }
         let mut found = of_profile.build().provide_credential(context).await?;
@@ -172,8 +193,20 @@ fn unexpected(error: io::Error) -> reqsign_core::Error {
     reqsign_core::Error::unexpected("a source cannot be read").with_source(error)
 }
 
-impl FileRead for Host {
+/// The files that were read already, by the path that the library is given. Others come from the disk.
+struct Files(HashMap<&'static str, String>);
+
+impl std::fmt::Debug for Files {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_list().entries(self.0.keys()).finish()
+    }
+}
+
+impl FileRead for Files {
     async fn file_read(&self, path: &str) -> Found<Vec<u8>> {
+        if let Some(text) = self.0.get(path) {
+            return Ok(text.clone().into_bytes());
+        }
         let named = |error: io::Error| io::Error::new(error.kind(), format!("{path}: {error}"));
         text::encoding::read_file(path).map(String::into_bytes).map_err(named).map_err(unexpected)
     }
@@ -189,7 +222,13 @@ impl HttpSend for Host {
 }
 
 impl CommandExecute for Host {
-    async fn command_execute(&self, program: &str, arguments: &[&str]) -> Found<CommandOutput> {
+    async fn command_execute(&self, word: &str, _: &[&str]) -> Found<CommandOutput> {
+        let words = profiles::command_of(word).unwrap_or_default();
+        let (program, arguments) = words.split_first().ok_or_else(|| {
+            reqsign_core::Error::config_invalid(
+                "credential_process is not a command: close its quotes",
+            )
+        })?;
         run(Command::new(program).args(arguments)).map_err(unexpected)
     }
 }

@@ -19,13 +19,13 @@ pub fn variable(names: &[&str]) -> Option<String> {
     names.iter().find_map(|name| std::env::var(name).ok().filter(|it| !it.is_empty()))
 }
 
-pub fn agent() -> Result<ureq::Agent> {
-    let roots = match variable(&["AWS_CA_BUNDLE"]) {
+pub fn agent(ca_bundle: Option<String>) -> Result<ureq::Agent> {
+    let roots = match ca_bundle {
         Some(file) => Some(os::authorities::in_file(file.as_ref()))
             .filter(|it| !it.is_empty())
             .ok_or_else(|| {
                 Error::Refused(format!(
-                    "AWS_CA_BUNDLE names {file}, which has no readable certificate"
+                    "AWS_CA_BUNDLE or the profile's ca_bundle names {file}, which has no readable certificate"
                 ))
             })?,
         None => os::authorities::of_system(),

@@ -2,9 +2,11 @@
 //!
 //! Invariant: every upload has a checksum, which buckets with Object Lock require.
 
+mod address;
 mod credentials;
 mod http;
 mod lock;
+mod profiles;
 mod rejection;
 
 pub use lock::Locking;
@@ -18,11 +20,10 @@ use std::time::Duration;
 use base64::Engine as _;
 use md5::{Digest as _, Md5};
 use rusty_s3::actions::{CompleteMultipartUploadResponse, CreateMultipartUpload, ListObjectsV2};
-use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};
+use rusty_s3::{Bucket, Credentials, S3Action};
 use ureq::http::{Request, Response, request::Builder};
 
 use crate::{Error, Result};
-use http::variable;
 
 type Publish<'a> = &'a dyn Fn(Header<'_>) -> Result<()>;
 type Header<'a> = Option<(&'a str, &'a str)>;
@@ -65,27 +66,15 @@ impl S3 {
         let (name, prefix) = (parts.split_first())
             .filter(|(name, _)| is_name(name) && !parts.contains(&"..") && !parts.contains(&"."))
             .ok_or_else(|| refused("write the place as s3://BUCKET/PREFIX"))?;
-        let agent = http::agent()?;
+        let profiles = address::read_profiles()?;
+        let bucket = address::bucket(name, &profiles)?;
+        let ca_bundle = profiles.setting(&["AWS_CA_BUNDLE"], "ca_bundle");
+        let is_plain = bucket.base_url().scheme() == "http";
+        let agent = match http::agent(ca_bundle) {
+            Err(_) if is_plain => http::agent(None)?,
+            agent => agent?,
+        };
         let credentials = credentials::Credentials::new(&agent)?;
-        let setting = |names: &[&str], in_profile: &str| {
-            variable(names)
-                .or_else(|| Some(credentials.profile.as_ref()?.get(in_profile)?.to_owned()))
-        };
-        let region = setting(&["AWS_REGION", "AWS_DEFAULT_REGION"], "region")
-            .unwrap_or_else(|| "us-east-1".to_owned());
-        let own =
-            setting(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"], "endpoint_url");
-        let style = match variable(&["AWS_S3_FORCE_PATH_STYLE"]).as_deref() {
-            Some("false") => UrlStyle::VirtualHost,
-            None if own.is_none() && !name.contains('.') => UrlStyle::VirtualHost,
-            Some(_) | None => UrlStyle::Path,
-        };
-        let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
-        let endpoint = own.unwrap_or_else(|| format!("https://s3.{region}.{domain}")).parse().ok();
-        let bucket =
-            endpoint.and_then(|it| Bucket::new(it, style, (*name).to_owned(), region).ok());
-        let bucket = bucket
-            .ok_or_else(|| refused("AWS_ENDPOINT_URL must be a URL like https://HOST:PORT"))?;
         Ok(Self {
             agent,
             bucket,
