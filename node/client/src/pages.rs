@@ -1,10 +1,14 @@
 //! Reads all keys of some ranges with their values, page by page, at one revision.
 //!
 //! There are few, large pages, because etcd counts keys for each (see [`KeyWalk`]).
+//!
+//! Invariant: no page of several keys exceeds [`PAGE_BYTES_MOST`]. etcd limits only the number of keys, so a
+//! larger response is dropped when its length arrives, and its keys are read in smaller pages.
 
 use crate::key_range::{KeyRange, range_start};
 use crate::key_walk::KeyWalk;
 use crate::keys::kv;
+use crate::pool::MESSAGE_BYTES_MOST;
 use crate::{Failure, Pool};
 use prost::Message;
 use proto::etcdserverpb::{RangeRequest, ResponseHeader};
@@ -16,6 +20,14 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 /// The size that a page is to have.
 const PAGE_BYTES: usize = 8 * 1024 * 1024;
 const PAGE_KEYS_MOST: i64 = 10_000;
+const PAGE_BYTES_MOST: usize = 2 * PAGE_BYTES;
+
+/// The keys of a response that was too large. Pages stay small until all of them are read, because the large
+/// values may be the last, and the member has to build each response that is dropped.
+struct Oversized {
+    keys_left: i64,
+    limit: i64,
+}
 
 pub struct Pages {
     ranges: VecDeque<KeyRange>,
@@ -32,6 +44,7 @@ pub struct Pages {
     /// Of a page.
     keys_most: i64,
     bytes: usize,
+    oversized: Vec<Oversized>,
     serializable: bool,
     keys_only: bool,
     /// That of the first page.
@@ -52,6 +65,7 @@ impl Pages {
             walk,
             keys_most: PAGE_KEYS_MOST,
             bytes: PAGE_BYTES,
+            oversized: Vec::new(),
             serializable: false,
             keys_only: false,
             header: None,
@@ -111,10 +125,15 @@ impl Pages {
                 ..RangeRequest::default()
             };
             let request = &request;
-            let read = |wire| async move { kv(wire).range(request.clone()).await };
+            let bytes_most = if self.limit > 1 { PAGE_BYTES_MOST } else { MESSAGE_BYTES_MOST };
+            let read = |wire| async move {
+                kv(wire).max_decoding_message_size(bytes_most).range(request.clone()).await
+            };
             let answer = match pool.patiently(ANSWER_WITHIN, read).await {
                 Err(failure) if self.limit > 1 && failure.kind.is_too_large() => {
-                    self.limit = 1;
+                    let keys_left = self.limit;
+                    self.limit = keys_left.isqrt();
+                    self.oversized.push(Oversized { keys_left, limit: self.limit });
                     continue;
                 }
                 answer => answer.map_err(|it| it.of_read_at(0))?,
@@ -140,12 +159,22 @@ impl Pages {
                 }
             }
             if let Some(average) = average_size(&answer.kvs) {
-                let fits = (self.bytes / average).max(1) as i64;
-                self.limit = fits.min(self.limit * 10).min(self.keys_most);
+                self.adapt_limit(answer.kvs.len() as i64, average);
                 return Ok(Some(answer.kvs));
             }
         }
         Ok(None)
+    }
+
+    /// After a page with this many keys, of this average size.
+    fn adapt_limit(&mut self, keys: i64, average: usize) {
+        let fits = (self.bytes / average).max(1) as i64;
+        self.limit = fits.min(self.limit * 10).min(self.keys_most);
+        self.oversized.retain(|response| response.keys_left > keys);
+        for response in &mut self.oversized {
+            response.keys_left -= keys;
+            self.limit = self.limit.min(response.limit);
+        }
     }
 }
 

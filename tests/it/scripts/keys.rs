@@ -1,5 +1,8 @@
 //! `get`, `put`, `del` and `watch`.
 
+use std::io::Read as _;
+use std::process::Stdio;
+
 use super::Site;
 use crate::support::etcdctl::{Etcdctl, Running};
 use crate::support::tools::{self, Ctl, Engine};
@@ -204,4 +207,28 @@ fn keys_are_deleted_on_a_full_etcd_that_refuses_transactions() {
     );
     site.ok("del junk/ --prefix --write --force");
     assert_eq!(site.ok("get junk/ --prefix --count-only"), "0\n");
+}
+
+#[test]
+fn get_keeps_its_memory_limit_when_large_values_follow_small_ones() {
+    let Some(site) = lone_etcd(&["--unsafe-no-fsync"]) else { return };
+    site.ok(&format!("import {} --write", site.keys_file(3_000)));
+    let mut expected = site.ok("get app/ --prefix");
+    let client = site.cluster.client(0);
+    let large = "x".repeat(1 << 20);
+    for number in 100..260 {
+        client.put(&format!("large/{number}"), &large).unwrap();
+        expected += &format!("large/{number}\n{large}\n");
+    }
+    let mut command = site.machine.command(&words("get  --prefix --cluster prod"));
+    let mut get = command.stdout(Stdio::piped()).spawn().unwrap();
+    let mut pipe = get.stdout.take().unwrap();
+    // The rest does not fit into the pipe, so the process is still there.
+    let mut printed = vec![0; expected.len() - 2 * large.len()];
+    pipe.read_exact(&mut printed).unwrap();
+    let status = std::fs::read_to_string(format!("/proc/{}/status", get.id())).unwrap();
+    pipe.read_to_end(&mut printed).unwrap();
+    assert!(get.wait().unwrap().success() && printed == expected.as_bytes());
+    let peak_kib = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1).unwrap();
+    assert!(peak_kib.parse::<u64>().unwrap() < 150 << 10, "{peak_kib} KiB");
 }
