@@ -255,7 +255,7 @@ pub fn parse() -> Cli {
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit(&error))
 }
 
-/// These commands connect only with a flag. Without it, a malformed `ETCDCTL_*` must not fail them.
+/// These commands connect only with a flag. Without it, they ignore `ETCDCTL_*`.
 fn without_unused_variables(definition: Definition) -> Definition {
     let words: Vec<String> =
         command_line::words().map(|it| it.to_string_lossy().into_owned()).collect();

@@ -15,7 +15,7 @@ use net::tls::{self, TlsOptions};
 use playground::PlaygroundError;
 use proxy::endpoints::{self, Discovery};
 
-use crate::etcd_flags::values;
+use crate::inherited;
 
 const ENDPOINT: &str = "127.0.0.1:2379";
 
@@ -35,7 +35,8 @@ pub fn is_typed(argument: &str) -> bool {
 #[command(next_help_heading = crate::help::CONNECTION_HEADING)]
 pub struct ClientArguments {
     /// Client URLs of the members: host:port, http://, https://, unix:// or unixs://
-    #[arg(long, env = "ETCDCTL_ENDPOINTS", value_name = "URL,URL…", value_delimiter = ',')]
+    #[arg(long, env = "ETCDCTL_ENDPOINTS", value_name = "URL,URL…", value_delimiter = ',',
+          value_parser = inherited::string())]
     pub endpoints: Vec<String>,
     /// CA certificates to verify the members with, in PEM [default: the system's]
     #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE", value_parser = path())]
@@ -49,44 +50,53 @@ pub struct ClientArguments {
     /// Do not use TLS for endpoints without a scheme
     #[arg(long, env = "ETCDCTL_INSECURE_TRANSPORT", value_name = "BOOL", action = ArgAction::Set,
           num_args = 0..=1, require_equals = true, default_value = "true",
-          default_missing_value = "true", value_parser = boolean::<true>)]
+          default_missing_value = "true", value_parser = inherited::boolean(true))]
     pub insecure_transport: bool,
     /// Do not verify the members' certificates; only for tests
     #[arg(long, env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", value_name = "BOOL",
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
-          default_value = "false", default_missing_value = "true", value_parser = boolean::<false>)]
+          default_value = "false", default_missing_value = "true", value_parser = inherited::boolean(false))]
     pub insecure_skip_tls_verify: bool,
     /// User to log in as
-    #[arg(long, env = "ETCDCTL_USER", hide_env_values = true, value_name = "NAME[:PASSWORD]")]
+    #[arg(long, env = "ETCDCTL_USER", hide_env_values = true, value_name = "NAME[:PASSWORD]",
+          value_parser = inherited::string())]
     pub user: Option<String>,
     /// Password, if it is not in --user; other users can see flags, but not variables
-    #[arg(long, env = "ETCDCTL_PASSWORD", hide_env_values = true, value_name = "PASSWORD")]
+    #[arg(long, env = "ETCDCTL_PASSWORD", hide_env_values = true, value_name = "PASSWORD",
+          value_parser = inherited::string())]
     pub password: Option<String>,
     /// JWT to send instead of logging in; it overrides --user
-    #[arg(long, env = "ETCDCTL_AUTH_JWT_TOKEN", hide_env_values = true, value_name = "TOKEN")]
+    #[arg(long, env = "ETCDCTL_AUTH_JWT_TOKEN", hide_env_values = true, value_name = "TOKEN",
+          value_parser = inherited::string())]
     pub auth_jwt_token: Option<String>,
     /// Domain whose DNS SRV records name the members
-    #[arg(long, env = "ETCDCTL_DISCOVERY_SRV", value_name = "DOMAIN")]
+    #[arg(long, env = "ETCDCTL_DISCOVERY_SRV", value_name = "DOMAIN",
+          value_parser = inherited::string())]
     pub discovery_srv: Option<String>,
     /// Suffix of the service names in DNS
-    #[arg(long, env = "ETCDCTL_DISCOVERY_SRV_NAME", value_name = "SUFFIX")]
+    #[arg(long, env = "ETCDCTL_DISCOVERY_SRV_NAME", value_name = "SUFFIX",
+          value_parser = inherited::string())]
     pub discovery_srv_name: Option<String>,
     /// Accept insecure SRV records; with =false, members need a certificate for the domain
     #[arg(long, env = "ETCDCTL_INSECURE_DISCOVERY", value_name = "BOOL", action = ArgAction::Set,
           num_args = 0..=1, require_equals = true, default_value = "true",
-          default_missing_value = "true", value_parser = boolean::<true>)]
+          default_missing_value = "true", value_parser = inherited::boolean(true))]
     pub insecure_discovery: bool,
     /// Timeout for opening a connection, like 2s
-    #[arg(long, env = "ETCDCTL_DIAL_TIMEOUT", value_name = "DURATION")]
+    #[arg(long, env = "ETCDCTL_DIAL_TIMEOUT", value_name = "DURATION",
+          value_parser = inherited::duration())]
     pub dial_timeout: Option<String>,
     /// Timeout for a request, like 5s
-    #[arg(long, env = "ETCDCTL_COMMAND_TIMEOUT", value_name = "DURATION")]
+    #[arg(long, env = "ETCDCTL_COMMAND_TIMEOUT", value_name = "DURATION",
+          value_parser = inherited::duration())]
     pub command_timeout: Option<String>,
     /// Time between keepalive pings, at least 10s
-    #[arg(long, env = "ETCDCTL_KEEPALIVE_TIME", value_name = "DURATION")]
+    #[arg(long, env = "ETCDCTL_KEEPALIVE_TIME", value_name = "DURATION",
+          value_parser = inherited::duration())]
     pub keepalive_time: Option<String>,
     /// Time without a response to a ping after which a connection is closed [default: 6s]
-    #[arg(long, env = "ETCDCTL_KEEPALIVE_TIMEOUT", value_name = "DURATION")]
+    #[arg(long, env = "ETCDCTL_KEEPALIVE_TIMEOUT", value_name = "DURATION",
+          value_parser = inherited::duration())]
     pub keepalive_timeout: Option<String>,
     /// Accepted for compatibility, without effect: there is no limit to raise
     #[arg(long, hide = true)]
@@ -112,11 +122,6 @@ pub struct ClientArguments {
 /// Unlike clap's own parser, it accepts an empty variable.
 fn path() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new().map(PathBuf::from)
-}
-
-/// Parses a boolean flag; an empty variable means `DEFAULT`.
-fn boolean<const DEFAULT: bool>(text: &str) -> Result<bool, String> {
-    if text.is_empty() { Ok(DEFAULT) } else { values::boolean(text) }
 }
 
 fn duration(flag: &str, value: &Option<String>) -> Result<Option<Duration>, PlaygroundError> {
@@ -158,6 +163,21 @@ impl ClientArguments {
         }
         for value in [&mut self.user, &mut self.password] {
             value.take_if(|it| it.is_empty());
+        }
+    }
+
+    /// Drops the inherited TLS files if they cannot be used, and no endpoint needs them.
+    pub fn drop_needless_files(&mut self) {
+        let is_plain = !self.endpoints.is_empty()
+            && self.endpoints.iter().all(|url| url.trim().starts_with("http://"))
+            && text(&self.discovery_srv).is_none();
+        if !is_plain || !self.wants_tls() || ["cacert", "cert", "key"].into_iter().any(is_typed) {
+            return;
+        }
+        if self.clone().with_timeouts_of(&Self::default()).check().is_err() {
+            self.cacert = None;
+            self.cert = None;
+            self.key = None;
         }
     }
 

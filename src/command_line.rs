@@ -60,7 +60,7 @@ fn with_flags_behind(definition: &Command, mut words: Vec<OsString>) -> Vec<OsSt
 pub fn watch_has_command(definition: &Command, words: &[OsString]) -> bool {
     let Some(dashes) = words.iter().position(|word| word == "--") else { return false };
     let has_key = || {
-        std::env::var_os("ETCDCTL_WATCH_KEY").is_some()
+        std::env::var_os("ETCDCTL_WATCH_KEY").is_some_and(|key| !key.is_empty())
             || definition.clone().try_get_matches_from(&words[..dashes]).is_ok()
     };
     dashes + 1 < words.len() && words[1] == "watch" && has_key()

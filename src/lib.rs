@@ -23,6 +23,7 @@ mod documentation_tests;
 mod download;
 mod etcd_flags;
 mod help;
+mod inherited;
 #[cfg(test)]
 mod interface_tests;
 mod local_control;

@@ -137,6 +137,16 @@ pub fn load() -> anyhow::Result<Settings> {
     Settings::resolve(&file()?, &flags, variable)
 }
 
+/// For a command without the terminal UI, which the variables of the other settings must not fail.
+pub fn load_separator() -> anyhow::Result<char> {
+    let flags = FLAGS.get().cloned().unwrap_or_default();
+    let variable = |name: &str| match name {
+        "ETCD_TUI_SEPARATOR" => crate::inherited::variable(name),
+        _ => None,
+    };
+    Ok(Settings::resolve(&file()?, &flags, variable)?.separator)
+}
+
 impl Settings {
     fn resolve(
         file: &Path,

@@ -63,7 +63,7 @@ async fn measure(arguments: &Du) -> anyhow::Result<Space> {
     let home = state_dir::open().map(|home| home.path().to_owned());
     let directory = home.unwrap_or_else(|_| std::env::temp_dir());
     let request = |of_context: Option<char>| {
-        let separator = of_context.unwrap_or(crate::settings::load()?.separator) as u8;
+        let separator = of_context.unwrap_or(crate::settings::load_separator()?) as u8;
         let (prefix, directory) = (prefix.clone(), directory.clone());
         anyhow::Ok(SpaceRequest { prefix, separator, estimate: arguments.estimate, directory })
     };

@@ -76,9 +76,14 @@ impl RouteArguments {
 
     /// The connection flags for this route. Endpoints in a variable are those of another cluster.
     pub fn client(&self, mut client: ClientArguments, urls: Vec<String>) -> ClientArguments {
-        if !urls.is_empty() || self.context().has_route() && !is_typed("endpoints") {
+        let has_route = self.context().has_route();
+        if (!urls.is_empty() || has_route || is_typed("endpoints")) && !is_typed("discovery_srv") {
+            client.discovery_srv = None;
+        }
+        if !urls.is_empty() || has_route && !is_typed("endpoints") {
             client.endpoints = urls;
         }
+        client.drop_needless_files();
         client
     }
 }

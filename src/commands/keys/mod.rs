@@ -25,15 +25,15 @@ use super::interrupt::or_interrupted;
 use super::open;
 use super::target::Found;
 use crate::client_arguments::is_typed;
-use crate::output;
+use crate::{inherited, output};
 
 pub async fn run(mut command: Command) -> anyhow::Result<ExitCode> {
     match &mut command {
         Command::Get(Get { output, .. }) | Command::Watch(Watch { output, .. }) => {
-            output.apply_variables()?
+            output.apply_variables()
         }
         Command::Put(Put { change, .. }) | Command::Del(Del { change, .. }) => {
-            change.output.apply_variables()?
+            change.output.apply_variables()
         }
     }
     match command {
@@ -92,28 +92,28 @@ fn for_terminal(bytes: &[u8]) -> String {
 
 impl Output {
     /// A flag has precedence.
-    fn apply_variables(&mut self) -> anyhow::Result<()> {
+    fn apply_variables(&mut self) {
         let variable = |name: &str, flags: &[&str]| {
             if flags.iter().any(|flag| is_typed(flag)) {
                 return None;
             }
-            std::env::var(name).ok().filter(|value| !value.is_empty())
+            inherited::variable(name)
         };
         match variable("ETCDCTL_WRITE_OUT", &["write_out", "json", "print_value_only"]).as_deref() {
             // Users set `table` for the commands of etcdctl that have one.
             None | Some("simple" | "table") => {}
             Some("json") => self.write_out = WriteOut::Json,
-            Some(_) => {
-                return Err(usage(
-                    "ETCDCTL_WRITE_OUT names a format that is not supported: add -w simple or -w json",
-                ));
-            }
+            Some(_) => inherited::warn(
+                "ETCDCTL_WRITE_OUT",
+                "names a format that is not supported, and is ignored: add -w simple or -w json",
+            ),
         }
         if let Some(value) = variable("ETCDCTL_HEX", &["hex", "decode"]) {
-            self.hex = crate::etcd_flags::values::boolean(&value)
-                .map_err(|why| usage(&format!("ETCDCTL_HEX: {why}")))?;
+            match crate::etcd_flags::values::boolean(&value) {
+                Ok(hex) => self.hex = hex,
+                Err(_) => inherited::warn("ETCDCTL_HEX", inherited::NO_BOOLEAN),
+            }
         }
-        Ok(())
     }
 
     fn is_json(&self) -> bool {

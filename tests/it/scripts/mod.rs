@@ -2,6 +2,7 @@
 
 mod keys;
 mod naming;
+mod variables;
 
 use crate::support::cluster::Cluster;
 use crate::support::etcdctl::Etcdctl;
