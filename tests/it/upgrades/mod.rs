@@ -3,6 +3,7 @@
 //! `releases/` has what each release wrote, and `interface/` what scripts may rely on. The command
 //! line is compared with its list by `src/interface_tests.rs`, which also sees hidden flags.
 
+mod behaviour;
 mod fixtures;
 mod later_formats;
 mod recorded;
