@@ -4,8 +4,10 @@
 
 mod behaviour;
 pub mod exit;
+mod flags;
 pub mod log_line;
 mod version;
 
 pub use behaviour::Behaviour;
+pub use flags::FLAGS;
 pub use version::{NoVersion, Version};

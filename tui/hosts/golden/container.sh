@@ -41,7 +41,7 @@ has_log "$wal" || rm -f "$work/joined"
 if [ ! -e "$work/joined" ]; then
   docker stop etcd
   unblock_start "$data"
-  (until_ready "$work/join.log" 0 / docker run --rm --network=host --volumes-from etcd --entrypoint /bin/etcd --env=ONE_OFF_OF_ETCD_TUI=1 etcd:3.6.5 --name=a --data-dir=/data --initial-cluster=a=https://a:2380,b=https://b:2380 --initial-cluster-state=existing --log-outputs=stderr) || fail_to_join "$data" "$wal" "$work"
+  (use_input ''; until_ready "$work/join.log" 0 / docker run --rm --network=host --volumes-from etcd --entrypoint /bin/etcd --env-file=/dev/stdin --env=ONE_OFF_OF_ETCD_TUI=1 etcd:3.6.5 --name=a --data-dir=/data --initial-cluster=a=https://a:2380,b=https://b:2380 --initial-cluster-state=existing --log-outputs=stderr) || fail_to_join "$data" "$wal" "$work"
   touch "$work/joined"
 fi
 docker start etcd
@@ -84,7 +84,7 @@ rm -rf "$work/copy" "$work/new" "$work/etcd" "$work/etcdutl"
 data=/srv/etcd; wal=/srv/etcd/member/wal
 has_basics
 has_programs setsid; are_shared_files docker etcd
-said=$(docker run --rm --network=host --volumes-from etcd --entrypoint /bin/etcd --env=ONE_OFF_OF_ETCD_TUI=1 etcd:3.6.5 --version 2>&1) || fail "no second container of its image starts: $(echo "$said" | head -n 1)"
+said=$(print_input | docker run --rm --network=host --volumes-from etcd --entrypoint /bin/etcd --env-file=/dev/stdin --env=ONE_OFF_OF_ETCD_TUI=1 etcd:3.6.5 --version 2>&1) || fail "no second container of its image starts: $(echo "$said" | head -n 1)"
 can_rebuild "$data" "$wal" 1126
 ## preflight: Defragment { bytes: 1048576 }
 data=/srv/etcd; wal=/srv/etcd/member/wal

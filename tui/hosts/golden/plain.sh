@@ -8,11 +8,13 @@ await_end 7 900
 terminate 7 900
 ## start a
 has_log /data/member/wal || fail its data is gone: replace it
-detach /log 0 '' env -i /bin/etcd --name=a --data-dir=/data
+use_variables ''
+detach /log 0 '' env -i /bin/sh -s -- /bin/etcd --name=a --data-dir=/data
 ## restart a
 has_log /data/member/wal || fail its data is gone: replace it
 terminate 7 900
-detach /log 0 '' env -i /bin/etcd --name=a --data-dir=/data
+use_variables ''
+detach /log 0 '' env -i /bin/sh -s -- /bin/etcd --name=a --data-dir=/data
 ## pause a
 same_process 7 900
 kill -STOP 7
@@ -40,11 +42,12 @@ work_in "$work"
 has_log "$wal" || rm -f "$work/joined"
 if [ ! -e "$work/joined" ]; then
   unblock_start "$data"
-  (until_ready "$work/join.log" 0 '' env -i ONE_OFF_OF_ETCD_TUI=1 /bin/etcd --name=a --data-dir=/data --initial-cluster=a=https://a:2380,b=https://b:2380 --initial-cluster-state=existing --log-outputs=stderr) || fail_to_join "$data" "$wal" "$work"
+  (use_variables ONE_OFF_OF_ETCD_TUI=1; until_ready "$work/join.log" 0 '' env -i /bin/sh -s -- /bin/etcd --name=a --data-dir=/data --initial-cluster=a=https://a:2380,b=https://b:2380 --initial-cluster-state=existing --log-outputs=stderr) || fail_to_join "$data" "$wal" "$work"
   touch "$work/joined"
 fi
 if ! is_used "$data/member"; then
-  detach /log 0 '' env -i /bin/etcd --name=a --data-dir=/data
+  use_variables ''
+  detach /log 0 '' env -i /bin/sh -s -- /bin/etcd --name=a --data-dir=/data
   await_use "$data/member"
 fi
 ## prepare a for a new cluster
@@ -81,13 +84,15 @@ fi
 swap_data "$data" "$wal" "$work"
 has_log "$wal" || fail "the restored data is gone: begin again with --anew"
 if ! is_used "$data/member"; then
-  detach /log 0 '' env -i /bin/etcd --name=a --data-dir=/data
+  use_variables ''
+  detach /log 0 '' env -i /bin/sh -s -- /bin/etcd --name=a --data-dir=/data
   await_use "$data/member"
 fi
 rm -rf "$work/copy" "$work/new" "$work/etcd" "$work/etcdutl"
 ## restart a with /new/etcd
 terminate 7 900
-detach /log 0 '' env -i /new/etcd --name=a --data-dir=/data
+use_variables ''
+detach /log 0 '' env -i /bin/sh -s -- /new/etcd --name=a --data-dir=/data
 ## preflight: Start
 has_programs /bin/etcd
 has_programs setsid

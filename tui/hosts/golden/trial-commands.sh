@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # It shares variables with src/trial/start.sh.
 data=/data; scratch="$data"/etcd-tui-trial-1
-launch() { as_found_user / timeout -s KILL $((2 * patience)) env -i ONE_OFF_OF_ETCD_TUI=1 "$@"; }
+use_variables 'DSN=secret ONE_OFF_OF_ETCD_TUI=1'
+launch() { as_found_user / timeout -s KILL $((2 * patience)) env -i /bin/sh -s -- "$@"; }
 end_launch() { :; }
 begin_trial
 is_not_full /data etcd

@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # It shares variables with src/trial/start.sh.
 data=/data; scratch="$data"/etcd-tui-trial-1
-launch() { become 0 / timeout $((2 * patience)) ctr -n k8s.io run --rm --env=ONE_OFF_OF_ETCD_TUI=1 --cwd=/ etcd:3.7.4 trial-start-1 "$@"; }
+use_input DSN=secret
+launch() { become 0 / timeout $((2 * patience)) ctr -n k8s.io run --rm --env-file=/dev/stdin --env=ONE_OFF_OF_ETCD_TUI=1 --cwd=/ etcd:3.7.4 trial-start-1 "$@"; }
 end_launch() { ctr -n k8s.io tasks delete --force trial-start-1; ctr -n k8s.io containers delete trial-start-1; }
 begin_trial
 is_not_full /data etcd

@@ -8,6 +8,6 @@ is_not_full /data/member/wal etcd
 find_user 7 etcd
 probe_launcher untested /
 make_scratch "$data" 0
-printf 'ONE_OFF_OF_ETCD_TUI="1"\n' >"$scratch/variables"
+printf 'DSN="secret"\nONE_OFF_OF_ETCD_TUI="1"\n' >"$scratch/variables"
 give_scratch
 try_start /bin/etcd --log-outputs=stderr --name=etcd-tui-trial --data-dir=/data/etcd-tui-trial-1/data --initial-cluster=etcd-tui-trial=https://127.0.0.1:0 --initial-cluster-token=etcd-tui-trial --listen-peer-urls=https://127.0.0.1:0 --initial-advertise-peer-urls=https://127.0.0.1:0 --listen-client-urls=http://127.0.0.1:0 --advertise-client-urls=http://127.0.0.1:0 --heartbeat-interval=10 --election-timeout=100

@@ -5,7 +5,6 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::commands::is_secret;
 use crate::{Ids, PodState, Process, Site};
 
 #[derive(Serialize, Deserialize)]
@@ -21,10 +20,7 @@ struct AsSeen {
 
 pub fn serialize<S: Serializer>(site: &Option<Site>, serializer: S) -> Result<S::Ok, S::Error> {
     let as_seen = |mut remembered: Site| {
-        remembered
-            .launch
-            .variables
-            .retain(|(name, _)| name.starts_with("ETCD_") && !is_secret(name));
+        remembered.launch.variables.retain(|name| name.starts_with("ETCD_"));
         let Site { process, data, addresses, seen, is_unreachable, pod, .. } = remembered.clone();
         AsSeen { remembered, process, data, addresses, seen, is_unreachable, pod }
     };

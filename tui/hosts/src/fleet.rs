@@ -2,7 +2,6 @@
 //!
 //! Invariant: a host that does not answer delays no other, and a look never replaces a later one.
 
-use crate::commands::is_secret;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -103,6 +102,12 @@ impl Fleet {
         memory: Option<Memory>,
         mut known: Vec<Site>,
     ) -> Arc<Self> {
+        if let Some(memory) = &memory
+            && known.iter().any(has_needless_secrets)
+        {
+            // The next session tries again.
+            let _ = memory.save(&stored(&known));
+        }
         if let Some(kube) = reach.kube.as_ref().filter(|_| !known.is_empty()) {
             kube.add_sites(&mut known);
         }
@@ -341,16 +346,30 @@ impl Fleet {
     }
 }
 
-fn stored(sites: &[Site]) -> Option<serde_json::Value> {
-    serde_json::to_value(Vec::from_iter(sites.iter().map(to_remember))).ok()
+fn stored(sites: &[Site]) -> Option<Vec<serde_json::Value>> {
+    let stored = |site: &Site| {
+        let mut json = serde_json::to_value(to_remember(site)).ok()?;
+        if is_plain_process(site) {
+            json["launch"]["variables"] = serde_json::json!(site.launch.variables.expose());
+        }
+        Some(json)
+    };
+    sites.iter().map(stored).collect()
 }
 
-/// Only a plain process has no other place for its secrets.
+/// Once it has exited, nothing but our memory has the secrets for its next start.
+fn is_plain_process(site: &Site) -> bool {
+    matches!(site.runs, Some(Runs::Commands { start: None, .. }))
+        && site.launch.owner.obstacle.is_none()
+}
+
+/// Releases up to 0.4.0 have stored all values whose names did not look secret.
+fn has_needless_secrets(site: &Site) -> bool {
+    !is_plain_process(site) && site.launch.variables != site.launch.variables.masked()
+}
+
 fn to_remember(site: &Site) -> Site {
     let mut site = site.clone();
-    if !matches!(site.runs, Some(Runs::Commands { .. })) {
-        site.launch.variables.retain(|(name, _)| !is_secret(name));
-    }
     // These are read anew at each look.
     site.launch.config = None;
     if site.pod.is_some() {
@@ -455,5 +474,25 @@ impl Control for Fleet {
             futures::future::join_all(sites.iter().map(|site| self.look(&site.name, false))).await;
             self.sites()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_stored_only_for_a_plain_process() {
+        for (runs, is_stored) in [
+            (Runs::Commands { start: None, stop: None }, true),
+            (Runs::Commands { start: Some("supervisorctl start etcd".into()), stop: None }, false),
+            (Runs::Systemd { unit: "etcd.service".into() }, false),
+        ] {
+            let mut site = Site { runs: Some(runs), ..Site::default() };
+            site.launch.set_variable("DSN", "marked");
+            assert_eq!(has_needless_secrets(&site), !is_stored);
+            let read: Site = serde_json::from_value(stored(&[site]).unwrap().remove(0)).unwrap();
+            assert_eq!(read.launch.variable("DSN"), is_stored.then_some("marked"));
+        }
     }
 }

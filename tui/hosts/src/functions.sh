@@ -6,6 +6,8 @@ trap '' PIPE HUP
 PATH=$PATH:/usr/sbin:/sbin:/usr/local/bin
 # The limit of a wait, in seconds. Each script sets it.
 patience=120
+# The input of the next command that is started. It has the secrets, which `ps` would show in arguments.
+unset start_input
 
 fail() {
     printf '%s\n' "$*" >&2
@@ -228,12 +230,32 @@ become() {
     exec setsid setpriv --reuid="$user" --regid="$user" --clear-groups "$@"
 }
 
+# Makes the input with which `sh -s` exports the quoted assignments $1, and becomes its arguments. So they
+# do not act on the programs that change the user. With `command`, a name that the shell reserves is skipped.
+use_variables() {
+    start_input="unset PWD OLDPWD SHLVL
+for _assignment in $1; do command export \"\$_assignment\" 2>/dev/null; done
+exec \"\$@\" </dev/null"
+}
+
+use_input() {
+    start_input=$1
+}
+
+print_input() {
+    printf '%s' "${start_input:-}" 2>/dev/null
+}
+
 # Starts a command in the background with the log $1. The other arguments are those of `become`.
 detach() {
-    (
+    # etcd logs its variables.
+    [ -e "$1" ] || (umask 077 && : >>"$1") 2>/dev/null || true
+    print_input | (
         shift
+        [ -n "${start_input:-}" ] || exec </dev/null
         become "$@"
-    ) >>"$1" 2>&1 </dev/null 9>&- &
+    ) >>"$1" 2>&1 9>&- &
+    unset start_input
 }
 
 # Runs a command of the user's, which may leave a process behind, or become one. $1 is the log.
@@ -263,15 +285,26 @@ until_ready() {
     echo "$pid $start" >"$1.pid"
     looks=6000
     until grep -q 'ready to serve client requests' "$1"; do
-        [ "$(started "$pid")" = "$start" ] || fail "it has ended, see $1: $(last_error "$1")"
+        [ "$(started "$pid")" = "$start" ] || fail_with_log "$1" "it has ended"
         if [ $((looks -= 1)) = 0 ]; then
             terminate "$pid" "$start"
-            fail "it is not ready after 20 minutes, see $1: $(last_error "$1")"
+            fail_with_log "$1" "it is not ready after 20 minutes"
         fi
         sleep 0.2
     done
     terminate "$pid" "$start"
+    forget_variables "$1"
     rm "$1.pid"
+}
+
+# Removes the lines from the log $1 in which etcd repeats its variables and its settings.
+forget_variables() {
+    sed -i -E '/recognized (and used )?environment variable|starting an etcd server/d' "$1" 2>/dev/null || true
+}
+
+fail_with_log() {
+    forget_variables "$1"
+    fail "$2, see $1: $(last_error "$1")"
 }
 
 # Runs a command with the log $1.

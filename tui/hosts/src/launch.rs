@@ -9,6 +9,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use yaml_rust2::{Yaml, YamlLoader};
 
+use crate::environment::{Environment, MASK, SECRET_SETTINGS};
+
 /// Settings that make a member found a cluster or find one. They contradict `--initial-cluster`.
 pub const FOUNDING: [&str; 6] = [
     "force-new-cluster",
@@ -29,7 +31,7 @@ pub struct Launch {
     pub program: String,
     /// They begin with `node` if the program is ours.
     pub arguments: Vec<String>,
-    pub variables: Vec<(String, String)>,
+    pub variables: Environment,
     pub directory: String,
     /// A name or a number.
     pub user: String,
@@ -126,7 +128,7 @@ impl Launch {
         let words: Vec<String> = words.iter().filter(|it| *it != "\\").map(bare).collect();
         let at = (0..words.len()).find(|at| is_member(&words[*at], &words[at + 1..]))?;
         let (program, arguments) = (words[at].clone(), words[at + 1..].to_vec());
-        Some(Self { program, arguments, variables, ..Self::default() })
+        Some(Self { program, arguments, variables: variables.into(), ..Self::default() })
     }
 
     /// Whether it is started as `etcd-tui node`.
@@ -152,12 +154,11 @@ impl Launch {
     }
 
     pub fn variable(&self, name: &str) -> Option<&str> {
-        self.variables.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.as_str())
+        self.variables.get(name)
     }
 
     pub(crate) fn set_variable(&mut self, name: &str, value: &str) {
-        self.variables.retain(|(known, _)| known != name);
-        self.variables.push((name.to_owned(), value.to_owned()));
+        self.variables.set(name, value);
     }
 
     pub(crate) fn has_flag(&self, flag: &str) -> bool {
@@ -222,14 +223,17 @@ impl Launch {
             .collect()
     }
 
-    /// Every setting in force, as a flag.
+    /// Every setting in force, as a flag, with a mask in the place of a secret.
     pub fn settings(&self) -> Vec<String> {
-        let flag = |name: &str, value: &str| format!("--{name}={value}");
+        let flag = |name: &str, value: &str| {
+            let is_secret = SECRET_SETTINGS.contains(&name) && !value.is_empty();
+            format!("--{name}={}", if is_secret { MASK } else { value })
+        };
         if let Some(text) = &self.config {
             let keys = yaml(text).and_then(Yaml::into_hash).unwrap_or_default();
             return keys.iter().filter_map(|(k, v)| Some(flag(k.as_str()?, &scalar(v)?))).collect();
         }
-        let of_variables = self.variables.iter().filter_map(|(name, value)| {
+        let of_variables = self.variables.shown().filter_map(|(name, value)| {
             Some(flag(&name.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-"), value))
         });
         self.flags().into_iter().map(|it| flag(it.0, it.1)).chain(of_variables).collect()
@@ -316,7 +320,7 @@ impl Launch {
         arguments.extend(kept.flat_map(|(.., words)| words.to_vec()));
         arguments.extend(settings.iter().map(|(name, value)| format!("--{name}={value}")));
         self.arguments = arguments;
-        self.variables.retain(|(variable, _)| !names.iter().any(|it| variable_of(it) == *variable));
+        self.variables.retain(|variable| !names.iter().any(|it| variable_of(it) == variable));
     }
 }
 
@@ -394,7 +398,7 @@ mod tests {
         let flags =
             "--quota-backend-bytes 9 --initial-cluster=b=y --initial-cluster-state=existing";
         assert_eq!(new.arguments.join(" "), flags);
-        assert_eq!(new.variables, [("GOGC".to_owned(), "50".to_owned())]);
+        assert_eq!(new.variables.expose(), [("GOGC".to_owned(), "50".to_owned())]);
     }
 
     #[test]

@@ -10,6 +10,7 @@
 //! - No child process outlives the program ([`child`]).
 //! - A script gets every name, path and URL as one quoted word.
 //! - A signal or a move follows a fresh look at the host, which must show this member's id.
+//! - No secret of a member's [`Environment`] is on a command line.
 //! - Data is moved aside, never deleted.
 
 mod access;
@@ -21,6 +22,7 @@ mod claim;
 mod commands;
 mod condition;
 pub mod configured;
+mod environment;
 mod fleet;
 mod inspect;
 mod kube;
@@ -51,6 +53,7 @@ pub use assignment::assign_sites;
 pub use claim::{Claim, Holder};
 pub use commands::commands;
 pub use condition::{CertificateFile, Condition, Disk, FileRole, Leftover};
+pub use environment::Environment;
 pub use etcd_facts::exit::{Exit, ExitKind};
 pub use fleet::{Control, Fleet, UpdateContext};
 pub use inspect::ids_in;

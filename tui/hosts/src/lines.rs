@@ -4,18 +4,59 @@
 
 use text::shell::quote;
 
-use crate::{Launch, Site};
+use crate::environment::{is_harmless, is_name};
+use crate::{Environment, Launch, Site};
 
 pub fn words<'a>(words: impl IntoIterator<Item = &'a String>) -> String {
     words.into_iter().map(quote).collect::<Vec<_>>().join(" ")
 }
 
+/// The words before a program that give it exactly the variables of [`use_variables`].
+pub const WITH_VARIABLES: &str = "env -i /bin/sh -s --";
+/// docker and ctr refuse a longer line in a file of variables.
+const LINE_BYTES_MAX: usize = (64 << 10) - 2;
+
+/// A command that reads a member's secrets from its input, because every user can see its arguments.
+pub struct Invocation {
+    /// The line that sets `$start_input`.
+    pub input: String,
+    pub words: String,
+}
+
+pub fn use_variables(variables: &Environment) -> String {
+    let all = variables.expose().iter().map(|(name, value)| format!("{name}={value}"));
+    let all =
+        Vec::from_iter(all.filter(|variable| variable.split('=').next().is_some_and(is_name)));
+    format!("use_variables {}", quote(&words(&all)))
+}
+
+/// The options that give the variables to a container of docker, podman or ctr.
+pub fn container_variables(variables: &Environment) -> Invocation {
+    let mut options = vec!["--env-file=/dev/stdin".to_owned()];
+    let mut secrets = Vec::new();
+    for (name, value) in variables.expose() {
+        let line = format!("{name}={value}");
+        if is_harmless(name) {
+            options.push(format!("--env={line}"));
+        } else if is_name(name) && !line.contains('\n') && line.len() <= LINE_BYTES_MAX {
+            // The file cannot hold the others, and no secret setting of etcd looks like them.
+            secrets.push(line);
+        }
+    }
+    Invocation {
+        input: format!("use_input {}", quote(&secrets.join("\n"))),
+        words: words(&options),
+    }
+}
+
 /// User, directory and command, as `detach` takes them.
-pub fn command_line(launch: &Launch) -> String {
-    let variables = launch.variables.iter().map(|(name, value)| format!("{name}={value}"));
-    let mut all = vec![launch.user.clone(), launch.directory.clone(), "env".into(), "-i".into()];
-    all.extend(variables.filter(|it| !it.starts_with('-')).chain([launch.program.clone()]));
-    words(all.iter().chain(&launch.arguments))
+pub fn command_line(launch: &Launch) -> Invocation {
+    let Launch { user, directory, program, arguments, variables, .. } = launch;
+    let command = words([program].into_iter().chain(arguments));
+    Invocation {
+        input: use_variables(variables),
+        words: format!("{} {WITH_VARIABLES} {command}", words([user, directory])),
+    }
 }
 
 fn data_dir(site: &Site) -> String {

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use crate::commands::log_script;
 use crate::shell::Shell;
-use crate::{Error, Exit, Fleet, Site};
+use crate::{Environment, Error, Exit, Fleet, Site};
 
 /// How much of the existing log is read.
 const LINES: usize = 1000;
@@ -51,8 +51,13 @@ impl Fleet {
         Shell::at(site.ssh.as_ref())?.spawn(&script.map_err(Error::Refused)?).await
     }
 
-    /// The last lines of a member's log.
+    /// The last lines of a member's log, without the secrets of its environment.
     pub async fn log(&self, site: &Site) -> Result<Vec<String>, Error> {
+        let lines = self.whole_lines(site).await?;
+        Ok(lines.iter().map(|line| site.launch.variables.redact(line)).collect())
+    }
+
+    async fn whole_lines(&self, site: &Site) -> Result<Vec<String>, Error> {
         if let Some((kube, pod)) = self.pod_log(site) {
             return kube.log(pod, LINES).await;
         }
@@ -85,7 +90,7 @@ impl Fleet {
                 let Ok(Some(site)) = site else { return };
                 let copied = async {
                     match fleet.open_log(&site, true).await {
-                        Ok(child) => copy.all_of(child).await,
+                        Ok(child) => copy.all_of(child, &site.launch.variables).await,
                         Err(why) => copy.note(&format!("the log cannot be read: {why}")),
                     }
                     tokio::time::sleep(OPEN_AGAIN_AFTER).await;
@@ -117,7 +122,7 @@ struct Copy {
 }
 
 impl Copy {
-    async fn all_of(&mut self, mut child: Child) {
+    async fn all_of(&mut self, mut child: Child, variables: &Environment) {
         let Some(mut output) = child.stdout.take().map(BufReader::new) else { return };
         let copied: HashSet<String> = self.recent.iter().cloned().collect();
         let mut bytes = Vec::new();
@@ -125,7 +130,7 @@ impl Copy {
             (&mut output).take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await,
             Ok(1..)
         ) {
-            let line = bare(String::from_utf8_lossy(&bytes).trim_end()).into_owned();
+            let line = variables.redact(&bare(String::from_utf8_lossy(&bytes).trim_end()));
             if !copied.contains(&line) {
                 self.append(line);
             }

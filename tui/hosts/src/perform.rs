@@ -266,7 +266,11 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
         // A first start may wait long for a quorum, and must not lock out those who restore one.
         // A preparation is the plan's own, whoever holds the lock by now.
         let claim = claim.filter(|_| !matches!(task, Task::Join { .. } | Task::Unprepare { .. }));
-        shell.run_with(claim, &lines.join("\n"), None).await?;
+        let ran = shell.run_with(claim, &lines.join("\n"), None).await;
+        if let Err(Error::Failed(why)) = &ran {
+            return Err(Error::Failed(site.launch.variables.redact(why)));
+        }
+        ran?;
     }
     Ok(Outcome::Done)
 }

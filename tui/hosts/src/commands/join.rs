@@ -6,7 +6,7 @@ use text::shell::{printf, quote};
 
 use crate::Site;
 use crate::launch::ONE_OFF;
-use crate::lines::{block, enter, once, systemd_quoted, words};
+use crate::lines::{Invocation, block, enter, once, systemd_quoted, words};
 use crate::managers::ServiceManager;
 use crate::owner::{FirstStart, joining};
 use crate::site::parked;
@@ -112,17 +112,17 @@ fn one_off(
     settings: Vec<(&str, String)>,
 ) -> Vec<String> {
     let (mut launch, mut lines) = (site.launch.with(&settings).logging_to_stderr(), Vec::new());
-    launch.variables.push((ONE_OFF.to_owned(), "1".to_owned()));
+    launch.set_variable(ONE_OFF, "1");
     if let Some(config) = launch.config.clone() {
         lines.push(format!("{} >\"$work/config\"", printf(config.as_bytes())));
         let copy = format!("{}/{work}/config", launch.data_dir().unwrap_or_default());
         launch.set_flags(&["config-file"], &[("config-file", copy)]);
         lines.push(r#"own_as "$data" "$work""#.to_owned());
     }
-    let command = manager.one_off(&launch);
+    let Invocation { input, words: command } = manager.one_off(&launch);
     lines.extend([
         UNBLOCK.to_owned(),
-        format!(r#"(until_ready "$work/join.log" {command}) || {GIVE_UP}"#),
+        format!(r#"({input}; until_ready "$work/join.log" {command}) || {GIVE_UP}"#),
     ]);
     lines
 }

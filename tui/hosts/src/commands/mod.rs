@@ -15,13 +15,12 @@ mod tests;
 use protocol::NodeAction;
 use text::shell::quote;
 
+use crate::environment::MASK;
 use crate::lines::{move_aside, words};
 use crate::managers::{Tail, user_command};
 use crate::{Launch, Site, Task};
 pub use data::{BUMP, copied_wal, etcd, is_ours, new_cluster};
 pub use join::replace_by_hand;
-
-const MASK: &str = "(hidden)";
 
 /// The commands of a task as they are shown and kept in the journal: without the values of secrets.
 pub fn commands(site: &Site, task: &Task) -> Vec<String> {
@@ -33,6 +32,7 @@ pub fn commands(site: &Site, task: &Task) -> Vec<String> {
     place.filter(|_| !lines.is_empty()).into_iter().chain(lines).collect()
 }
 
+/// Whether the name of a flag, or of a key in a file or a Secret, suggests a secret.
 pub fn is_secret(name: &str) -> bool {
     let name = name.to_uppercase().replace('-', "_");
     let is_named = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|part| name.contains(part));
@@ -50,7 +50,7 @@ fn masked(site: &Site) -> Site {
     };
     let mut site = site.clone();
     let Launch { variables, arguments, config, .. } = &mut site.launch;
-    variables.iter_mut().filter(|(name, _)| is_secret(name)).for_each(|it| it.1 = MASK.to_owned());
+    *variables = variables.masked();
     arguments.iter_mut().for_each(|word| *word = hide(word, '='));
     *config = config.as_ref().map(|text| text.lines().map(|line| hide(line, ':') + "\n").collect());
     site

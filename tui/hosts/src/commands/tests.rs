@@ -79,13 +79,44 @@ fn nothing_is_done_to_the_process_or_the_data_of_another_member() {
 #[test]
 fn secrets_are_run_but_not_shown() {
     let mut site = site(Runs::Commands { start: None, stop: None });
-    site.launch.variables = ["ETCD_ROOT_PASSWORD", "PW", "ROOT_PW", "MYSQL_PWD"]
+    site.launch.variables = ["ETCD_ROOT_PASSWORD", "PW", "ROOT_PW", "MYSQL_PWD", "DSN"]
         .map(|name| (name.into(), "hunter2".into()))
+        .to_vec()
         .into();
     site.launch.arguments.push("--discovery-password=hunter2".into());
     let start = Task::Act(NodeAction::Start);
-    assert_eq!(script(&site, &start).concat().matches("hunter2").count(), 5);
+    assert_eq!(script(&site, &start).concat().matches("hunter2").count(), 6);
     assert!(!commands(&site, &start).concat().contains("hunter2"));
+}
+
+#[tokio::test]
+async fn a_plain_process_gets_its_variables_unchanged_and_a_private_log() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("log").display().to_string();
+    let mut site = site(Runs::Commands { start: None, stop: None });
+    site.launch.program = "/usr/bin/printenv".into();
+    site.launch.arguments = ["ODD", "EMPTY", "PATH", "HOME"].map(String::from).into();
+    site.launch.log = Some(log.clone());
+    let odd = " a'\"\\ $(false) * %s \x1b é\n\n".repeat(3);
+    for (name, value) in
+        [("ODD", &*odd), ("OPTIND", "x"), ("1", "x"), ("EMPTY", ""), ("PATH", "/no")]
+    {
+        site.launch.set_variable(name, value);
+    }
+    let start = script(&site, &Task::Act(NodeAction::Start)).join("\n");
+    let said = Shell::Here.run(&format!("{start}\nwait; stat -c %a {log}; cat {log}")).await;
+    assert_eq!(String::from_utf8(said.unwrap()).unwrap(), format!("600\n{odd}\n\n/no\n"));
+}
+
+#[test]
+fn a_container_gets_its_secrets_as_input() {
+    let mut launch = Launch::default();
+    for (name, value) in [("GOGC", "77"), ("DSN", "a b"), ("PEM", "a\nETCD_NAME=b")] {
+        launch.set_variable(name, value);
+    }
+    let options = crate::lines::container_variables(&launch.variables);
+    assert_eq!(options.words, "--env-file=/dev/stdin --env=GOGC=77");
+    assert_eq!(options.input, "use_input 'DSN=a b'");
 }
 
 #[tokio::test]
@@ -100,7 +131,7 @@ async fn no_name_and_no_url_is_run_by_the_shell() {
     site.launch = Launch {
         program: "/bin/false".into(),
         arguments: vec![format!("--name={hostile}"), format!("--data-dir={root}/data")],
-        variables: vec![("X".into(), hostile.clone())],
+        variables: vec![("X".into(), hostile.clone())].into(),
         directory: root.to_string(),
         log: Some(format!("{root}/log")),
         ..site.launch
@@ -183,7 +214,7 @@ async fn the_preflight_names_what_a_host_lacks() {
         ("/bin/sh", "/proc", 1, "is a mount point"),
     ] {
         site.launch.program = program.into();
-        site.launch.variables = vec![("ETCD_WAL_DIR".into(), wal.into())];
+        site.launch.variables = vec![("ETCD_WAL_DIR".into(), wal.into())].into();
         let error = crate::run(&site, &Task::Check(crate::Need::Rebuild { bytes }), None)
             .await
             .unwrap_err();

@@ -110,7 +110,7 @@ pub fn unit(shown: &str, report: &Report) -> Option<Definition> {
     };
     let defined = match script.is_none() && engine_calls.is_empty() {
         true => launch_of(&command, variables),
-        false => Launch { variables, ..Launch::default() },
+        false => Launch { variables: variables.into(), ..Launch::default() },
     };
     let launch = Launch {
         owner,

@@ -58,9 +58,7 @@ pub fn launch(pod: &Pod, initial_cluster: &str, config_path: &str) -> Launch {
     for (name, value) in settings {
         set(&mut launch, name, value);
     }
-    for value in
-        launch.arguments.iter_mut().chain(launch.variables.iter_mut().map(|(_, value)| value))
-    {
+    for value in launch.arguments.iter_mut().chain(launch.variables.expose_mut()) {
         *value = relocated(pod, value);
     }
     launch
@@ -96,6 +94,7 @@ pub fn with_container(pod: &Pod, launch: &Launch) -> Value {
     let mut variables = list(&pod.container["env"]).to_vec();
     for (name, value) in launch
         .variables
+        .expose()
         .iter()
         .filter(|variable| !pod.variables.contains(variable) && variable.0.starts_with("ETCD_"))
     {

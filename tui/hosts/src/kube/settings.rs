@@ -182,7 +182,7 @@ pub fn launch(pod: &Value, container: &Value, variables: Variables) -> Option<(S
         let launch = Launch {
             program: program.clone(),
             arguments: words[at + 1..].to_vec(),
-            variables: variables.clone(),
+            variables: variables.clone().into(),
             ..Launch::default()
         };
         if program.contains(char::is_whitespace) {
@@ -203,7 +203,12 @@ pub fn launch(pod: &Value, container: &Value, variables: Variables) -> Option<(S
     let is_shell = words.iter().any(|word| word.contains(char::is_whitespace));
     let arguments =
         words.into_iter().skip_while(|word| is_shell || !word.starts_with("--")).collect();
-    let launch = Launch { program: "etcd".to_owned(), arguments, variables, ..Launch::default() };
+    let launch = Launch {
+        program: "etcd".to_owned(),
+        arguments,
+        variables: variables.into(),
+        ..Launch::default()
+    };
     if launch.get("listen-peer-urls").is_some() {
         Some((Sign::Settings, launch))
     } else if container["name"] == "etcd" {

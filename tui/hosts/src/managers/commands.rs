@@ -9,7 +9,7 @@ use text::shell::quote;
 use super::{
     Definition, Identity, Launcher, Operation, Preflight, ServiceManager, Tail, TrialPlan, process,
 };
-use crate::lines::{block, command_line};
+use crate::lines::{Invocation, block, command_line};
 use crate::owner::FirstStart;
 use crate::{Launch, Site, StartKind};
 
@@ -101,7 +101,8 @@ impl ServiceManager for Commands<'_> {
 
     fn start(&self, site: &Site) -> Vec<String> {
         let Some(start) = self.start else {
-            return vec![format!("detach {} {}", log_file(site), command_line(&site.launch))];
+            let Invocation { input, words } = command_line(&site.launch);
+            return vec![input, format!("detach {} {words}", log_file(site))];
         };
         let (name, command) = user_command(site, start);
         vec![name, format!("run_own {} {command}", log_file(site))]

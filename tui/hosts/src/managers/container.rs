@@ -9,7 +9,7 @@ use super::{
     Definition, Identity, Launcher, Operation, Preflight, ServiceManager, Tail, TrialPlan, process,
 };
 use crate::launch::ONE_OFF;
-use crate::lines::words;
+use crate::lines::{Invocation, container_variables, words};
 use crate::owner::FirstStart;
 use crate::{Launch, Site, StartKind};
 
@@ -26,7 +26,7 @@ impl Container<'_> {
     }
 
     /// The command that runs `launch` in a container like that of the member.
-    fn sibling(&self, launch: &Launch) -> String {
+    fn sibling(&self, launch: &Launch) -> Invocation {
         let run = [
             self.engine,
             "run",
@@ -37,25 +37,23 @@ impl Container<'_> {
             "--entrypoint",
             &launch.program,
         ];
-        let mut all = run.map(str::to_owned).to_vec();
-        all.extend(launch.variables.iter().map(|(name, value)| format!("--env={name}={value}")));
-        words(all.iter().chain(&launch.owner.run_options).chain(&launch.arguments))
+        let run = words(&run.map(str::to_owned));
+        let variables = container_variables(&launch.variables);
+        let rest = words(launch.owner.run_options.iter().chain(&launch.arguments));
+        Invocation { words: format!("{run} {} {rest}", variables.words), ..variables }
     }
 
     fn can_run_sibling(&self, launch: &Launch) -> Vec<String> {
         let mut arguments = vec![self.engine.to_owned(), self.name.to_owned()];
         arguments
             .extend(launch.tls_files().into_iter().filter(|path| launch.on_host(path).is_none()));
-        let variables = vec![(ONE_OFF.into(), "1".into())];
-        let version = self.sibling(&Launch {
-            arguments: vec!["--version".into()],
-            variables,
-            ..launch.clone()
-        });
+        let variables = vec![(ONE_OFF.into(), "1".into())].into();
+        let probe = Launch { arguments: vec!["--version".into()], variables, ..launch.clone() };
+        let version = self.sibling(&probe).words;
         vec![
             format!("has_programs setsid; are_shared_files {}", words(&arguments)),
             format!(
-                r#"said=$({version} 2>&1) || fail "no second container of its image starts: $(echo "$said" | head -n 1)""#
+                r#"said=$(print_input | {version} 2>&1) || fail "no second container of its image starts: $(echo "$said" | head -n 1)""#
             ),
         ]
     }
@@ -131,8 +129,9 @@ impl ServiceManager for Container<'_> {
         ))
     }
 
-    fn one_off(&self, launch: &Launch) -> String {
-        format!("0 / {}", self.sibling(launch))
+    fn one_off(&self, launch: &Launch) -> Invocation {
+        let sibling = self.sibling(launch);
+        Invocation { words: format!("0 / {}", sibling.words), ..sibling }
     }
 
     fn image(&self) -> Option<&str> {

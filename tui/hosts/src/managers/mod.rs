@@ -100,7 +100,7 @@ pub trait ServiceManager: Send + Sync {
     }
 
     /// User, directory and command with which `launch` runs once in the member's place.
-    fn one_off(&self, launch: &Launch) -> String {
+    fn one_off(&self, launch: &Launch) -> crate::lines::Invocation {
         crate::lines::command_line(launch)
     }
 

@@ -39,7 +39,8 @@ async fn start_verdict(site: &Site, kind: &StartKind) -> Verdict {
     let next = next::read(site, kind).await?;
     let token = format!("{:016x}", RandomState::new().hash_one(&site.name));
     let trial = start::Trial::new(site, &next, kind, &token)?;
-    verdict::read(&run(site, &trial.script()).await?, &trial.own_signs())
+    let output = run(site, &trial.script()).await?;
+    verdict::read(&verdict::without_secrets(&output, &next.launch.variables), &trial.own_signs())
 }
 
 /// Opens new connections between the member and the peers with these names, which are among `sites`.

@@ -109,7 +109,7 @@ fn from_manifest(text: &str, running: &Launch) -> Option<Launch> {
     let mut launch = Launch { arguments: Vec::new(), ..running.clone() };
     // The kubelet expands only this form.
     let expanded = |text: &str, launch: &Launch| {
-        if text.contains("$(") { expand(text, &launch.variables) } else { text.to_owned() }
+        if text.contains("$(") { expand(text, launch.variables.expose()) } else { text.to_owned() }
     };
     for variable in list("env") {
         if let (Some(name), Some(value)) = (variable["name"].as_str(), variable["value"].as_str()) {

@@ -46,7 +46,7 @@ pub fn launch(real: &Launch, scratch: &str) -> Result<Launch, NotPassed> {
             }
         }
     }
-    trial.variables.retain(|(name, _)| super::unit::is_name(name));
+    trial.variables.retain(crate::environment::is_name);
     trial.set_variable(ONE_OFF, "1");
     Ok(trial)
 }

@@ -8,7 +8,7 @@ use super::next::NextStart;
 use super::verdict::NotPassed;
 use super::{call, private, replaced};
 use crate::launch::ONE_OFF;
-use crate::lines::words;
+use crate::lines::{WITH_VARIABLES, container_variables, use_variables, words};
 use crate::managers::Launcher;
 use crate::{Launch, Site, StartKind};
 
@@ -51,7 +51,7 @@ impl<'a> Trial<'a> {
             _ => {}
         }
         if next.launcher == Launcher::TransientUnit {
-            let values = launch.variables.iter_mut().map(|(_, value)| value);
+            let values = launch.variables.expose_mut();
             for text in values.chain(&mut launch.arguments).chain(&mut launch.config) {
                 *text = text.replace(
                     &next.sandbox.credentials,
@@ -61,7 +61,7 @@ impl<'a> Trial<'a> {
         }
         if launch.mounts.is_some() {
             // These would act on the host's nsenter.
-            launch.variables.retain(|(name, _)| !name.starts_with("LD_"));
+            launch.variables.retain(|name| !name.starts_with("LD_"));
         }
         Ok(Self { site, next, kind, launch, data, scratch, name, installed })
     }
@@ -84,6 +84,7 @@ impl<'a> Trial<'a> {
         let NextStart { pid, launch: real, .. } = self.next;
         let mut lines =
             vec![format!("data={}; scratch=\"$data\"/{}", quote(&self.data), self.scratch)];
+        lines.extend(self.input());
         let (launch, end) = self.launcher();
         lines.extend([
             format!("launch() {{ {launch} \"$@\"; }}"),
@@ -126,19 +127,30 @@ impl<'a> Trial<'a> {
             let line = |(name, value): &(String, String)| {
                 format!("{name}={}\n", crate::lines::systemd_quoted(value))
             };
-            let text: String = self.launch.variables.iter().map(line).collect();
+            let text: String = self.launch.variables.expose().iter().map(line).collect();
             lines.push(format!(r#"{} >"$scratch/variables""#, printf(text.as_bytes())));
         }
         lines.push("give_scratch".to_owned());
         lines
     }
 
+    /// The line that hands the variables to the launcher.
+    fn input(&self) -> Option<String> {
+        let variables = &self.launch.variables;
+        match self.next.launcher {
+            Launcher::Detached | Launcher::SameUser | Launcher::SameContainer => {
+                Some(use_variables(variables))
+            }
+            Launcher::Image(_) => Some(container_variables(variables).input),
+            Launcher::TransientUnit => None,
+        }
+    }
+
     /// The words before the program, and the command that ends what a signal to those does not.
     fn launcher(&self) -> (String, String) {
         let Launch { user, directory, variables, mounts, .. } = &self.launch;
-        let variables: Vec<String> =
-            variables.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let (clean, name) = (format!("{LIMITED} env -i {}", words(&variables)), &self.name);
+        let clean = format!("{LIMITED} {WITH_VARIABLES}");
+        let name = &self.name;
         let direct = |command: String| (command, ":".to_owned());
         match &self.next.launcher {
             Launcher::Detached => direct(format!("become {} {clean}", words([user, directory]))),
@@ -167,12 +179,12 @@ impl<'a> Trial<'a> {
                     format!("--mount=type=bind,src={outer},dst={inner},options=rbind:rw")
                 };
                 let mut options: Vec<String> = mounts.iter().flatten().map(mount).collect();
-                options.extend(variables.iter().map(|variable| format!("--env={variable}")));
                 options.extend([format!("--cwd={directory}"), image.clone()]);
                 let ctr = "ctr -n k8s.io";
                 (
                     format!(
-                        "become 0 / timeout $((2 * patience)) {ctr} run --rm {} {name}",
+                        "become 0 / timeout $((2 * patience)) {ctr} run --rm {} {} {name}",
+                        container_variables(variables).words,
                         words(&options)
                     ),
                     format!("{ctr} tasks delete --force {name}; {ctr} containers delete {name}"),

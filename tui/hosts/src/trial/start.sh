@@ -182,7 +182,7 @@ probe='[ -r "$1" ] || { echo "$1"; exit 77; }; shift; for path; do [ -w "$path" 
 probe_launcher() {
     verdict=$1
     shift
-    said=$(launch /bin/sh -c "$probe" probe "$@" 2>&1 </dev/null) && return 0
+    said=$(print_input | launch /bin/sh -c "$probe" probe "$@" 2>&1) && return 0
     status=$? said=$(printf '%s\n' "$said" | head -n 1)
     case $status in
     77) refute "it could not open $said after a start: check the owner and mode of that path, and the member's sandbox" ;;
@@ -208,13 +208,13 @@ in_transient_unit() {
         set -- "$@" "$word"
     done
     become 0 / systemd-run --quiet --wait --pipe --collect --description='Trial start by etcd-tui' \
-        --property=TimeoutStopSec=2 --property="RuntimeMaxSec=$((2 * patience))" "$@"
+        --property=TimeoutStopSec=2 --property="RuntimeMaxSec=$((2 * patience))" "$@" </dev/null
 }
 
 # Launches the command, and waits until it serves. etcd says that it is ready before it loads the
 # certificate for its clients.
 try_start() {
-    launch "$@" >&7 2>&7 </dev/null 3<&- &
+    print_input | launch "$@" >&7 2>&7 3<&- &
     trial=$!
     until grep -qE 'serving (insecure )?client (traffic|requests)' "$scratch/log"; do
         if ! is_alive "$trial"; then

@@ -99,14 +99,16 @@ fn nothing_of_the_member_remains_in_any_form_of_configuration() {
         "advertise-client-urls",
         "enable-distributed-tracing",
     ];
-    let variables = names.map(|name| (crate::launch::variable_of(name), "REAL".to_owned())).into();
+    let variables =
+        names.map(|name| (crate::launch::variable_of(name), "REAL".to_owned())).to_vec().into();
     let with_config = |text: String| Launch { config: Some(text), ..launch("--config-file=/REAL") };
     for real in [
         launch(&names.map(|name| format!("-{name} REAL")).join(" ")),
         Launch { variables, ..launch("--pre-vote") },
         with_config(names.map(|name| format!("{name}:\n  REAL\n")).concat()),
     ] {
-        let trial = format!("{:?}", private::launch(&real, "/scratch").unwrap());
+        let trial = private::launch(&real, "/scratch").unwrap();
+        let trial = format!("{trial:?} {:?}", trial.variables.expose());
         assert!(!trial.contains("REAL"), "{trial}");
     }
     for text in
@@ -143,7 +145,8 @@ fn the_scripts_are_those_in_the_golden_files() {
         ("container", Launcher::SameContainer, StartKind::Restart),
         ("image", Launcher::Image("etcd:3.7.4".into()), StartKind::Upgrade("etcd:3.7.4".into())),
     ] {
-        let (site, next) = (Site::default(), next(launcher));
+        let (site, mut next) = (Site::default(), next(launcher));
+        next.launch.set_variable("DSN", "secret");
         let script = start::Trial::new(&site, &next, &kind, "1").unwrap().script().join("\n");
         let text = format!(
             "# shellcheck shell=sh disable=SC2034,SC2154 # It shares variables with src/trial/start.sh.\n{script}\n"

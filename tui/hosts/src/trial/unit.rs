@@ -7,6 +7,7 @@ use text::shell::quote;
 use super::next::NextStart;
 use super::verdict::NotPassed;
 use super::{call, run};
+use crate::environment::is_name;
 use crate::launch::is_member;
 use crate::managers::Launcher;
 use crate::{Launch, Site};
@@ -182,8 +183,8 @@ pub fn apply(unit: &str, output: &str, next: &mut NextStart) -> Option<()> {
     }
     let launch = &mut next.launch;
     // systemd sets these by itself.
-    launch.variables.retain(|(name, _)| {
-        ["HOME", "USER", "LOGNAME", "PATH"].contains(&name.as_str()) || name.ends_with("_DIRECTORY")
+    launch.variables.retain(|name| {
+        ["HOME", "USER", "LOGNAME", "PATH"].contains(&name) || name.ends_with("_DIRECTORY")
     });
     variables.iter().for_each(|(name, value)| launch.set_variable(name, value));
     launch.arguments =
@@ -229,7 +230,7 @@ fn pass_on(launch: &mut Launch, variables: Vec<(String, String)>, wrapper: &str)
     let is_passed = |name: &str| name.starts_with("ETCD_") && !wrapper.contains(name);
     // An image may set further ones.
     if launch.mounts.is_none() {
-        launch.variables.retain(|(name, _)| !is_passed(name));
+        launch.variables.retain(|name| !is_passed(name));
     }
     for (name, value) in variables.iter().filter(|(name, _)| is_passed(name)) {
         launch.set_variable(name, value);
@@ -239,10 +240,6 @@ fn pass_on(launch: &mut Launch, variables: Vec<(String, String)>, wrapper: &str)
 fn assignments<'a>(words: impl Iterator<Item = &'a str>) -> Vec<(String, String)> {
     let pairs = words.filter_map(|word| word.split_once('=')).filter(|(name, _)| is_name(name));
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
-}
-
-pub fn is_name(name: &str) -> bool {
-    !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
 /// Splits at blanks outside quotes, and removes the quotes.

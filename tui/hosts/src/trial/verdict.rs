@@ -4,7 +4,7 @@
 
 use etcd_facts::log_line::LogLine;
 
-use crate::{Error, Outcome};
+use crate::{Environment, Error, Outcome};
 
 /// Why a trial has not passed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +44,15 @@ pub fn outcome(verdict: Verdict) -> Result<Outcome, Error> {
         Err(NotPassed::Untested(why)) => Ok(Outcome::Untested(text::printable(&why))),
         Err(NotPassed::Refuted(why)) => Err(Error::Failed(text::printable(&why))),
     }
+}
+
+/// The output of a trial without the secrets that its program has logged.
+pub fn without_secrets(output: &str, variables: &Environment) -> String {
+    let redact = |line: &str| match line.strip_prefix("log ") {
+        Some(logged) => format!("log {}\n", variables.redact(logged)),
+        None => format!("{line}\n"),
+    };
+    output.lines().map(redact).collect()
 }
 
 /// Reads the lines of `verdict.sh`. `own_signs` are texts by which a cause names the trial's own parts.
