@@ -241,7 +241,7 @@ fn list(contexts: &Contexts, as_json: bool) -> anyhow::Result<()> {
     if as_json {
         let entry = |name: &String| match contexts.load(name) {
             Ok(it) => {
-                json!({ "name": name, "endpoints": it.endpoints, "route": it.route_title(), "user": it.user, "write": it.write, "backup": it.backup })
+                json!({ "name": name, "endpoints": it.endpoints, "route": it.route_title(), "user": it.user_name(), "write": it.write, "backup": it.backup })
             }
             Err(error) => json!({ "name": name, "error": output::sentence(&error) }),
         };
@@ -278,7 +278,7 @@ fn row(name: String, context: &SavedContext) -> Vec<String> {
             .chain(context.endpoints.clone())
             .collect::<Vec<_>>()
             .join(","),
-        context.user.clone().unwrap_or_else(dash),
+        context.user_name().unwrap_or_else(dash),
         password.unwrap_or_else(dash),
         if context.write { "read and write" } else { "read-only" }.to_owned(),
     ]

@@ -163,6 +163,15 @@ impl SavedContext {
         self.arguments().check()
     }
 
+    /// Its user, without the password that a file written by hand may have after a colon.
+    pub fn user_name(&self) -> Option<String> {
+        let user = self.user.as_deref()?;
+        match user.split_once(':') {
+            Some((name, _)) if !self.user_is_name => Some(name.to_owned()),
+            _ => Some(user.to_owned()),
+        }
+    }
+
     /// The same as arguments of a command, without a password.
     pub fn arguments(&self) -> ClientArguments {
         ClientArguments {

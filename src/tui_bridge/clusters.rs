@@ -166,8 +166,8 @@ fn saved() -> anyhow::Result<Vec<ContextSummary>> {
     let summary = |name: String| match contexts.load(&name) {
         Ok(context) => ContextSummary {
             name,
+            user: context.user_name(),
             endpoints: context.route_title().into_iter().chain(context.endpoints).collect(),
-            user: context.user,
             write: context.write,
             color: context.color,
             problem: None,

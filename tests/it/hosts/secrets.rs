@@ -110,3 +110,15 @@ fn the_secrets_of_a_unit_are_not_stored_and_a_failed_trial_does_not_quote_them()
     assert!(!said.contains(MARK), "{said}");
     assert_eq!(marked_files(lab.machine.home.path()), [""; 0]);
 }
+
+#[test]
+fn a_password_that_was_written_into_a_context_is_not_listed() {
+    let machine = Machine::new();
+    let directory = machine.home.path().join("etcd-tui/contexts");
+    std::fs::create_dir_all(&directory).unwrap();
+    let context = "endpoints = ['http://127.0.0.1:1']\nuser = 'alice:planted-password'\n";
+    std::fs::write(directory.join("prod.toml"), context).unwrap();
+    for said in [machine.ok(&["context", "list"]), machine.ok(&["context", "list", "--json"])] {
+        assert!(said.contains("alice") && !said.contains(MARK), "{said}");
+    }
+}
