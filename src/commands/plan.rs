@@ -211,9 +211,7 @@ pub async fn run(
     let has = |state| steps.iter().any(|step| step.state == state);
     let is_refused = plan.findings().iter().any(|it| it.status == Status::Failed);
     if flags.json {
-        output::print_json(
-            &serde_json::json!({ "cluster": title, "dry_run": dry_run, "steps": steps, "checks": plan.findings(), "way_on": plan.way_on() }),
-        )?;
+        output::print_json(&document(&plan, title, dry_run))?;
     } else {
         let mut facts = if dry_run { plan.facts() } else { plan.result() };
         facts.retain(|fact| !said.contains(fact));
@@ -242,6 +240,14 @@ pub async fn run(
         (false, true) => 3,
         (false, false) => 0,
     }))
+}
+
+fn document(plan: &PlanRun, title: &str, dry_run: bool) -> serde_json::Value {
+    let mut document = serde_json::json!({ "cluster": title, "dry_run": dry_run, "steps": plan.steps(), "checks": plan.findings(), "way_on": plan.way_on() });
+    for (name, value) in plan.json_fields() {
+        document[name] = value;
+    }
+    document
 }
 
 async fn carry_out(plan: &mut PlanRun, terminal: &mut Terminal<'_>) -> anyhow::Result<()> {

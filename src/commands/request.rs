@@ -72,9 +72,10 @@ pub async fn run_if(
     session.means.unpack_backup = Some(super::restore::unpacker());
     let mut cluster = members(found, remote.as_deref(), request).await;
     cluster.saved_plans = session.saved_plans();
-    let preparation =
+    let mut preparation =
         prepare(&session, request, Inventory::of_polls(&cluster, operations::time::unix_ms()))
             .await?;
+    super::renew::decrypt_keys(&mut preparation.ca_files).await?;
     if let Some(doubt) = preparation.backup.as_ref().and_then(|backup| backup.doubt.as_ref()) {
         output::print_error(&format!("warning: {doubt}"));
     }
@@ -88,7 +89,7 @@ pub async fn run_if(
         is_meant(plan.cluster())?;
         let interrupted = match kind {
             PlanKind::FreeSpace => "the members finish the step that had begun",
-            PlanKind::Renew(_) => {
+            PlanKind::Renew(..) => {
                 "each file has its old or its new certificate; the same command renews all"
             }
             _ => GOES_ON,

@@ -4,7 +4,7 @@
 
 use crate::{Connector, Failure};
 pub use net::Url;
-pub use net::tls::{Certificate, Renewal, Validity};
+pub use net::tls::{CaKey, CaKeyError, Certificate, Renewal, Revocations, Validity};
 use std::path::PathBuf;
 
 /// The certificates of a file.

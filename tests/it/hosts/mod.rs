@@ -5,6 +5,7 @@ mod kube;
 mod lab;
 mod pods;
 mod real;
+mod renew;
 mod secrets;
 mod ssh;
 mod trial;

@@ -131,12 +131,32 @@ pub fn pairs(launch: &Launch) -> Vec<(String, String)> {
     let own = ["client-", "", "peer-"].into_iter().filter_map(|side| {
         launch.get(&format!("{side}cert-file")).zip(launch.get(&format!("{side}key-file")))
     });
+    // These come last, because another certificate would make an existing context log in as another user.
+    let in_pem = pem_names(launch)
+        .into_iter()
+        .map(|name| (format!("{directory}/{name}.pem"), format!("{directory}/{name}-key.pem")));
     of_etcdctl
         .map(|(cert, key)| (cert.into(), key.into()))
         .into_iter()
         .chain(beside)
         .chain(own)
+        .chain(in_pem)
         .collect()
+}
+
+/// The client certificates that are `NAME.pem` with `NAME-key.pem`: the usual ones of cfssl, and those that
+/// kubespray makes for the host of `member-HOST.pem`.
+fn pem_names(launch: &Launch) -> Vec<String> {
+    let own = launch.get("cert-file").unwrap_or_default();
+    let file = own.rsplit('/').next().unwrap_or_default();
+    let host = file.strip_prefix("member-").and_then(|rest| rest.strip_suffix(".pem"));
+    let host = host.map_or_else(|| launch.name(), str::to_owned);
+    vec![
+        "client".to_owned(),
+        "etcd-client".to_owned(),
+        format!("admin-{host}"),
+        format!("node-{host}"),
+    ]
 }
 
 /// Drops the certificates that their host lacks. One script for all spares a slow host several.

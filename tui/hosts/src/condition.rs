@@ -4,12 +4,12 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use net::tls::Certificate;
+use net::tls::{Certificate, Revocations};
 use serde::{Deserialize, Serialize};
 use text::shell::quote;
 
 use crate::shell::Shell;
-use crate::{Error, Exit, Site};
+use crate::{Error, Exit, RevocationFile, Site};
 
 /// etcd allocates a log segment of 64 MB at each start, and whenever the last one is full.
 const SEGMENT_KIB: u64 = 62_500;
@@ -21,6 +21,8 @@ pub struct Condition {
     /// Those of its data and of its log.
     pub disks: Vec<Disk>,
     pub files: Vec<CertificateFile>,
+    #[serde(skip)]
+    pub revocation_files: Vec<RevocationFile>,
     /// Of the program that its next start runs.
     pub version: Option<String>,
     pub exit: Option<Exit>,
@@ -162,6 +164,10 @@ pub async fn read(shell: &Shell, site: &Site) -> Result<Condition, Error> {
         lines.push(format!("certificates {at} {} {}", quote(&file.path), quote(&key)));
         condition.files.push(file);
     }
+    for (at, file) in site.revocation_files().into_iter().enumerate() {
+        lines.push(file.script(site, at));
+        condition.revocation_files.push(file);
+    }
     match site.manager().as_deref().and_then(|manager| manager.image()) {
         Some(image) => {
             condition.version = etcd_facts::Version::of_image(image).map(String::from);
@@ -196,6 +202,10 @@ fn take_line(condition: &mut Condition, directories: &[String], line: &str) -> O
         ["certificates", at, pem] => {
             condition.files.get_mut(index(at)?)?.certificates =
                 Certificate::all_in(&STANDARD.decode(pem).ok()?);
+        }
+        ["revocations", at, list] => {
+            condition.revocation_files.get_mut(index(at)?)?.content =
+                Revocations::parse(&STANDARD.decode(list).ok()?);
         }
         ["no-certificate", at] => condition.files.get_mut(index(at)?)?.has_no_certificate = true,
         ["other-key", at] => condition.files.get_mut(index(at)?)?.has_other_key = true,

@@ -26,6 +26,19 @@ leftovers() {
     done
 } 2>/dev/null
 
+# Prints the revocation list $2, or else the file $4 of process $3, unless it has more than $5 bytes.
+revocations() {
+    if [ -f "$2" ]; then list=$2; else list=/proc/$3/root$4; fi
+    [ -f "$list" ] && [ "$(stat -Lc %s "$list")" -le "$5" ] || return 0
+    printf 'revocations %s ' "$1"
+    if grep -q -- '-----BEGIN ' "$list"; then
+        sed -n '/-----BEGIN X509 CRL-----/,/-----END X509 CRL-----/p' "$list" | base64 -w0
+    else
+        base64 -w0 <"$list"
+    fi
+    echo
+} 2>/dev/null
+
 # Prints the certificates in the file $2, and whether the key $3 is proven not to belong to them.
 certificates() {
     [ -f "$2" ] || return 0

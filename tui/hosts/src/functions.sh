@@ -381,13 +381,14 @@ install_over() {
 
 # Puts the certificate $4 in the place of the first one in the file $2, with the command $1 (mv or cp).
 # The rest of the file stays, as do its owner, mode and label. The old file is kept with the suffix $3.
+# openssl's description of the old certificate, which easy-rsa puts above it, is dropped.
 install_certificate() {
     file=$(readlink -f "$2")
     trap 'rm -f "$file.etcd-tui-new"' EXIT
     [ -e "$file.before-$3" ] || cp -a "$file" "$file.before-$3"
     cp -a "$file" "$file.etcd-tui-new"
     {
-        sed '/-----BEGIN CERTIFICATE-----/,$d' "$file"
+        sed '/-----BEGIN CERTIFICATE-----/,$d' "$file" | sed '/^Certificate:[[:space:]]*$/,/^-----BEGIN /{/^-----BEGIN /!d;}'
         printf %s "$4"
         sed '1,/-----END CERTIFICATE-----/d' "$file"
     } >"$file.etcd-tui-new"

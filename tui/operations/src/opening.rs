@@ -12,7 +12,7 @@ use crate::cluster::saved_plan::{Choices, Replacement};
 use crate::inventory::{Depth, Inventory, gather};
 use crate::plans::{Argument, MemberPlan, NodePlan, PlanKind};
 use crate::request::{Growth, PlanRequest, Recovery};
-use crate::session::{Backup, ClusterSession, OtherCluster};
+use crate::session::{Backup, CaFiles, ClusterSession, OtherCluster};
 
 /// What was read for a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +20,7 @@ pub struct Preparation {
     pub backup: Option<Backup>,
     /// Whether members of a cluster with a quorum have moved, which needs only a change of the member list.
     pub has_new_addresses: bool,
+    pub ca_files: CaFiles,
 }
 
 /// A plan with the choice that replaces its own.
@@ -33,7 +34,9 @@ fn may_have_new_addresses(request: &PlanRequest, polled: &Inventory) -> bool {
 
 /// Whether [`prepare`] has anything to read.
 pub fn needs_preparation(request: &PlanRequest, polled: &Inventory) -> bool {
-    request.backup().is_some() || may_have_new_addresses(request, polled)
+    request.backup().is_some()
+        || matches!(request, PlanRequest::Renew(_))
+        || may_have_new_addresses(request, polled)
 }
 
 pub async fn prepare(
@@ -65,6 +68,10 @@ pub async fn prepare(
         let faults = assess(&gather(session, polled, Depth::Quick).await).faults;
         preparation.has_new_addresses =
             faults.iter().any(|fault| fault.cause == Cause::AddressChanged);
+    }
+    if let PlanRequest::Renew(renewal) = request.clone() {
+        let read = tokio::task::spawn_blocking(move || CaFiles::read(&renewal)).await;
+        preparation.ca_files = read.map_err(|error| Failure::local(error.to_string()))?;
     }
     Ok(preparation)
 }
@@ -126,7 +133,9 @@ pub fn resolve(
             argument = keep.map_err(|why| usage(format!("--keep: {why}")))?.map(Argument::Keep);
             vec![PlanKind::FreeSpace]
         }
-        PlanRequest::Renew(renewal) => vec![PlanKind::Renew(renewal)],
+        PlanRequest::Renew(renewal) => {
+            vec![PlanKind::Renew(Box::new(renewal), preparation.ca_files.clone())]
+        }
         PlanRequest::RollingRestart(_) => vec![PlanKind::RollingRestart],
         PlanRequest::Upgrade(version) => {
             argument = version.to.map(Argument::Program);

@@ -187,6 +187,10 @@ impl PlanRun {
         self.driver.plan().result(&situation(&self.observer, &self.context.cluster))
     }
 
+    pub fn json_fields(&self) -> Vec<(&'static str, serde_json::Value)> {
+        self.driver.plan().json_fields()
+    }
+
     pub fn steps(&self) -> Vec<StepReport> {
         let seen = situation(&self.observer, &self.context.cluster);
         let report = |(index, row): (usize, &crate::plans::Row)| {

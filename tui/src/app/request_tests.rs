@@ -1,5 +1,6 @@
 //! Tests of the ways to a request, and of the connection after it.
 
+use client::certificates::CaKey;
 use operations::opening::Preparation;
 use operations::request::PlanRequest;
 use operations::session::Backup;
@@ -39,6 +40,33 @@ fn a_restore_warns_of_the_backup_of_another_cluster() {
         Ok(Reply::Prepared(Preparation { backup, ..Preparation::default() })),
     ));
     assert!(scene.text().contains("▲ it is of staging"), "{}", scene.text());
+}
+
+#[test]
+fn a_renewal_asks_for_the_passphrase_until_it_is_right_and_never_shows_it() {
+    let prepared = |pem: &str| {
+        let mut preparation = Preparation::default();
+        preparation.ca_files.keys.push(CaKey::new("ca.key".as_ref(), pem.into()));
+        Ok(Reply::Prepared(preparation))
+    };
+    let mut scene = Scene::context(false);
+    let [Effect::Prepare(id, ..)] = scene.command("renew --ca-key ca.key").effects[..] else {
+        panic!()
+    };
+    scene.send(Msg::Reply(id, prepared("-----BEGIN ENCRYPTED PRIVATE KEY-----")));
+    for (reply, text) in [
+        (Err(client::Failure::local("it is wrong")), "it is wrong"),
+        (prepared(""), "sign the certificates again"),
+    ] {
+        let shown = scene.write("sesame ").text();
+        assert!(shown.contains("passphrase:") && !shown.contains("sesame"), "{shown}");
+        let [Effect::Decrypt(id, _, typed)] = &scene.press(&["enter"]).effects.clone()[..] else {
+            panic!()
+        };
+        assert_eq!(typed.0, "sesame ");
+        scene.send(Msg::Reply(*id, reply));
+        assert!(scene.text().contains(text), "{}", scene.text());
+    }
 }
 
 #[test]

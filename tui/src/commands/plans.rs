@@ -120,7 +120,7 @@ pub fn completion(word: &str, arguments: &str) -> Option<Effect> {
     let last = words.next()?.to_owned();
     match words.next().unwrap_or(word) {
         "--on" => Some(Effect::CompleteHost(last)),
-        "restore" | "report" | "--ca-key" | "--snapshot" | "--identity" => {
+        "restore" | "report" | "--ca-key" | "--crl" | "--snapshot" | "--identity" => {
             Some(Effect::CompleteFile(last))
         }
         _ => None,

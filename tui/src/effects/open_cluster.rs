@@ -7,16 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::Credentials;
+use client::Failure;
 use operations::cluster::Cluster;
 use operations::inventory::{Depth, gather};
 use operations::maintenance::Maintenance;
-use operations::opening::prepare;
+use operations::opening::{Preparation, prepare};
 use operations::remote::Remote;
 use operations::session::KnownAs;
 use operations::survey::survey;
 
 use super::clusters::{Answer, reply};
 use super::{Executor, files, stop};
+use crate::messages::access::Secret;
 use crate::messages::clusters::StoreState;
 use crate::messages::effect::{Effect, Remembrance, StoreRequest};
 use crate::messages::msg::{Msg, Reply};
@@ -88,6 +90,9 @@ impl Executor {
                     prepare(&session, &request, *polled).await.map(Reply::Prepared)
                 });
             }
+            (Effect::Decrypt(id, preparation, passphrase), _) => {
+                self.request(id, decrypt(*preparation, passphrase))
+            }
             (Effect::Store(id, StoreRequest::Keep(typed)), Some(open)) => {
                 self.request(id, reply(open.keep_store(typed), Reply::StoreKept))
             }
@@ -144,5 +149,12 @@ impl Executor {
         let _ =
             tokio::time::timeout(UNLOCKS_WITHIN, self.edits.clone().maintain(Maintenance::Unlock))
                 .await;
+    }
+}
+
+async fn decrypt(mut preparation: Preparation, passphrase: Secret) -> Result<Reply, Failure> {
+    match preparation.ca_files.decrypt(&passphrase.0).await {
+        Ok(()) => Ok(Reply::Prepared(preparation)),
+        Err(error) => Err(Failure::local(error.to_string())),
     }
 }

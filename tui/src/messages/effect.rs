@@ -160,6 +160,8 @@ pub enum Effect {
     ExpectMembers(Vec<Member>),
     /// Read what a request names.
     Prepare(RequestId, PlanRequest, Box<operations::inventory::Inventory>),
+    /// Decrypt the next key of a CA in what was prepared, with this passphrase.
+    Decrypt(RequestId, Box<operations::opening::Preparation>, Secret),
     /// Find the hosts, endpoints and certificates again.
     Reconnect(Remembrance),
     Store(RequestId, StoreRequest),
@@ -277,12 +279,12 @@ impl Effect {
     pub fn writes(&self) -> bool {
         match self {
             Self::Edit(..)
-            | Self::Leases(_, LeaseRequest::Revoke(_))
             | Self::MakeEdit(_)
             | Self::MoveLeader { .. }
             | Self::StartLiveRequests => true,
             Self::Maintain(_, request) => request.writes(),
             Self::Access(_, request) => request.writes(),
+            Self::Leases(_, request) => request.writes(),
             Self::Supervisor(command) => command.writes(),
             Self::Poll(_)
             | Self::SavePlan(_)
@@ -310,12 +312,12 @@ impl Effect {
             | Self::Gather(..)
             | Self::StopGathering
             | Self::Prepare(..)
+            | Self::Decrypt(..)
             | Self::ExpectMembers(_)
             | Self::Reconnect(_)
             | Self::Store(..)
             | Self::Report(_)
             | Self::CompleteHost(_)
-            | Self::Leases(_, LeaseRequest::List | LeaseRequest::Examine(_))
             | Self::Watch { .. }
             | Self::Unwatch
             | Self::FollowChanges { .. }

@@ -10,6 +10,15 @@ pub enum LeaseRequest {
     Revoke(Vec<i64>),
 }
 
+impl LeaseRequest {
+    pub fn writes(&self) -> bool {
+        match self {
+            Self::Revoke(_) => true,
+            Self::List | Self::Examine(_) => false,
+        }
+    }
+}
+
 /// What to ask about a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaseQuery {

@@ -6,7 +6,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use super::names::{self, Names};
-use super::{Validity, signatures};
+use super::{Validity, files, signatures};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
@@ -28,6 +28,12 @@ impl<'de> serde::Deserialize<'de> for Certificate {
     }
 }
 
+/// A serial number as openssl prints it.
+pub fn serial_text(raw: &[u8]) -> String {
+    let digits = Vec::from_iter(files::serial(raw).iter().map(|byte| format!("{byte:02X}")));
+    format!("{:0>2}", digits.concat())
+}
+
 impl Certificate {
     /// The certificates of a PEM file, up to the first one that cannot be read.
     pub fn all_in(pem: &[u8]) -> Vec<Self> {
@@ -41,6 +47,10 @@ impl Certificate {
     pub fn to_pem(&self) -> String {
         let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
         pem::encode_config(&pem::Pem::new("CERTIFICATE", self.der.to_vec()), config)
+    }
+
+    pub fn serial(&self) -> String {
+        names::parse(&self.der).map(|own| serial_text(own.raw_serial())).unwrap_or_default()
     }
 
     /// Whether it is valid for this host name or IP address.

@@ -27,7 +27,7 @@ pub fn stamps(options: &TlsOptions) -> Vec<Stamp> {
     files.flatten().map(stamp).collect()
 }
 
-fn failed(path: &Path, why: impl std::fmt::Display) -> TlsError {
+pub fn failed(path: &Path, why: impl std::fmt::Display) -> TlsError {
     TlsError::File { path: path.to_owned(), why: why.to_string() }
 }
 
@@ -42,7 +42,7 @@ impl std::fmt::Debug for InMemory {
 }
 
 /// The text of a PEM file in UTF-8. What is around its blocks need not be text.
-fn pem_text(path: &Path, held: &InMemory) -> Result<Vec<u8>, TlsError> {
+pub fn pem_text(path: &Path, held: &InMemory) -> Result<Vec<u8>, TlsError> {
     let bytes = match held.0.iter().find(|(name, _)| name == path) {
         Some((_, bytes)) => bytes.clone(),
         None => std::fs::read(path).map_err(|error| failed(path, error))?,
@@ -65,12 +65,16 @@ pub fn certificates(
     Ok(found)
 }
 
+/// Whether a key has the label of PKCS #8 for that, or the header of OpenSSL's older format.
+pub fn is_encrypted(pem: &[u8]) -> bool {
+    let is_marked = |mark: &[u8]| pem.windows(mark.len()).any(|part| part == mark);
+    is_marked(b"BEGIN ENCRYPTED") || is_marked(b"Proc-Type: 4,ENCRYPTED")
+}
+
 /// The private key of a PEM file.
 pub fn key(path: &Path, held: &InMemory) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = pem_text(path, held)?;
-    // The label of PKCS #8, or the header of OpenSSL's older format.
-    let is_marked = |mark: &[u8]| text.windows(mark.len()).any(|part| part == mark);
-    let why = match is_marked(b"BEGIN ENCRYPTED") || is_marked(b"Proc-Type: 4,ENCRYPTED") {
+    let why = match is_encrypted(&text) {
         true => "the key is encrypted; `openssl pkey` writes it without a password",
         false => "it contains no readable private key (PEM is expected)",
     };

@@ -15,6 +15,7 @@
 //! resumed, so every connection is verified in full.
 
 mod build;
+mod ca_key;
 mod certificate;
 mod ciphers;
 mod files;
@@ -22,6 +23,7 @@ mod identity;
 mod missing_certificate;
 mod names;
 mod renewal;
+mod revocation;
 mod self_signed;
 mod signatures;
 mod validity;
@@ -40,10 +42,12 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::connection::{Connection, Socket};
 use super::go_tls_errors::with_go_text;
 use super::sniff;
+pub use ca_key::{CaKey, CaKeyError};
 pub use certificate::Certificate;
 pub use files::InMemory;
 use missing_certificate::MissingCertificate;
 pub use renewal::{Renewal, RenewalError};
+pub use revocation::Revocations;
 pub use self_signed::create as create_self_signed;
 pub use validity::Validity;
 

@@ -4,8 +4,6 @@
 //! Invariant: an authority signs again only what it has signed before, and never beyond its own end.
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use ring::rand::{SecureRandom as _, SystemRandom};
 use rustls::SignatureScheme;
@@ -14,7 +12,7 @@ use rustls::sign::SigningKey;
 use yasna::models::{ObjectIdentifier, TaggedDerValue};
 use yasna::{Tag, tags};
 
-use super::{Certificate, InMemory, TlsError, files, identity, names};
+use super::{CaKey, CaKeyError, Certificate, names};
 
 const DAY_S: i64 = 24 * 60 * 60;
 /// For hosts whose clocks are a little behind.
@@ -37,8 +35,8 @@ pub struct Renewal {
     pub old: Certificate,
     /// Its issuer is among these.
     pub authorities: Vec<Certificate>,
-    /// The private key of its issuer is in one of these files.
-    pub key_files: Vec<PathBuf>,
+    /// The private key of its issuer is among these.
+    pub keys: Vec<CaKey>,
     /// Host names and IP addresses to add.
     pub names: Vec<String>,
     /// Seconds since 1970.
@@ -50,9 +48,7 @@ pub struct Renewal {
 #[derive(Debug, thiserror::Error)]
 pub enum RenewalError {
     #[error(transparent)]
-    KeyFile(#[from] TlsError),
-    #[error("the key in {} is damaged or of a kind that is not supported", .0.display())]
-    UnsupportedKey(PathBuf),
+    Key(#[from] CaKeyError),
     #[error("its issuer {0} is in none of the members' files: ask that CA for a new certificate")]
     UnknownIssuer(String),
     #[error("no --ca-key belongs to its issuer {0}: give the key of that CA")]
@@ -65,12 +61,6 @@ pub enum RenewalError {
     Malformed,
 }
 
-fn read_key(path: &Path) -> Result<Arc<dyn SigningKey>, RenewalError> {
-    let provider = rustls::crypto::ring::default_provider();
-    identity::signing_key(files::key(path, &InMemory::default())?, &provider)
-        .ok_or_else(|| RenewalError::UnsupportedKey(path.to_owned()))
-}
-
 impl Renewal {
     pub fn sign(&self) -> Result<Certificate, RenewalError> {
         let old = &self.old.validity;
@@ -78,8 +68,7 @@ impl Renewal {
         let Some(issuer) = issuers.max_by_key(|issuer| issuer.validity.not_after) else {
             return Err(RenewalError::UnknownIssuer(old.issuer.clone()));
         };
-        let keys =
-            self.key_files.iter().map(|path| read_key(path)).collect::<Result<Vec<_>, _>>()?;
+        let keys = self.keys.iter().map(CaKey::signing_key).collect::<Result<Vec<_>, _>>()?;
         let public = names::public_key(&issuer.der).map_err(|_| RenewalError::Malformed)?;
         let Some(key) = keys.iter().find(|key| key.public_key().as_ref() == Some(&public)) else {
             return Err(RenewalError::OtherKey(old.issuer.clone()));
@@ -184,6 +173,8 @@ fn with_names(field: &[u8], names: &[&String]) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use rcgen::{CertificateParams, CertifiedIssuer, KeyPair, date_time_ymd};
 
     use super::*;
@@ -206,7 +197,7 @@ mod tests {
         Renewal {
             old: Certificate::all_in(leaf.pem().as_bytes()).remove(0),
             authorities: Certificate::all_in(authority.pem().as_bytes()),
-            key_files: vec![file],
+            keys: vec![CaKey::read(&file).unwrap()],
             names: Vec::new(),
             now: NOW,
             days: None,
@@ -239,7 +230,7 @@ mod tests {
         let forged = Renewal { old: other.old.clone(), ..own.clone() };
         assert!(matches!(forged.sign(), Err(RenewalError::UnknownIssuer(_))));
         assert!(matches!(other.sign(), Err(RenewalError::ExpiredIssuer(_))));
-        let wrong_key = Renewal { key_files: other.key_files, ..own };
+        let wrong_key = Renewal { keys: other.keys, ..own };
         assert!(matches!(wrong_key.sign(), Err(RenewalError::OtherKey(_))));
     }
 }

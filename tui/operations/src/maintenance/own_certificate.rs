@@ -30,10 +30,27 @@ pub fn install(path: &Path, pem: &str, work: &str) -> io::Result<()> {
         fs::copy(&path, kept)?;
     }
     let mut new = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(&path))?;
-    write!(new, "{before}{}{after}", pem.trim_end())?;
+    write!(new, "{}{}{after}", without_description(before), pem.trim_end())?;
     fchown(new.as_file(), Some(metadata.uid()), Some(metadata.gid()))?;
     new.as_file().set_permissions(metadata.permissions())?;
     new.as_file().sync_all()?;
     new.persist(&path)?;
     Ok(())
+}
+
+/// The text above a certificate without openssl's description of it, which easy-rsa puts there.
+fn without_description(above: &str) -> String {
+    let mut kept = String::new();
+    let mut is_description = false;
+    for line in above.split_inclusive('\n') {
+        if line.trim_end() == "Certificate:" {
+            is_description = true;
+        } else if line.starts_with("-----BEGIN ") {
+            is_description = false;
+        }
+        if !is_description {
+            kept += line;
+        }
+    }
+    kept
 }

@@ -72,7 +72,7 @@ pub enum PlanKind {
     /// Give the member list the peer URLs that members have moved to.
     Readdress,
     /// Sign the members' certificates again.
-    Renew(crate::request::Renewal),
+    Renew(Box<crate::request::Renewal>, crate::session::CaFiles),
 }
 
 /// A change of the nodes with these names.
@@ -106,7 +106,7 @@ impl PlanKind {
         cluster: &'a crate::cluster::Cluster,
     ) -> Option<&'a client::Failure> {
         let works_on_hosts = match self {
-            Self::Recover | Self::Restore { .. } | Self::Renew(_) | Self::Act(..) => true,
+            Self::Recover | Self::Restore { .. } | Self::Renew(..) | Self::Act(..) => true,
             Self::RollingRestart | Self::Upgrade => {
                 cluster.saved_plans.iter().any(|it| Self::of(it) == *self)
             }
@@ -141,7 +141,7 @@ impl PlanKind {
             Self::Recover => Box::new(recover::Recover::new(seen)),
             Self::Resize { hosts, leaving } => Box::new(members::Resize::new(seen, hosts, leaving)),
             Self::Restore { backup, hosts } => Box::new(recover::Restore::new(seen, backup, hosts)),
-            Self::Renew(options) => Box::new(renew::Renew::new(seen, options.clone())),
+            Self::Renew(options, files) => Box::new(renew::Renew::new(seen, options, files)),
             Self::Readdress => Box::new(members::Readdress::new(seen)),
             Self::MoveLeader(id) => Box::new(members::MoveLeader(*id)),
             Self::FreeSpace => Box::new(Space::new(seen, SpaceKind::FreeSpace)),

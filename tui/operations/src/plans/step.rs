@@ -42,6 +42,11 @@ pub trait Plan: Debug + Send + Sync {
         self.facts(seen).into_iter().take(1).map(|(_, text)| text).collect()
     }
 
+    /// The fields that only this plan has in the output of `--json`.
+    fn json_fields(&self) -> Vec<(&'static str, serde_json::Value)> {
+        Vec::new()
+    }
+
     fn steps(&self, seen: &Situation<'_>) -> Vec<Box<dyn Step>>;
 
     /// Whether the cluster needs none of the steps that are left.

@@ -92,9 +92,14 @@ pub struct History {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct Renewal {
-    /// Private key of the CA, which stays on this machine; give it twice if peers have their own CA
+    /// Private key of the CA, which stays on this machine and may be encrypted or a pipe; give it twice if
+    /// peers have their own CA
     #[arg(long, value_name = "FILE")]
     pub ca_key: Vec<PathBuf>,
+    /// Revocation list of the CA, to respect besides those of the members and in the place of any that cannot
+    /// be read
+    #[arg(long, value_name = "FILE")]
+    pub crl: Vec<PathBuf>,
     /// Add this host name or IP address, to the certificates of all members or of one
     #[arg(long, value_name = "[MEMBER=]NAME,…", value_delimiter = ',', value_parser = alternative_name)]
     pub san: Vec<String>,

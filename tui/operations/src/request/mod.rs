@@ -185,9 +185,10 @@ impl PlanRequest {
             Self::FreeSpace { history, force } => {
                 Words::of(&["free-space"]).flag("--keep", &history.keep).switch("--force", *force)
             }
-            Self::Renew(Renewal { ca_key, san, days }) => Words::of(&["renew"])
+            Self::Renew(Renewal { ca_key, crl, san, days }) => Words::of(&["renew"])
                 .flag("--ca-key", ca_key.is_empty().then_some("CA-KEY"))
                 .files("--ca-key", ca_key)
+                .files("--crl", crl)
                 .flag("--san", hosts(san, false))
                 .flag("--days", days),
             Self::RollingRestart(beginning) => {
@@ -263,7 +264,7 @@ impl PlanRequest {
             | Self::Restore(Restoration { file, state, .. }) => {
                 file.iter_mut().chain(&mut state.identity).collect()
             }
-            Self::Renew(renewal) => renewal.ca_key.iter_mut().collect(),
+            Self::Renew(renewal) => renewal.ca_key.iter_mut().chain(&mut renewal.crl).collect(),
             _ => Vec::new(),
         }
     }

@@ -15,7 +15,7 @@ fn each_request_is_written_as_it_was_read() {
         "recover --from a --snapshot store --at 7 --identity key --anew",
         "restore 'my backups' --at '10 min ago' --on h1,h2 --anew",
         "free-space --keep 'from 7' --force",
-        "renew --ca-key one --ca-key two --san a,b=10.0.0.1 --days 30",
+        "renew --ca-key one --ca-key two --crl list --san a,b=10.0.0.1 --days 30",
         "rolling-restart --anew",
         "upgrade --to /opt/etcd",
     ] {

@@ -3,6 +3,7 @@
 //!
 //! Invariant: it carries out requests and records them, and decides nothing.
 
+mod ca_files;
 mod inspection;
 mod maintenance;
 mod means;
@@ -20,6 +21,7 @@ use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{ResponseHeader, StatusRequest, TxnRequest};
 
 use crate::journal::{EditOutcome, Journal, JournalEntry};
+pub use ca_files::CaFiles;
 pub use means::{Backup, KnownAs, Means, SaveSnapshot, UnpackBackup};
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);

@@ -15,6 +15,7 @@ use super::Screen;
 use crate::cluster::shared::Shared;
 use crate::commands::{Command, Outbox};
 use crate::keymap::action::Action;
+use crate::messages::access::Secret;
 use crate::messages::msg::{Msg, Reply};
 use crate::widgets::canvas::Canvas;
 use crate::widgets::hit::Hit;
@@ -130,6 +131,9 @@ impl Screen for PlanScreen {
     }
 
     fn hints(&self, shared: &Shared) -> Vec<Action> {
+        if self.queue.encrypted_key().is_some() {
+            return vec![Action::RunAll, Action::Back];
+        }
         let Some(open) = &self.open else { return vec![Action::Back] };
         if open.driver.is_busy() {
             return vec![Action::Back, Action::StopPlan, Action::ShowCommands, Action::CopyCommand];
@@ -171,6 +175,7 @@ impl Screen for PlanScreen {
                 self.queue = Queue::default();
                 out.run(Command::Return);
             }
+            None if action == Action::RunAll => self.queue.ask_for_passphrase(None),
             None => {}
         }
     }
@@ -234,7 +239,7 @@ impl Screen for PlanScreen {
         if let Some(Err(error)) = self.open.as_mut().map(|open| open.take_argument(shared)) {
             self.queue.failure = Some(error.to_string());
         }
-        if self.queue.failure.is_some() {
+        if self.queue.failure.is_some() || self.queue.encrypted_key().is_some() {
             self.open = None;
         }
         let Some(open) = &mut self.open else { return };
@@ -248,9 +253,13 @@ impl Screen for PlanScreen {
     fn prompt_entered(
         &mut self,
         shared: &Shared,
-        _out: &mut Outbox,
+        out: &mut Outbox,
         text: &str,
     ) -> Result<(), String> {
+        if self.queue.encrypted_key().is_some() {
+            self.queue.decrypt(out, Secret(text.to_owned()));
+            return Ok(());
+        }
         let Some(open) = &mut self.open else { return Ok(()) };
         open.driver
             .plan()

@@ -69,6 +69,13 @@ pub fn draw(screen: &PlanScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
 }
 
 fn without_plan(screen: &PlanScreen, shared: &Shared) -> Piece {
+    if let Some(path) = screen.queue.encrypted_key() {
+        let text = format!(
+            "{} is encrypted. Its passphrase is used once, and is not saved.",
+            path.display()
+        );
+        return (Tone::Text, text);
+    }
     let text = match (&screen.queue.failure, &screen.queue.request) {
         (Some(why), _) => return (Tone::Bad, format!("✗ {why}")),
         _ if screen.queue.is_empty() => "no plan is open",

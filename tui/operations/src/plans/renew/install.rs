@@ -31,6 +31,28 @@ impl Install {
         self.signed.lock().iter().flatten().filter(|file| file.site == self.site).cloned().collect()
     }
 
+    fn note_installed(&mut self) {
+        let mut signed = self.signed.lock();
+        let mut own = signed.iter_mut().flatten().filter(|file| file.site == self.site);
+        if let Some(file) = own.nth(self.done) {
+            file.is_installed = true;
+        }
+        self.done += 1;
+    }
+
+    /// The files that are installed, with their serial numbers.
+    fn installed(&self) -> String {
+        let text = |file: &File| {
+            format!(
+                "{} (old serial {}, new serial {})",
+                file.path,
+                file.old_serial,
+                file.certificate.serial()
+            )
+        };
+        Vec::from_iter(self.files().iter().take(self.done).map(text)).join(", ")
+    }
+
     fn paths(&self) -> String {
         Vec::from_iter(self.files().into_iter().map(|file| file.path)).join(", ")
     }
@@ -89,7 +111,10 @@ impl Step for Install {
         let (work, doing) = (self.work.clone(), "writing them".to_owned());
         match event {
             Event::Started => self.done = 0,
-            Event::Answered(Ok(_)) => self.done += 1,
+            Event::Answered(Ok(_)) => self.note_installed(),
+            Event::Answered(Err(failure)) if self.done > 0 => {
+                return Next::Failed(format!("{failure}; already installed: {}", self.installed()));
+            }
             Event::Answered(Err(failure)) => return Next::Failed(failure.text),
             Event::Polled => return Next::Wait(doing),
         }
@@ -97,7 +122,7 @@ impl Step for Install {
         else {
             return Next::Done(format!(
                 "{}; each old file is kept as FILE.before-{work}",
-                self.paths()
+                self.installed()
             ));
         };
         let pem = certificate.to_pem();

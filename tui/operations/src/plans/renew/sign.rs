@@ -2,33 +2,56 @@
 //!
 //! Invariant: it changes nothing, and no private key leaves its machine.
 
+use std::collections::BTreeMap;
+
 use client::Failure;
 use client::certificates::{Certificate, Renewal};
 use hosts::{Condition, FileRole, Outcome, Task};
 
-use super::{File, Signed, sites};
+use super::revoked::Lists;
+use super::{File, Renew, Signed, Skipped, sites};
 use crate::certificates::date;
 use crate::cluster::quorum::{Consequence, Severity};
 use crate::maintenance::{Answer, Maintenance};
 use crate::plans::step::{Check, Context, Event, Next, Situation, Step, StepId};
 use crate::request;
+use crate::session::CaFiles;
 
 /// A certificate is backdated by more than this.
 const CLOCKS_DIFFER_BY_S: u64 = 5 * 60;
 
+#[derive(Clone, Copy, Debug)]
+enum Phase {
+    Reading,
+    Signing,
+}
+
 #[derive(Debug)]
 pub struct Sign {
     options: request::Renewal,
+    ca_files: CaFiles,
+    /// Why those cannot be used.
+    flaw: Option<String>,
     signed: Signed,
+    skipped: Skipped,
+    phase: Phase,
     /// The members whose hosts were asked.
     asked: Vec<String>,
-    /// Empty until the hosts have responded.
     files: Vec<File>,
 }
 
 impl Sign {
-    pub fn new(options: request::Renewal, signed: Signed) -> Self {
-        Self { options, signed, asked: Vec::new(), files: Vec::new() }
+    pub fn new(plan: &Renew) -> Self {
+        Self {
+            options: plan.options.clone(),
+            ca_files: plan.ca_files.clone(),
+            flaw: plan.ca_files.flaw(),
+            signed: plan.signed.clone(),
+            skipped: plan.skipped.clone(),
+            phase: Phase::Reading,
+            asked: Vec::new(),
+            files: Vec::new(),
+        }
     }
 
     fn take_files(&mut self, name: &str, condition: &Condition) -> Result<(), String> {
@@ -44,12 +67,7 @@ impl Sign {
             };
             match self.files.iter_mut().find(|file| file.site == site && file.path == path) {
                 Some(file) => file.roles.push(found.role),
-                None => self.files.push(File {
-                    site: site.clone(),
-                    path,
-                    roles: vec![found.role],
-                    certificate,
-                }),
+                None => self.files.push(File::new(site.clone(), path, found.role, certificate)),
             }
         }
         Ok(())
@@ -63,6 +81,7 @@ impl Sign {
     ) -> Result<Maintenance, String> {
         let now = (context.seen.now.unix_ms / 1_000) as i64;
         let mut authorities: Vec<Certificate> = Vec::new();
+        let mut lists = Lists::new(&self.ca_files);
         for (at, answer) in answers.into_iter().enumerate() {
             let name = self.asked.get(at).cloned().unwrap_or_default();
             match answer.map_err(|failure| format!("{name}: {failure}"))? {
@@ -74,17 +93,13 @@ impl Sign {
                         ));
                     }
                     self.take_files(&name, &condition)?;
+                    lists.add(&name, condition.revocation_files)?;
                     authorities
                         .extend(condition.files.into_iter().flat_map(|file| file.certificates));
                 }
                 Answer::OwnCertificate(Some((path, certificate))) => {
                     let path = path.display().to_string();
-                    self.files.push(File {
-                        site: None,
-                        path,
-                        roles: vec![FileRole::Client],
-                        certificate,
-                    });
+                    self.files.push(File::new(None, path, FileRole::Client, certificate));
                 }
                 _ => {}
             }
@@ -92,18 +107,43 @@ impl Sign {
         if self.files.iter().all(|file| file.site.is_none()) {
             return Err("no member has a certificate in a file on its host".to_owned());
         }
-        let request::Renewal { ca_key: key_files, days, .. } = &self.options;
+        self.drop_revoked(context.seen, lists)?;
         let renewal = |file: &File| {
             Maintenance::Sign(Box::new(Renewal {
                 old: file.certificate.clone(),
                 authorities: authorities.clone(),
-                key_files: key_files.clone(),
+                keys: self.ca_files.keys.clone(),
                 names: self.names_for(file),
                 now,
-                days: *days,
+                days: self.options.days,
             }))
         };
         Ok(Maintenance::All(self.files.iter().map(renewal).collect()))
+    }
+
+    /// `lists` lacks those of the members whose hosts were not asked.
+    fn drop_revoked(&mut self, seen: &Situation<'_>, mut lists: Lists) -> Result<(), String> {
+        for site in sites(seen).filter(|site| !self.asked.contains(&site.name)) {
+            match site.runs {
+                Some(_) => lists.add(&site.name, site.revocation_files())?,
+                None => lists.add_unknown(&site.name)?,
+            }
+        }
+        for file in std::mem::take(&mut self.files) {
+            match lists.objection(&file) {
+                None => self.files.push(file),
+                Some(why) if file.roles == [FileRole::Client] => {
+                    self.skipped.lock().push((file, why))
+                }
+                Some(why) => {
+                    return Err(format!(
+                        "{} cannot be renewed, because {why}: issue a certificate for a new key with your CA",
+                        file.place()
+                    ));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Members on one host may share a file, which then gets the names of all of them.
@@ -127,18 +167,26 @@ impl Sign {
     }
 
     fn finish(&mut self, answers: Vec<Result<Answer, Failure>>) -> Next {
-        let (mut signed, mut notes) = (Vec::new(), String::new());
-        for (file, answer) in self.files.drain(..).zip(answers) {
-            let place =
-                format!("{} of {}", file.path, file.site.as_deref().unwrap_or("this machine"));
+        let mut signed = Vec::new();
+        // Copies of one certificate stay copies, so that one revocation covers them all.
+        let mut successors = BTreeMap::new();
+        for (file, answer) in self.files.iter().cloned().zip(answers) {
             match answer {
-                Ok(Answer::Signed(certificate)) => signed.push(File { certificate, ..file }),
-                Ok(_) => return Next::Failed(format!("{place} was not signed")),
-                Err(failure) if file.roles == [FileRole::Client] => {
-                    notes += &format!("; {place} stays as it is ({failure})")
+                Ok(Answer::Signed(new)) => {
+                    let original = (file.certificate.to_pem(), self.names_for(&file));
+                    let certificate = successors.entry(original).or_insert(new).clone();
+                    signed.push(File { certificate, ..file });
                 }
-                Err(failure) => return Next::Failed(format!("{place}: {failure}")),
+                Ok(_) => return Next::Failed(format!("{} was not signed", file.place())),
+                Err(failure) if file.roles == [FileRole::Client] => {
+                    self.skipped.lock().push((file, failure.to_string()))
+                }
+                Err(failure) => return Next::Failed(format!("{}: {failure}", file.place())),
             }
+        }
+        let mut notes = String::new();
+        for (file, _) in self.skipped.lock().iter() {
+            notes += &format!("; {} stays as it is", file.place());
         }
         let until =
             signed.iter().map(|file| file.certificate.validity.not_after).min().unwrap_or(0);
@@ -177,6 +225,9 @@ impl Step for Sign {
                 "this needs the private key of the CA: name its file with --ca-key".to_owned(),
             );
         }
+        if let Some(flaw) = &self.flaw {
+            return Check::Blocked(flaw.clone());
+        }
         for (member, _) in self.options.san.iter().filter_map(|text| text.rsplit_once('=')) {
             if sites(seen).all(|site| site.name != member) {
                 return Check::Blocked(format!(
@@ -200,17 +251,20 @@ impl Step for Sign {
 
     fn next(&mut self, context: &Context<'_>, event: Event) -> Next {
         let doing = "reading and signing them".to_owned();
-        match event {
-            Event::Answered(Ok(Answer::All(answers))) if self.files.is_empty() => {
+        match (self.phase, event) {
+            (Phase::Reading, Event::Answered(Ok(Answer::All(answers)))) => {
+                self.phase = Phase::Signing;
                 match self.renewals(context, answers) {
                     Ok(request) => Next::Ask(request, doing),
                     Err(why) => Next::Failed(why),
                 }
             }
-            Event::Answered(Ok(Answer::All(answers))) => self.finish(answers),
-            Event::Polled if context.awaiting => Next::Wait(doing),
+            (Phase::Signing, Event::Answered(Ok(Answer::All(answers)))) => self.finish(answers),
+            (_, Event::Polled) if context.awaiting => Next::Wait(doing),
             _ => {
+                self.phase = Phase::Reading;
                 self.files.clear();
+                self.skipped.lock().clear();
                 self.asked = sites(context.seen)
                     .filter(|site| site.has_shell())
                     .map(|site| site.name.clone())
