@@ -245,7 +245,10 @@ impl StatefulSet {
         self.lab.says(1, &format!("{command} {reader} --write"), "etcd-tui-repair");
         self.says(0, &command, "writes work");
         self.assert_whole();
-        assert_eq!(self.on_volume("etcd-1", "head -c 8 $(ls -d etcd-tui-* | tail -n 1)/member/snap/db"), "damaged\n");
+        assert_eq!(
+            self.on_volume("etcd-1", "head -c 8 $(ls -d etcd-tui-* | tail -n 1)/member/snap/db"),
+            "damaged\n"
+        );
     }
 
     /// The plan is killed once.

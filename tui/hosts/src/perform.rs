@@ -135,19 +135,18 @@ fn foreign_data(site: &Site, is_own: &dyn Fn(Ids) -> bool) -> Option<String> {
     ))
 }
 
+/// A pod that has lost its volume bootstraps again, with the ids of its first start.
+fn is_bootstrapped(site: &Site, ids: Ids) -> bool {
+    let first = site.pod.as_ref().and_then(|pod| pod.bootstrap_ids);
+    first.is_some_and(|own| (own.member, own.cluster) == (ids.member, ids.cluster))
+}
+
 /// Why a task is not carried out. `listed` are the ids of the present members.
 pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
     let name = &site.name;
     let foreign = |is_own: &dyn Fn(Ids) -> bool| foreign_data(site, is_own);
     let not_its_own = || foreign(&|ids| ids.member == site.member.id);
     let runs = || site.process.as_ref().map(|_| format!("{name} still runs: stop it first"));
-    // A pod that has lost its volume bootstraps again, with the ids of its first start.
-    let is_bootstrapped = |ids: Ids| {
-        site.pod
-            .as_ref()
-            .and_then(|pod| pod.bootstrap_ids)
-            .is_some_and(|own| (own.member, own.cluster) == (ids.member, ids.cluster))
-    };
     match task {
         Task::Pod(PodTask::Evict) => site.refusal(NodeAction::Restart),
         Task::Pod(PodTask::StartUtility | PodTask::Release) => site.rebuild_refusal(),
@@ -173,7 +172,7 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
             site.rebuild_refusal().map(|why| why + &commands::replace_by_hand(site)).or_else(|| {
                 foreign(&|ids| {
                     ids.member == site.member.id
-                        || is_bootstrapped(ids)
+                        || is_bootstrapped(site, ids)
                         || ids.cluster == *cluster && !listed.contains(&ids.member)
                 })
             })
@@ -181,7 +180,7 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
         Task::MoveAside { cluster, member, .. } => site.rebuild_refusal().or_else(|| {
             foreign(&|ids| {
                 ids.member == *member
-                    || is_bootstrapped(ids)
+                    || is_bootstrapped(site, ids)
                     || ids.cluster == *cluster && !listed.contains(&ids.member)
             })
         }),

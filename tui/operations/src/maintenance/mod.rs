@@ -45,12 +45,7 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         }
         Maintenance::Alarms => return members::alarms(pool).await.map(Answer::Alarms),
         Maintenance::Listens { url } => return listens(pool, &url).await.map(Answer::Listens),
-        Maintenance::StartTime { endpoint } => {
-            let page = client::metrics::read(pool, &endpoint).await;
-            return Ok(Answer::StartTime(
-                page.ok().and_then(|it| it.started).map(|it| (it * 1e3) as u64),
-            ));
-        }
+        Maintenance::StartTime { endpoint } => return Ok(start_time(pool, &endpoint).await),
         Maintenance::Inspect(evidence) => {
             return Ok(Answer::Evidence(probe::gather(pool, evidence).await));
         }
@@ -109,6 +104,11 @@ pub async fn perform(pool: &Pool, request: Maintenance) -> Result<Answer, Failur
         }
     }
     Ok(Answer::Done)
+}
+
+async fn start_time(pool: &Pool, endpoint: &str) -> Answer {
+    let page = client::metrics::read(pool, endpoint).await.ok();
+    Answer::StartTime(page.and_then(|page| page.started).map(|seconds| (seconds * 1e3) as u64))
 }
 
 /// Reads through a member at a revision, or at the present one for 0.

@@ -271,12 +271,11 @@ impl World {
                 | Task::Copy { .. }
                 | Task::Upgrade(_)
         );
-        if host.is_dead || host.is_full && needs_space {
-            return Err(if host.is_dead {
-                failure(FailureKind::Route)
-            } else {
-                Failure::local("no space left")
-            });
+        if host.is_dead {
+            return Err(failure(FailureKind::Route));
+        }
+        if host.is_full && needs_space {
+            return Err(Failure::local("no space left"));
         }
         let data = host.data.clone().unwrap_or_default();
         self.etcd.hosts[at]
