@@ -188,7 +188,9 @@ const OS_PLACE: &str = "node/os/src";
 const HOST_SCRIPTS: &[&str] = &[
     "tui/hosts/src/access.rs",
     "tui/hosts/src/commands",
+    "tui/hosts/src/kube/identity.rs",
     "tui/hosts/src/kube/manifests.rs",
+    "tui/hosts/src/kube/observation.rs",
     "tui/hosts/src/trial",
 ];
 

@@ -66,18 +66,23 @@ fn a_store_of_the_previous_release_is_continued_without_a_gap() {
     }
 }
 
-fn assert_memory_is_whole<T: DeserializeOwned + Serialize + Default>(release: &Path, what: &str) {
+/// `saved` gives what would be written back.
+fn assert_memory_is_whole<T: DeserializeOwned + Default, S: Serialize>(
+    release: &Path,
+    what: &str,
+    saved: fn(T) -> S,
+) {
     let file = fs::read_dir(release.join(what)).unwrap().next().unwrap().unwrap().path();
-    let now =
-        serde_json::to_value(Memory::new(release, what, "prod").read::<T>().unwrap()).unwrap();
+    let now = saved(Memory::new(release, what, "prod").read().unwrap());
+    let now = serde_json::to_value(now).unwrap();
     assert!(contains(&now, &read_json(&file)["content"]), "{}: {now}", file.display());
 }
 
 #[test]
 fn hosts_and_identities_of_every_release_are_found_and_read_whole() {
     for release in releases_with("hosts") {
-        assert_memory_is_whole::<Vec<Site>>(&release, "hosts");
-        assert_memory_is_whole::<Remembered>(&release, "identities");
+        assert_memory_is_whole(&release, "hosts", |sites: Vec<Site>| hosts::as_remembered(&sites));
+        assert_memory_is_whole(&release, "identities", |cluster: Remembered| cluster);
     }
 }
 

@@ -106,7 +106,7 @@ impl Fleet {
             && known.iter().any(has_needless_secrets)
         {
             // The next session tries again.
-            let _ = memory.save(&stored(&known));
+            let _ = memory.save(&as_remembered(&known));
         }
         if let Some(kube) = reach.kube.as_ref().filter(|_| !known.is_empty()) {
             kube.add_sites(&mut known);
@@ -192,7 +192,7 @@ impl Fleet {
         self.sites.send_if_modified(|sites| {
             let before = sites.clone();
             change(sites);
-            if stored(sites) != stored(&before) {
+            if as_remembered(sites) != as_remembered(&before) {
                 self.save(sites);
             }
             *sites != before
@@ -204,7 +204,7 @@ impl Fleet {
             && !self.is_doubted.load(Ordering::Relaxed)
         {
             // Without it, less is known next time. That must not stop a rescue now.
-            let _ = memory.save(&stored(sites));
+            let _ = memory.save(&as_remembered(sites));
         }
     }
 
@@ -346,7 +346,7 @@ impl Fleet {
     }
 }
 
-fn stored(sites: &[Site]) -> Option<Vec<serde_json::Value>> {
+pub fn as_remembered(sites: &[Site]) -> Option<Vec<serde_json::Value>> {
     let stored = |site: &Site| {
         let mut json = serde_json::to_value(to_remember(site)).ok()?;
         if is_plain_process(site) {
@@ -491,7 +491,8 @@ mod tests {
             let mut site = Site { runs: Some(runs), ..Site::default() };
             site.launch.set_variable("DSN", "marked");
             assert_eq!(has_needless_secrets(&site), !is_stored);
-            let read: Site = serde_json::from_value(stored(&[site]).unwrap().remove(0)).unwrap();
+            let read: Site =
+                serde_json::from_value(as_remembered(&[site]).unwrap().remove(0)).unwrap();
             assert_eq!(read.launch.variable("DSN"), is_stored.then_some("marked"));
         }
     }

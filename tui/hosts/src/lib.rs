@@ -56,7 +56,7 @@ pub use commands::commands;
 pub use condition::{CertificateFile, Condition, Disk, FileRole, Leftover};
 pub use environment::Environment;
 pub use etcd_facts::exit::{Exit, ExitKind};
-pub use fleet::{Control, Fleet, UpdateContext};
+pub use fleet::{Control, Fleet, UpdateContext, as_remembered};
 pub use inspect::ids_in;
 pub use kube::{Hazard, KubePlace, PodPhase, PodState};
 pub use launch::Launch;
