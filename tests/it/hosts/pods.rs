@@ -13,6 +13,18 @@ use crate::support::within;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const WRITES_EVERY: Duration = Duration::from_secs(2);
+/// Makes the stop of etcd-2 come after its start script has joined the cluster. With a password, the race stays open.
+const LATE_KUBECTL: &str = r#"[ ! -s login ] || exit 0
+real=$(command -v kubectl)
+cat >bin/kubectl <<END
+#!/bin/sh
+case "\$*" in
+*dry-run*) ;;
+*"Stopped by"*) until $real logs etcd-2 2>&1 | grep -q 'ready to serve'; do sleep 1; done ;;
+esac
+exec $real "\$@"
+END
+chmod +x bin/kubectl"#;
 
 /// kubectl and etcdctl in the lab.
 #[derive(Clone)]
@@ -256,7 +268,11 @@ impl StatefulSet {
         self.tools.kubectl("delete pvc data-etcd-2 --wait=false");
         self.says(1, "restart etcd-2", "is being deleted");
         let command = self.advice("--context prod", "data-etcd-2 is being deleted");
+        if self.is_scripted {
+            self.tools.run(LATE_KUBECTL).unwrap();
+        }
         self.lab.crash(&format!("{command} --context prod --write --force"), "as a learner");
+        self.tools.run("rm -f bin/kubectl").unwrap();
         assert_eq!(self.advice("--context prod", "has not finished"), command);
         self.says(0, &command, "writes work");
         self.assert_whole();

@@ -77,12 +77,10 @@ pub async fn perform(
                 .await;
             moved.and(kube.utilities.close(&kube.kubectl, &pod.name).await)?;
         }
-        Task::MoveAside { work: directory, .. } => {
-            if state.deleted_claim().is_some() {
-                work.recreate_held().await?;
-            }
-            work.move_aside(directory).await?;
+        Task::MoveAside { work: directory, cluster, .. } if state.deleted_claim().is_some() => {
+            work.take_new_volume(directory, *cluster).await?
         }
+        Task::MoveAside { work: directory, .. } => work.move_aside(directory).await?,
         Task::Join { work: directory, initial_cluster, .. } => {
             work.first_start(directory, initial_cluster).await?
         }
@@ -178,6 +176,20 @@ impl Work<'_> {
         .await?;
         let note = manifests::data_note(&self.pod, Some(&self.site.work_path(directory)));
         Ok(self.kube.patch(&self.pod, &note, Real).await?)
+    }
+
+    /// The new pod may start before it is held, and its script may join the cluster. That member is the successor
+    /// then, and keeps its data.
+    async fn take_new_volume(&mut self, directory: &str, cluster: u64) -> Result<(), Error> {
+        self.recreate_held().await?;
+        self.start_utility().await?;
+        let bootstrapped =
+            self.site.pod.as_ref().and_then(|pod| pod.bootstrap_ids).map(|ids| ids.member);
+        let has_joined = self
+            .site
+            .data
+            .is_some_and(|ids| ids.cluster == cluster && Some(ids.member) != bootstrapped);
+        if has_joined { Ok(()) } else { self.move_aside(directory).await }
     }
 
     async fn new_cluster(

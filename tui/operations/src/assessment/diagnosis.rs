@@ -39,6 +39,14 @@ fn of_members(inventory: &Inventory) -> Vec<Fault> {
         }
         return faults;
     }
+    // The plan starts a pod that it has stopped.
+    if let Some(plan) = unfinished::change(inventory) {
+        let is_held = |name: &String| {
+            plan.members.contains(name)
+                && inventory.evidence.named(name).is_some_and(|member| member.pod().is_some())
+        };
+        faults.retain(|fault| !fault.members.iter().all(is_held));
+    }
     faults.extend(members::moved(inventory));
     faults.extend(data::no_space(inventory));
     faults.extend(members::to_change(inventory));

@@ -158,6 +158,12 @@ impl Join {
         let member = new.find(seen).map_or(0, |member| member.id);
         Task::Join { work, member, initial_cluster: start_command::initial_cluster(&new, seen) }
     }
+
+    /// A start script may have added a voter just before its pod was stopped.
+    fn is_stopped_pod(&self, seen: &Situation<'_>) -> bool {
+        let pod = crate::plans::pods::pod(seen, &self.replacement.name);
+        pod.is_some_and(|pod| pod.phase == hosts::PodPhase::Stopped)
+    }
 }
 
 impl Step for Join {
@@ -168,7 +174,11 @@ impl Step for Join {
     fn still_holds(&self, seen: &Situation<'_>) -> bool {
         let runs =
             seen.cluster.site(&self.replacement.name).is_some_and(|site| site.process.is_some());
-        self.new.find(seen).is_some_and(|member| !member.learner || runs && !member.name.is_empty())
+        !self.is_stopped_pod(seen)
+            && self
+                .new
+                .find(seen)
+                .is_some_and(|member| !member.learner || runs && !member.name.is_empty())
     }
 
     fn intents(&self, _seen: &Situation<'_>) -> Vec<Intent> {
@@ -184,7 +194,9 @@ impl Step for Join {
 
     fn check(&self, seen: &Situation<'_>) -> Check {
         match self.new.find(seen) {
-            Some(member) if !member.learner => Check::Done("it has joined".to_owned()),
+            Some(member) if !member.learner && !self.is_stopped_pod(seen) => {
+                Check::Done("it has joined".to_owned())
+            }
             _ => harmless("it gets all data from the leader"),
         }
     }

@@ -58,8 +58,12 @@ fn resumable(seen: &Situation<'_>, saved: &SavedPlan, id: u64) -> Option<Replace
     // A voter that was put there by hand is the goal, unless it needs a replacement itself.
     let has_failed_again = successor.is_some_and(|new| {
         let is_corrupt = seen.cluster.answers().any(|status| status.reports_corrupt(new.id));
+        // This plan has stopped that pod, after its script had joined.
+        let is_held = pods::pod(seen, &goal.name)
+            .is_some_and(|pod| pod.is_held() && (!pod.is_emptied || new.name.is_empty()));
         new.id == id
             && !new.learner
+            && !is_held
             && (is_corrupt || !responds(seen, id) && saved.ending(&StepId::Join).is_none())
     });
     if is_meant && !is_restored && !has_failed_again { Some(goal.clone()) } else { None }
