@@ -8,6 +8,7 @@ use health::sides::{Side, complete, describe};
 use protocol::NodeAction;
 use text::listed;
 
+use super::state::State;
 use super::{Cause, Choice, Fault, data};
 use crate::inventory::{Depth, Inventory};
 use crate::maintenance::Witness;
@@ -146,7 +147,16 @@ fn way_to_keep(inventory: &Inventory, side: &Side) -> Vec<PlanRequest> {
     let serving =
         evidence.voters().filter(|voter| voter.serves() && side.members.contains(&voter.name));
     if serving.count() >= health::quorum(evidence.voters().count()) {
-        return others.into_iter().map(|name| PlanRequest::replace(name, Vec::new())).collect();
+        // etcd may refuse to change its members while a voter is down.
+        let stopped = evidence.voters().filter(|voter| {
+            State::of(inventory, voter) == State::Stopped
+                && voter.pod().is_none()
+                && !others.contains(&voter.name)
+        });
+        let stopped = Vec::from_iter(stopped.map(|voter| voter.name.clone()));
+        let start = (!stopped.is_empty()).then_some(PlanRequest::Act(NodeAction::Start, stopped));
+        let replacements = others.into_iter().map(|name| PlanRequest::replace(name, Vec::new()));
+        return start.into_iter().chain(replacements).collect();
     }
     let mut running = others.clone();
     running.retain(|name| {

@@ -127,6 +127,16 @@ fn a_majority_of_hashes_outweighs_the_alarm() {
 }
 
 #[test]
+fn a_stopped_voter_is_started_before_other_data_is_given_up() {
+    let found = compared(&inventory("serves stopped serves serves serves"), "n3,n4,n5 n1");
+    let Choice::Run(_, requests) = &diagnosis::diagnose(&found)[0].choices[0] else { panic!() };
+    assert_eq!(
+        Vec::from_iter(requests.iter().map(ToString::to_string)),
+        ["start n2", "replace n1"]
+    );
+}
+
+#[test]
 fn different_quotas_are_only_a_note() {
     let quotas =
         [("n1".to_owned(), Fact::Known(1 << 31)), ("n2".to_owned(), Fact::Known(1 << 33))].into();
