@@ -87,6 +87,9 @@ impl Fleet {
         let entries = &self.reach.entries;
         urls.extend(site.member.client_urls.clone());
         urls.extend(site.member.peer_urls.clone());
+        // The member list may have come while the old address was timing out.
+        let latest = self.sites().into_iter().filter(|latest| latest.name == site.name);
+        urls.extend(latest.flat_map(|latest| latest.member.client_urls));
         for other in self.sites().iter().filter(|other| other.known().is_ok()) {
             let members = crate::access::initial_members(&other.launch).into_iter();
             urls.extend(

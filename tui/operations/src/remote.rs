@@ -180,11 +180,11 @@ impl Remote {
     pub async fn await_members(&self, names: &[String]) {
         self.fleet.await_sites(names);
         self.fleet.watch();
-        for site in self.fleet.sites().iter().filter(|site| site.is_awaited && site.seen.is_none())
-        {
-            // The site keeps the failure.
-            let _ = self.fleet.look(&site.name, false).await;
-        }
+        let sites = self.fleet.sites();
+        let unseen = sites.iter().filter(|site| site.is_awaited && site.seen.is_none());
+        // Hosts that are gone time out together. The sites keep the failures.
+        let looks = Vec::from_iter(unseen.map(|site| self.fleet.look(&site.name, false)));
+        futures::future::join_all(looks).await;
     }
 
     /// The cluster as last observed.
