@@ -11,7 +11,7 @@ data:
     others=$(printf 'etcd-%d.peers:2379\n' 0 1 2 | grep -v "$POD" | paste -sd,)
     password=$(cat "${ETCD_ROOT_PASSWORD_FILE:-/dev/null}")
     export ETCDCTL_DIAL_TIMEOUT=15s ETCDCTL_COMMAND_TIMEOUT=15s
-    ask_others() { etcdctl --endpoints="$others" ${password:+--user=root:$password} "$@" 2>/dev/null; }
+    ask_others() { etcdctl --endpoints="$others" ${password:+--user=root:$password} "$@"; }
     start_hidden() { etcd >/tmp/hidden.log 2>&1 & }
     stop_hidden() { kill $! || true; wait; }
     join_anew() {

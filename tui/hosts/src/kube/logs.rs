@@ -42,9 +42,8 @@ impl Signs {
         let fatal = |log| Exit::of(log).filter(|exit| exit.kind != ExitKind::Unclear);
         let member = present.iter().rev().find_map(member_in);
         let earlier = fatal(previous).filter(|_| member.is_none());
-        let lacks_etcd = |log: &&[String]| {
-            !log.is_empty() && !log.iter().any(|line| LogLine::parse(line).is_some())
-        };
+        let lacks_etcd =
+            |log: &&[String]| !log.is_empty() && !log.iter().any(|line| is_of_server(line));
         Self {
             runs_without_etcd: [present, previous].into_iter().take_while(lacks_etcd).count()
                 as u32,
@@ -54,6 +53,16 @@ impl Signs {
             member: member.or_else(|| previous.iter().rev().find_map(member_in)),
         }
     }
+}
+
+/// A start script runs etcdctl and etcdutl, which log in the server's format.
+fn is_of_server(line: &str) -> bool {
+    let of_tools =
+        ["etcd-client", r#""logger":"client""#, "retry_interceptor.go", "snapshot/v3_snapshot.go"];
+    let (head, _) = line.split_once(r#""msg":"#).unwrap_or_default();
+    // etcdctl also warns of its own variables.
+    let is_of_tool = of_tools.iter().any(|mark| head.contains(mark)) || line.contains("ETCDCTL_");
+    LogLine::parse(line).is_some() && !is_of_tool
 }
 
 /// The first value of a field in a log of JSON lines.

@@ -291,5 +291,9 @@ fn a_start_script_that_has_just_begun_is_not_stuck() {
     {
         assert_eq!(logs::Signs::of(previous, present).runs_without_etcd, runs);
     }
+    let etcdctl =
+        [r#"{"level":"warn","logger":"etcd-client","msg":"retrying of unary invoker failed"}"#
+            .to_owned()];
+    assert_eq!(logs::Signs::of(&etcdctl, &etcdctl).runs_without_etcd, 2);
     assert_eq!(logs::Signs::of(&[], &[]).runs_without_etcd, 0);
 }
