@@ -61,6 +61,10 @@ fn a_revoked_certificate_is_not_renewed_and_the_others_report_their_serial_numbe
 
     lab.on(2, "echo damaged >/etc/lab/crl");
     lab.says(1, &renew, "/etc/lab/crl of cp2 cannot be read");
+    bash(&lab, "mkdir other; cd other; : >index; printf '[ca]\ndefault_ca=own\n[own]\ndatabase=index\n' >cnf
+        openssl req -x509 -key ../ca.key -subj /CN=other -out crt
+        openssl ca -config cnf -cert crt -keyfile ../ca.key -md sha256 -crldays 9 -gencrl -out crl");
+    lab.says(1, &format!("{renew} --crl {ca}/other/crl"), "/etc/lab/crl of cp2 cannot be read");
     let json =
         bash(&lab, "$B renew --ssh cp1 --read-key --dry-run --json --ca-key ca.key --crl crl.pem");
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();

@@ -70,8 +70,10 @@ pub async fn prepare(
             faults.iter().any(|fault| fault.cause == Cause::AddressChanged);
     }
     if let PlanRequest::Renew(renewal) = request.clone() {
-        let read = tokio::task::spawn_blocking(move || CaFiles::read(&renewal)).await;
-        preparation.ca_files = read.map_err(|error| Failure::local(error.to_string()))?;
+        let (sender, read) = tokio::sync::oneshot::channel();
+        // A pipe may never be written, and the runtime would wait for a blocking task of its own at the exit.
+        std::thread::spawn(move || drop(sender.send(CaFiles::read(&renewal))));
+        preparation.ca_files = read.await.map_err(|error| Failure::local(error.to_string()))?;
     }
     Ok(preparation)
 }

@@ -13,9 +13,12 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer as _};
 use super::certificate::serial_text;
 use super::{Certificate, TlsError, files};
 
-/// The serial number and the issuer of each revoked certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Revocations(BTreeSet<(String, String)>);
+pub struct Revocations {
+    /// The serial number and the issuer of each revoked certificate.
+    revoked: BTreeSet<(String, String)>,
+    issuers: BTreeSet<String>,
+}
 
 impl Revocations {
     /// One list in DER, or any number in PEM.
@@ -26,15 +29,16 @@ impl Revocations {
         if lists.is_empty() {
             lists.push(bytes.to_vec().into());
         }
-        let mut revoked = BTreeSet::new();
+        let (mut revoked, mut issuers) = (BTreeSet::new(), BTreeSet::new());
         for der in lists {
             let (_, list) = CertificateRevocationList::from_der(&der).ok()?;
             let issuer = list.issuer().to_string();
             for entry in list.iter_revoked_certificates() {
                 revoked.insert((serial_text(entry.raw_serial()), issuer.clone()));
             }
+            issuers.insert(issuer);
         }
-        Some(Self(revoked))
+        Some(Self { revoked, issuers })
     }
 
     pub fn read(path: &Path) -> Result<Self, TlsError> {
@@ -44,14 +48,19 @@ impl Revocations {
         })
     }
 
+    /// Whether one of the lists is that of the certificate's issuer.
+    pub fn covers(&self, certificate: &Certificate) -> bool {
+        self.issuers.contains(&certificate.validity.issuer)
+    }
+
     /// Whether the certificate's own issuer has revoked it.
     pub fn revokes(&self, certificate: &Certificate) -> bool {
-        self.0.contains(&(certificate.serial(), certificate.validity.issuer.clone()))
+        self.revoked.contains(&(certificate.serial(), certificate.validity.issuer.clone()))
     }
 
     /// Whether a port with this list refuses the certificate. etcd's `checkCRL` ignores the issuer.
     pub fn locks_out(&self, certificate: &Certificate) -> bool {
         let own = certificate.serial();
-        self.0.iter().any(|(serial, _)| *serial == own)
+        self.revoked.iter().any(|(serial, _)| *serial == own)
     }
 }

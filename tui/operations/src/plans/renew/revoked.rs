@@ -18,7 +18,10 @@ struct List {
 
 pub struct Lists {
     all: Vec<List>,
-    has_operators: bool,
+    /// The number of those, at the beginning, that the operator has given.
+    given: usize,
+    /// The places of lists that were not read, each with its roles if they are known.
+    unread: Vec<(String, Option<&'static [FileRole]>)>,
 }
 
 impl Lists {
@@ -28,31 +31,37 @@ impl Lists {
             roles: &[],
             content: content.clone(),
         });
-        Self { all: all.collect(), has_operators: !ca_files.lists.is_empty() }
+        Self { all: all.collect(), given: ca_files.lists.len(), unread: Vec::new() }
     }
 
-    pub fn add(&mut self, member: &str, files: Vec<RevocationFile>) -> Result<(), String> {
+    pub fn add(&mut self, member: &str, files: Vec<RevocationFile>) {
         for RevocationFile { path, roles, content } in files {
             let place = format!("{path} of {member}");
             match content {
                 Some(content) => self.all.push(List { place, roles, content }),
-                None => self.do_without(&place)?,
+                None => self.unread.push((place, Some(roles))),
             }
         }
-        Ok(())
     }
 
     /// A member whose settings are unknown is taken to have a list if the others do.
-    pub fn add_unknown(&self, member: &str) -> Result<(), String> {
-        if self.all.is_empty() { Ok(()) } else { self.do_without(&format!("of {member}")) }
+    pub fn add_unknown(&mut self, member: &str) {
+        if self.all.len() > self.given {
+            self.unread.push((format!("of {member}"), None));
+        }
     }
 
-    fn do_without(&self, place: &str) -> Result<(), String> {
-        if self.has_operators {
-            return Ok(());
+    /// Why it is not known whether the certificate of this file is revoked.
+    pub fn doubt(&self, file: &File) -> Option<String> {
+        if self.all[..self.given].iter().any(|list| list.content.covers(&file.certificate)) {
+            return None;
         }
-        Err(format!(
-            "the revocation list {place} cannot be read, so a revoked certificate could become valid again: give the CA's current list with --crl"
+        let (place, _) = self.unread.iter().find(|(_, roles)| {
+            roles.is_none_or(|roles| file.roles.iter().any(|role| roles.contains(role)))
+        })?;
+        Some(format!(
+            "the revocation list {place} cannot be read, so a revoked certificate could become valid again: give the current list of the CA {} with --crl",
+            text::printable(&file.certificate.validity.issuer)
         ))
     }
 

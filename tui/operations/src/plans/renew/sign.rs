@@ -93,7 +93,7 @@ impl Sign {
                         ));
                     }
                     self.take_files(&name, &condition)?;
-                    lists.add(&name, condition.revocation_files)?;
+                    lists.add(&name, condition.revocation_files);
                     authorities
                         .extend(condition.files.into_iter().flat_map(|file| file.certificates));
                 }
@@ -125,9 +125,12 @@ impl Sign {
     fn drop_revoked(&mut self, seen: &Situation<'_>, mut lists: Lists) -> Result<(), String> {
         for site in sites(seen).filter(|site| !self.asked.contains(&site.name)) {
             match site.runs {
-                Some(_) => lists.add(&site.name, site.revocation_files())?,
-                None => lists.add_unknown(&site.name)?,
+                Some(_) => lists.add(&site.name, site.revocation_files()),
+                None => lists.add_unknown(&site.name),
             }
+        }
+        if let Some(doubt) = self.files.iter().find_map(|file| lists.doubt(file)) {
+            return Err(doubt);
         }
         for file in std::mem::take(&mut self.files) {
             match lists.objection(&file) {
