@@ -37,10 +37,21 @@ fn s3_setting<'a>(profiles: &'a Profiles, key: &str) -> Option<&'a str> {
     of_service(profiles.current()?, "s3", key)
 }
 
-/// A script that names its endpoint in a variable does not depend on the state of the files.
+pub fn is_endpoint_in_variable() -> bool {
+    variable(&ENDPOINT_VARIABLES).is_some()
+}
+
+/// By the prefixes that IAM and STS give to key ids. Private services are often set up with the example of Amazon's manual.
+fn has_amazons_key_in_variable() -> bool {
+    variable(&["AWS_ACCESS_KEY_ID"]).is_some_and(|id| {
+        (id.starts_with("AKIA") || id.starts_with("ASIA")) && !id.ends_with("EXAMPLE")
+    })
+}
+
+/// A script whose variables show which service it means does not depend on the state of the files.
 pub fn read_profiles() -> Result<Profiles> {
-    if variable(&ENDPOINT_VARIABLES).is_some() {
-        return Ok(Profiles::read().unwrap_or_default());
+    if is_endpoint_in_variable() || has_amazons_key_in_variable() {
+        return Ok(Profiles::readable());
     }
     let profiles = Profiles::read()?;
     let name = profiles::name();
@@ -88,14 +99,15 @@ pub fn has_private_sts(profiles: &Profiles) -> bool {
 }
 
 fn own_endpoint(profiles: &Profiles) -> Result<Option<Endpoint>> {
-    if ignores_endpoints(profiles) {
-        return Ok(None);
-    }
     for name in ENDPOINT_VARIABLES {
         if let Some(url) = std::env::var_os(name).filter(|url| !url.is_empty()) {
             let url = url.into_string().unwrap_or_default();
             return Ok(Some(Endpoint { url, source: name.to_owned() }));
         }
+    }
+    // The aws command would ignore the variables too, which would move a working backup to Amazon.
+    if ignores_endpoints(profiles) {
+        return Ok(None);
     }
     let found = |url: &str, header: &str| Endpoint {
         url: url.to_owned(),
@@ -139,7 +151,7 @@ fn refuse_stray_endpoints(profiles: &Profiles, headers: &[String]) -> Result<()>
         }
     }
     for name in ["AWS_S3_ENDPOINT", "AWS_S3_ENDPOINT_URL"] {
-        if variable(&[name]).is_some_and(|url| is_private(&url)) {
+        if variable(&[name]).is_some_and(|url| is_private(&url)) && !has_amazons_key_in_variable() {
             return Err(Error::Refused(format!(
                 "{name} is not a setting of the aws command: put the URL into AWS_ENDPOINT_URL, or unset it to use Amazon"
             )));
@@ -206,6 +218,7 @@ fn style(bucket: &str, endpoint: &Uri, is_amazon: bool, profiles: &Profiles) -> 
     match variable(&["AWS_S3_FORCE_PATH_STYLE"]).as_deref() {
         Some("false") => return Ok(UrlStyle::VirtualHost),
         Some(_) => return Ok(UrlStyle::Path),
+        None if is_endpoint_in_variable() => return Ok(UrlStyle::Path),
         None => {}
     }
     let wants_host = match s3_setting(profiles, "addressing_style") {

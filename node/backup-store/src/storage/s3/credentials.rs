@@ -103,7 +103,13 @@ impl Credentials {
     fn load(&self) -> Result<aws::Credential> {
         let missing = |text: String| Error::io("get", "credentials")(io::Error::other(text));
         // Another program may have rotated the keys in the files.
-        let profiles = Profiles::read().map_err(|error| missing(error.to_string()))?;
+        let profiles = match Profiles::read() {
+            Ok(profiles) => profiles,
+            Err(_) if Profiles::readable().get("aws_access_key_id").is_some() => {
+                Profiles::readable()
+            }
+            Err(error) => return Err(missing(error.to_string())),
+        };
         // For these roles, the library ignores every endpoint.
         if profiles.get("role_arn").is_some()
             && profiles.get("source_profile").or(profiles.get("credential_source")).is_some()

@@ -72,6 +72,9 @@ impl S3 {
         let is_plain = bucket.base_url().scheme() == "http";
         let agent = match http::agent(ca_bundle) {
             Err(_) if is_plain => http::agent(None)?,
+            Err(_) if address::is_endpoint_in_variable() => {
+                http::agent(http::variable(&["AWS_CA_BUNDLE"]))?
+            }
             agent => agent?,
         };
         let credentials = credentials::Credentials::new(&agent)?;

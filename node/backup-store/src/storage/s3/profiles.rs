@@ -39,19 +39,29 @@ pub fn name() -> String {
 
 impl Profiles {
     pub fn read() -> Result<Self> {
+        let [config, credentials] = files();
+        Ok(Self::of(config?, credentials?))
+    }
+
+    /// Without a file that cannot be read.
+    pub fn readable() -> Self {
+        let [config, credentials] = files().map(Result::unwrap_or_default);
+        Self::of(config, credentials)
+    }
+
+    fn of(sections: Vec<(String, Section)>, credentials: Vec<(String, Section)>) -> Self {
         let mut config = Sections::new();
-        for (header, section) in read("AWS_CONFIG_FILE", "~/.aws/config")? {
+        for (header, section) in sections {
             let header = match header.as_str() {
                 "default" => "profile default".to_owned(),
                 other => shell_words::split(other).map_or(header.clone(), |words| words.join(" ")),
             };
             config.insert(header, section);
         }
-        let credentials = read("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials")?;
         for (name, section) in &credentials {
             config.entry(format!("profile {name}")).or_default().extend(section.clone());
         }
-        Ok(Self { config, credentials: credentials.into_iter().collect() })
+        Self { config, credentials: credentials.into_iter().collect() }
     }
 
     pub fn current(&self) -> Option<&Section> {
@@ -94,6 +104,13 @@ fn expand(path: &str) -> PathBuf {
         (Some(rest), Some(home)) => home.join(rest),
         _ => expanded.into(),
     }
+}
+
+fn files() -> [Result<Vec<(String, Section)>>; 2] {
+    [
+        read("AWS_CONFIG_FILE", "~/.aws/config"),
+        read("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials"),
+    ]
 }
 
 fn read(path_variable: &str, default: &str) -> Result<Vec<(String, Section)>> {
