@@ -42,3 +42,17 @@ pub async fn stop_signal() {
         _ = terminate.recv() => {}
     }
 }
+
+/// Returns when the terminal is closed, or at SIGTERM. Without a terminal, as under `nohup`, both signals keep their usual effect.
+pub async fn terminal_lost() {
+    if crate::output::can_ask()
+        && let (Ok(mut hangup), Ok(mut terminate)) =
+            (signal(SignalKind::hangup()), signal(SignalKind::terminate()))
+    {
+        tokio::select! {
+            _ = hangup.recv() => return,
+            _ = terminate.recv() => return,
+        }
+    }
+    std::future::pending().await
+}

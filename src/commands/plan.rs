@@ -10,7 +10,7 @@ use operations::plan_run::{Operator, PlanRun, StepReport, StepState};
 use operations::plans::{Argument, Consent, Finding, NodePlan, PlanKind, Status};
 use operations::session::ClusterSession;
 
-use super::interrupt::{Interrupted, or_interrupted};
+use super::interrupt::{Interrupted, or_interrupted, terminal_lost};
 use super::next_step;
 use super::target::{Found, POLL_EVERY, Permission};
 use crate::output::{self, Meter};
@@ -172,6 +172,18 @@ pub async fn observe(
     Ok((observer, context))
 }
 
+async fn carry_out_until_signal(
+    plan: &mut PlanRun,
+    terminal: &mut Terminal<'_>,
+    interrupted: &str,
+) -> anyhow::Result<()> {
+    tokio::select! {
+        biased;
+        () = terminal_lost() => Err(Interrupted(interrupted.to_owned()).into()),
+        ended = or_interrupted(carry_out(plan, terminal), || interrupted.to_owned()) => ended,
+    }
+}
+
 /// Runs the steps that are left, or shows them. `interrupted` says what Ctrl-C leaves behind.
 pub async fn run(
     mut plan: PlanRun,
@@ -194,8 +206,7 @@ pub async fn run(
         plan.clean_up().await;
         ended?;
     } else {
-        let ended =
-            or_interrupted(carry_out(&mut plan, &mut terminal), || interrupted.to_owned()).await;
+        let ended = carry_out_until_signal(&mut plan, &mut terminal, interrupted).await;
         plan.close().await;
         plan.show_progress(&mut terminal);
         if terminal.is_prompting {

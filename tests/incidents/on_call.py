@@ -53,7 +53,7 @@ class Operator:
             route = ["--ssh", ",".join(self.entries), *self.login(), "--password-from=env:PASSWORD"]
             self.run(["context", "add", "prod", *route, *flags])
 
-    def run(self, words, killed_after=None):
+    def run(self, words, killed_after=None, hangs_up=False):
         """Runs a command on a terminal, and confirms its prompts. Returns its exit code and its output."""
         print(f"$ etcd-tui {' '.join(words)}")
         began, (terminal, device) = time.monotonic(), pty.openpty()
@@ -75,7 +75,10 @@ class Operator:
                 print(f"{time.monotonic() - began:4.0f} s  {text}")
                 said += text + "\n"
             for name in re.findall(rb"Type (\S+) to", said.encode() + pending)[answered:]:
-                os.write(terminal, name + b"\n")
+                if hangs_up:
+                    os.killpg(child.pid, signal.SIGHUP)
+                else:
+                    os.write(terminal, name + b"\n")
                 answered += 1
             if killed_after and said.count("✓") >= killed_after:
                 os.kill(child.pid, signal.SIGKILL)

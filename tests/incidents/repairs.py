@@ -22,6 +22,8 @@ def roll_back(incident):
     declined = subprocess.run([operator.program, "restore", "backup.db", "--write", *operator.naming()], env=operator.variables,
                               input="", capture_output=True, text=True, check=False)
     assert "--force" in declined.stdout and not any(list(own.data.glob("etcd-tui-*/new")) for own in world.hosts), declined
+    operator.run(["restore", "backup.db", "--write", *operator.naming()], hangs_up=True)
+    assert not any(list(own.data.glob("etcd-tui-*/new")) for own in world.hosts), "a closed terminal has left the copy"
     says(incident, 0, "restore backup.db --write", "are discarded")
     assert "run `rm -r /var/lib/lab/etcd-tui-" in " ".join(operator.run(["check", *operator.naming()])[1].split())
     after = world.must(host, "get", "unwanted")
