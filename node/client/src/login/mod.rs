@@ -75,6 +75,8 @@ pub struct Session {
     user: RwLock<Option<User>>,
     login: watch::Sender<Login>,
     origins: RwLock<Origins>,
+    /// Whether a member has accepted a certificate that was discovered.
+    has_had_response: std::sync::atomic::AtomicBool,
 }
 
 impl fmt::Debug for Session {
@@ -91,6 +93,7 @@ impl Session {
             user: RwLock::new(user),
             login: watch::Sender::new(login),
             origins: RwLock::default(),
+            has_had_response: false.into(),
         })
     }
 
@@ -101,6 +104,7 @@ impl Session {
             user: RwLock::default(),
             login: watch::Sender::new(login),
             origins: RwLock::default(),
+            has_had_response: false.into(),
         })
     }
 

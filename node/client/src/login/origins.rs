@@ -21,6 +21,11 @@ impl Origins {
                     "the client certificate is from {origin}, and --cacert, --cert and --key give other files"
                 )
             }
+            (FailureKind::Broken, _, Some(origin)) => {
+                format!(
+                    "etcd also does that to a revoked certificate: this one is from {origin}, and --cert and --key give another"
+                )
+            }
             (FailureKind::Denied | FailureKind::Anonymous, _, Some(origin)) => {
                 format!(
                     "the user is that of the certificate from {origin}, and --user or --cert and --key give another"

@@ -5,6 +5,7 @@ use futures::{StreamExt as _, stream};
 use http_body_util::{BodyStream, Full, StreamBody};
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use tower::ServiceExt as _;
 
@@ -152,7 +153,9 @@ impl Service<Request<Body>> for Wire {
         }
         let (session, sent) = (self.session.clone(), self.send(request));
         Box::pin(async move {
-            let (status, is_refusal) = match sent.await {
+            let sent = sent.await;
+            session.has_had_response.fetch_or(sent.is_ok(), Ordering::Relaxed);
+            let (status, is_refusal) = match sent {
                 Ok(response) if session.has_login() => return Ok(response),
                 Ok(response) => {
                     let (response, headers) = with_early_status(response).await;
@@ -166,7 +169,9 @@ impl Service<Request<Body>> for Wire {
                 Err(error) => (Status::from_error(error), false),
             };
             let failure = Failure::from(&status);
-            if is_refusal || failure.kind == FailureKind::Tls {
+            let may_be_revoked = failure.kind == FailureKind::Broken
+                && !session.has_had_response.load(Ordering::Relaxed);
+            if is_refusal || may_be_revoked || failure.kind == FailureKind::Tls {
                 return Err(Status::from(session.origins().explain(failure)).into());
             }
             Err(status.into())
