@@ -100,6 +100,8 @@ impl Matrix {
 
     /// The trials pass on the real machine, and leave nothing there.
     fn assert_tried(&self, words: &str) {
+        // A wrapper script may have that name too.
+        let pids = self.on_machine("pgrep -x etcd");
         let said = self.lab.says(
             0,
             &format!("{words} --context prod --dry-run"),
@@ -109,8 +111,8 @@ impl Matrix {
             said.contains("cp1 can open new connections") && !said.contains("outside systemd"),
             "{said}"
         );
-        let left = "find /var/lib /run -name '*-trial-*' -o -name 'trial-start-*'; pgrep -cx etcd";
-        assert_eq!(self.on_machine(left), "1\n");
+        let left = "find /var/lib /run -name '*-trial-*' -o -name 'trial-start-*'; pgrep -x etcd";
+        assert_eq!(self.on_machine(left), pids);
     }
 
     /// A restart is refused while `file` is edited by the sed script `edit`.
@@ -131,11 +133,12 @@ impl Matrix {
         let (lab, definitions) = (&self.lab, self.definitions());
         self.assert_tried("rolling-restart");
         lab.says(0, "ps prod", runs_as);
-        lab.says(0, "logs prod cp1", "ready to serve client requests");
         lab.says(0, "kill cp1 --context prod --write", "cp1 is killed");
         assert_eq!(lab.column("state")[0], "stopped");
         self.on_machine("! pgrep -x etcd && ! journalctl -u etcd | grep 'Scheduled restart'");
         self.works("start cp1", "cp1 is ready");
+        // On a busy machine, warnings push an earlier start out of the last lines.
+        lab.says(0, "logs prod cp1", "ready to serve client requests");
         let members = self.etcdctl(2, "member list");
         self.works("replace cp1", "all members have the same data");
         assert_ne!(self.etcdctl(2, "member list"), members);
