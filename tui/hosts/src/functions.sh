@@ -234,7 +234,7 @@ become() {
 # do not act on the programs that change the user. With `command`, a name that the shell reserves is skipped.
 use_variables() {
     start_input="unset PWD OLDPWD SHLVL
-for _assignment in $1; do command export \"\$_assignment\" 2>/dev/null; done
+for _etcd_tui_variable in $1; do command export \"\$_etcd_tui_variable\" 2>/dev/null; done
 exec \"\$@\" </dev/null"
 }
 
