@@ -89,7 +89,15 @@ ask() {
 containers() {
     listed=$(timeout "${engine_seconds:-5}" "$1" ps -a --no-trunc --format '{{.ID}} {{.Image}} {{.Command}} {{.Names}}') || return
     ids=$(printf '%s\n' "$listed" | grep etcd | grep -v ' k8s_' | cut -d' ' -f1)
-    for id in $ids; do timeout "${engine_seconds:-5}" "$1" inspect "$id" || return; done
+    for id in $ids; do
+        if shown=$(timeout "${engine_seconds:-5}" "$1" inspect "$id"); then
+            printf '%s\n' "$shown"
+        else
+            # A unit that restarts may just have removed its container.
+            left=$(timeout "${engine_seconds:-5}" "$1" ps -aq --no-trunc) || return
+            case $left in *"$id"*) return 1 ;; esac
+        fi
+    done
 }
 
 # Each argument once, unless it is a template.

@@ -211,3 +211,15 @@ fn a_report_that_is_cut_anywhere_is_read() {
         assert!(host(&[whole[..end].to_owned()]).candidates.len() <= 1);
     }
 }
+
+#[test]
+fn a_container_that_is_removed_during_an_inspection_is_no_failure_of_its_engine() {
+    for (left, is_listed) in [("other", true), ("c0ffee", false)] {
+        let engine = format!(
+            "timeout() {{ case $4 in -a) echo c0ffee etcd ;; -aq) echo {left} ;; *) return 1 ;; esac; }}"
+        );
+        let script = format!("{}\n{engine}\ncontainers docker", include_str!("report.sh"));
+        let status = std::process::Command::new("sh").args(["-c", &script]).status().unwrap();
+        assert_eq!(status.success(), is_listed);
+    }
+}
