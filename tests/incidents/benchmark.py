@@ -57,6 +57,8 @@ def restore_by_hand(world):
 def timed(work):
     # Each repair keeps the old data, which would fill the disk.
     shell("find h?/data -mindepth 1 -maxdepth 1 ! -name member -exec rm -r {} +; rm -rf present.db laptop/snapshots; sync")
+    # Otherwise the side that runs first would read the databases from the disk for both.
+    shell("cat h?/data/member/snap/db >/dev/null")
     began = time.monotonic()
     work()
     return time.monotonic() - began
