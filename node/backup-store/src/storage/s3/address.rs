@@ -151,7 +151,7 @@ fn refuse_stray_endpoints(profiles: &Profiles, headers: &[String]) -> Result<()>
         }
     }
     for name in ["AWS_S3_ENDPOINT", "AWS_S3_ENDPOINT_URL"] {
-        if variable(&[name]).is_some_and(|url| is_private(&url)) && !has_amazons_key_in_variable() {
+        if variable(&[name]).is_some_and(|url| is_private(&url)) {
             return Err(Error::Refused(format!(
                 "{name} is not a setting of the aws command: put the URL into AWS_ENDPOINT_URL, or unset it to use Amazon"
             )));
