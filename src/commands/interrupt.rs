@@ -43,16 +43,13 @@ pub async fn stop_signal() {
     }
 }
 
-/// Returns when the terminal is closed, or at SIGTERM. Without a terminal, as under `nohup`, both signals keep their usual effect.
+/// Returns when the terminal is closed. Without a terminal, as under `nohup`, SIGHUP keeps its usual effect.
 pub async fn terminal_lost() {
     if crate::output::can_ask()
-        && let (Ok(mut hangup), Ok(mut terminate)) =
-            (signal(SignalKind::hangup()), signal(SignalKind::terminate()))
+        && let Ok(mut hangup) = signal(SignalKind::hangup())
     {
-        tokio::select! {
-            _ = hangup.recv() => return,
-            _ = terminate.recv() => return,
-        }
+        hangup.recv().await;
+        return;
     }
     std::future::pending().await
 }
