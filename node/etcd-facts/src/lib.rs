@@ -3,9 +3,11 @@
 //! Invariant: a fact cites etcd's source, or is tested on what a real etcd has written.
 
 mod behaviour;
+pub mod event;
 pub mod exit;
 mod flags;
 pub mod log_line;
+pub mod stamp;
 mod version;
 
 pub use behaviour::Behaviour;

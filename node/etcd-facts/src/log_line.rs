@@ -4,21 +4,9 @@
 
 use std::borrow::Cow;
 
-use serde_json::{Map, Value};
-
-/// Fields that are shown separately, or not at all.
-const KNOWN: [&str; 10] = [
-    "level",
-    "ts",
-    "timestamp",
-    "msg",
-    "message",
-    "caller",
-    "fields",
-    "target",
-    "logger",
-    "stacktrace",
-];
+use serde::Deserialize;
+use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
+use serde_json::Value;
 
 /// The parts of a log line.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -29,6 +17,8 @@ pub struct LogLine {
     pub level: String,
     /// The message.
     pub message: String,
+    /// The place in the source that has logged it, such as `wal/wal.go:802`; empty if the format has none.
+    pub caller: String,
     /// Names and values of the other fields.
     pub fields: Vec<(String, String)>,
 }
@@ -36,11 +26,28 @@ pub struct LogLine {
 impl LogLine {
     /// `None` for a line without a known format, such as one of a stack trace.
     pub fn parse(line: &str) -> Option<Self> {
-        Self::of_json(line).or_else(|| Self::of_console(line)).or_else(|| Self::of_capnslog(line))
+        Self::of_json(line)
+            .or_else(|| Self::of_console(line))
+            .or_else(|| Self::of_capnslog(line))
+            .or_else(|| Self::of_raft(line))
     }
 
     pub fn field(&self, name: &str) -> Option<&str> {
         self.fields.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
+    }
+
+    /// The package that capnslog writes before a message, such as `pkg/osutil`.
+    pub fn package(&self) -> Option<&str> {
+        let is_of_name =
+            |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || *byte == b'/';
+        let (package, rest) =
+            self.message.split_at(self.message.bytes().take_while(is_of_name).count());
+        (self.caller.is_empty() && rest.starts_with(": ")).then_some(package)
+    }
+
+    /// The message without that package.
+    pub fn text(&self) -> &str {
+        &self.message[self.package().map_or(0, |package| package.len() + ": ".len())..]
     }
 
     /// Time, level, perhaps a logger, caller, message and perhaps fields, separated by tabs.
@@ -55,12 +62,13 @@ impl LogLine {
             [
                 time,
                 level @ ("debug" | "info" | "warn" | "error" | "panic" | "fatal"),
-                ..,
+                ref middle @ ..,
                 message,
             ] => Some(Self {
                 time: time.into(),
                 level: level.into(),
                 message: message.into(),
+                caller: middle.last().copied().unwrap_or_default().into(),
                 fields,
             }),
             _ => None,
@@ -83,26 +91,76 @@ impl LogLine {
             time: time.replace(' ', "T"),
             level: level.into(),
             message: message.into(),
-            fields: Vec::new(),
+            ..Self::default()
+        })
+    }
+
+    /// `raft2026/01/02 15:04:05 INFO: message`, which raft writes beside capnslog.
+    fn of_raft(line: &str) -> Option<Self> {
+        let (time, message) = line.strip_prefix("raft")?.split_once(" INFO: ")?;
+        Some(Self {
+            time: time.replace('/', "-").replace(' ', "T"),
+            level: "info".into(),
+            message: message.into(),
+            ..Self::default()
         })
     }
 
     fn of_json(line: &str) -> Option<Self> {
-        let all: Map<String, Value> = serde_json::from_str(line).ok()?;
-        let text = |names: &[&str]| {
-            names.iter().find_map(|name| all.get(*name)?.as_str()).unwrap_or_default().to_owned()
-        };
-        let nested = all.get("fields").and_then(Value::as_object);
-        let message = nested.and_then(|fields| fields.get("message")?.as_str());
-        let own = all.iter().filter(|(name, _)| !KNOWN.contains(&name.as_str()));
-        let inner = nested.into_iter().flatten().filter(|(name, _)| name.as_str() != "message");
-        let value = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        Some(Self {
-            time: text(&["ts", "timestamp"]),
-            level: text(&["level"]).to_lowercase(),
-            message: message.map_or_else(|| text(&["msg", "message"]), str::to_owned),
-            fields: own.chain(inner).map(|(name, it)| (name.clone(), value(it))).collect(),
-        })
+        if !line.trim_start().starts_with('{') {
+            return None;
+        }
+        let mut json = serde_json::Deserializer::from_str(line);
+        let parsed = json.deserialize_map(JsonLine).ok()?;
+        json.end().ok().map(|()| parsed)
+    }
+}
+
+/// Reads the fields straight into a [`LogLine`]. A map in between would double the time for a large log.
+struct JsonLine;
+
+#[derive(Deserialize)]
+struct FieldName<'a>(#[serde(borrow)] Cow<'a, str>);
+
+impl<'a> Visitor<'a> for JsonLine {
+    type Value = LogLine;
+
+    fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("a log line")
+    }
+
+    fn visit_map<M: MapAccess<'a>>(self, mut map: M) -> Result<LogLine, M::Error> {
+        let text =
+            |value: Value| if let Value::String(text) = value { text } else { String::new() };
+        let shown =
+            |value: Value| if let Value::String(text) = value { text } else { value.to_string() };
+        let mut line = LogLine::default();
+        let mut nested = serde_json::Map::new();
+        while let Some(FieldName(name)) = map.next_key()? {
+            match &*name {
+                "level" => line.level = text(map.next_value()?).to_lowercase(),
+                "ts" => line.time = text(map.next_value()?),
+                "timestamp" if line.time.is_empty() => line.time = text(map.next_value()?),
+                "msg" => line.message = text(map.next_value()?),
+                "message" if line.message.is_empty() => line.message = text(map.next_value()?),
+                "caller" => line.caller = text(map.next_value()?),
+                "fields" => {
+                    if let Value::Object(fields) = map.next_value()? {
+                        nested = fields;
+                    }
+                }
+                "timestamp" | "message" | "target" | "logger" | "stacktrace" => {
+                    map.next_value::<IgnoredAny>()?;
+                }
+                _ => line.fields.push((name.into_owned(), shown(map.next_value()?))),
+            }
+        }
+        line.fields.sort_by(|left, right| left.0.cmp(&right.0));
+        if let Some(Value::String(message)) = nested.remove("message") {
+            line.message = message;
+        }
+        line.fields.extend(nested.into_iter().map(|(name, value)| (name, shown(value))));
+        Ok(line)
     }
 }
 
@@ -133,6 +191,9 @@ fn unwrapped(line: &str) -> Cow<'_, str> {
 }
 
 fn of_journal(line: &str) -> Option<String> {
+    if !line.contains("__REALTIME_TIMESTAMP") {
+        return None;
+    }
     let entry: Value = serde_json::from_str(line).ok()?;
     let micros = entry["__REALTIME_TIMESTAMP"].as_str()?.parse().ok()?;
     let message = match &entry["MESSAGE"] {
@@ -156,7 +217,7 @@ fn of_journal(line: &str) -> Option<String> {
 
 /// A log line as text: `15:04:05.123 info message name=value`. Other lines are unchanged.
 pub fn readable(line: &str) -> String {
-    let Some(LogLine { time, level, message, fields }) = LogLine::parse(line) else {
+    let Some(LogLine { time, level, message, fields, .. }) = LogLine::parse(line) else {
         return line.to_owned();
     };
     let clock = time.split_once('T').map_or(time.as_str(), |(_, clock)| clock);

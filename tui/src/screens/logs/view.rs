@@ -107,7 +107,7 @@ fn push(rows: &mut [Vec<Piece>], tone: Tone, part: String) {
 /// Makes a JSON log line readable: `{"level":"info","ts":"…","msg":"…","a":1}` becomes
 /// `15:04:05.123 info  msg  a=1`, in the zone `offset_s` seconds east of UTC.
 pub fn readable(line: &str, offset_s: i32) -> Vec<Piece> {
-    let Some(LogLine { time, level, message, fields }) = LogLine::parse(line) else {
+    let Some(LogLine { time, level, message, fields, .. }) = LogLine::parse(line) else {
         return vec![(Tone::Text, text::printable(line))];
     };
     let clock = local_time(&time, offset_s).unwrap_or(time);
