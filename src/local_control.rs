@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hosts::{
-    Claim, Condition, Control, Error, Exit, Launch, Member, Outcome, Process, Ran, Runs, Site, Task,
+    Claim, Condition, Control, Error, Exit, Launch, Member, Outcome, Process, Ran, RecentLog, Runs,
+    Site, Task,
 };
 use playground::spec::{ClusterSpec, NodeSpec};
 use playground::{Client, Home, PlaygroundError, engine, logs};
@@ -161,6 +162,14 @@ impl LocalControl {
             }
             Task::ReadCondition { with_log: true } => {
                 return self.condition_with_log(site).await.map(Outcome::Condition).map_err(failed);
+            }
+            Task::ReadRecentLog => {
+                let view = self.client.view().await.map_err(failed)?;
+                let path =
+                    view.node(&site.name).map(|node| node.log_path.clone()).unwrap_or_default();
+                let lines = logs::tail(path.as_ref(), 0, RecentLog::LINES)
+                    .map_err(|error| Error::Failed(error.to_string()))?;
+                return Ok(Outcome::RecentLog(RecentLog::of(&lines)));
             }
             Task::CheckProgram(_) if site.launch.is_ours() => {
                 let why = "it runs the builtin engine: rehearse an upgrade on a cluster of `up --engine etcd`";

@@ -32,6 +32,12 @@ pub struct Condition {
     pub has_link_fault: bool,
     #[serde(default)]
     pub leftovers: Vec<Leftover>,
+    /// By how many seconds the host's clock is ahead of this machine's, if that is beyond doubt.
+    #[serde(default)]
+    pub clock_ahead_s: i64,
+    /// The age of its process, in seconds.
+    #[serde(default)]
+    pub running_for_s: Option<u64>,
 }
 
 /// What a plan has left beside the member's data.
@@ -177,10 +183,16 @@ pub async fn read(shell: &Shell, site: &Site) -> Result<Condition, Error> {
         }
         None => {}
     }
+    lines.extend(site.pid().map(|pid| format!("running_for {pid}")));
     lines.push("date '+now %s'".to_owned());
+    let asked_at = jiff::Timestamp::now().as_second();
     let output = tokio::time::timeout(crate::host_timeout(), shell.run(&lines.join("\n"))).await;
     for line in String::from_utf8_lossy(&output.unwrap_or(Err(Error::Late))?).lines() {
         take_line(&mut condition, &directories, line);
+    }
+    if condition.now > 0 {
+        let answered_at = jiff::Timestamp::now().as_second().max(asked_at);
+        condition.clock_ahead_s = condition.now - condition.now.clamp(asked_at, answered_at);
     }
     condition.files.retain(|file| file.role != FileRole::Client || !file.certificates.is_empty());
     Ok(condition)
@@ -190,6 +202,7 @@ fn take_line(condition: &mut Condition, directories: &[String], line: &str) -> O
     let index = |word: &str| word.parse::<usize>().ok();
     match line.split(' ').collect::<Vec<_>>()[..] {
         ["now", seconds] => condition.now = seconds.parse().ok()?,
+        ["running-for", seconds] => condition.running_for_s = seconds.parse().ok(),
         ["etcd", "Version:", version] => condition.version = Some(text::printable(version)),
         ["leftover", kib, path] => {
             let path = String::from_utf8(STANDARD.decode(path).ok()?).ok()?;

@@ -18,6 +18,13 @@ disk() {
     fi
 }
 
+# Prints the age of process $1 in seconds. The kernel gives its start in hundredths of a second since the boot.
+running_for() {
+    start=$(started "$1")
+    read -r uptime _ </proc/uptime
+    [ -z "$start" ] || echo "running-for $((${uptime%.*} - start / 100))"
+}
+
 # Prints the size and the path of all that plans have left in the data directory $1, and beside the log $2.
 leftovers() {
     for left in "$1"/etcd-tui-[0-9]* "$1"/etcd-tui-wiped* "$1"/etcd-tui-examined.* "$2".etcd-tui-*; do

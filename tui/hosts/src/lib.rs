@@ -37,6 +37,7 @@ mod new_host;
 mod owner;
 mod perform;
 mod reach;
+mod recent_log;
 mod revocation;
 mod shell;
 mod site;
@@ -46,6 +47,7 @@ mod stored;
 mod task;
 mod timeout;
 mod trial;
+mod usage;
 mod without_scripts;
 
 pub use access::{Access, Source, client_urls_of_peers};
@@ -67,12 +69,14 @@ pub use new_host::{NewHost, Occupant};
 pub use owner::Owner;
 pub use perform::{is_done, refusal, run};
 pub use reach::{Reach, Way, own_route};
+pub use recent_log::RecentLog;
 pub use revocation::RevocationFile;
 pub use site::{ControlKind, ControlSettings, Ids, Member, Process, Runs, Site};
 pub use snapshot::{PasswordHash, StoredLogin, login_in_snapshot, revision_of_snapshot};
 pub use stored::{keys_of_database, members_of_snapshot};
 pub use task::{LogEnd, Need, Outcome, PodTask, Ran, StartKind, StoredMembers, Task};
 pub use timeout::{SLOW_AFTER, host_timeout, raise_timeout};
+pub use usage::{Descriptors, Looks, MemoryUse, Throttling, Traffic, Usage};
 
 /// Why something could not be done on a host.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

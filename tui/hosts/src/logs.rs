@@ -43,25 +43,29 @@ impl Fleet {
         Some((self.reach.kube.as_deref()?, &pod.name))
     }
 
-    async fn open_log(&self, site: &Site, follows: bool) -> Result<Child, Error> {
+    async fn open_log(&self, site: &Site, lines: usize, follows: bool) -> Result<Child, Error> {
         if let Some((kube, pod)) = self.pod_log(site) {
-            return kube.follow_log(pod, LINES).await;
+            return kube.follow_log(pod, lines).await;
         }
-        let script = log_script(site, self.settings.logs.as_deref(), LINES, follows);
+        let script = log_script(site, self.settings.logs.as_deref(), lines, follows);
         Shell::at(site.ssh.as_ref())?.spawn(&script.map_err(Error::Refused)?).await
     }
 
     /// The last lines of a member's log, without the secrets of its environment.
     pub async fn log(&self, site: &Site) -> Result<Vec<String>, Error> {
-        let lines = self.whole_lines(site).await?;
+        self.last_lines(site, LINES).await
+    }
+
+    pub(crate) async fn last_lines(&self, site: &Site, count: usize) -> Result<Vec<String>, Error> {
+        let lines = self.whole_lines(site, count).await?;
         Ok(lines.iter().map(|line| site.launch.variables.redact(line)).collect())
     }
 
-    async fn whole_lines(&self, site: &Site) -> Result<Vec<String>, Error> {
+    async fn whole_lines(&self, site: &Site, count: usize) -> Result<Vec<String>, Error> {
         if let Some((kube, pod)) = self.pod_log(site) {
-            return kube.log(pod, LINES).await;
+            return kube.log(pod, count).await;
         }
-        let mut child = self.open_log(site, false).await?;
+        let mut child = self.open_log(site, count, false).await?;
         // The script ends when its input does.
         let _input = child.stdin.take();
         let output = child.wait_with_output().await.map_err(|it| Error::Failed(it.to_string()))?;
@@ -89,7 +93,7 @@ impl Fleet {
                     changes.wait_for(|sites| find(sites).is_some()).await.map(|it| find(&it));
                 let Ok(Some(site)) = site else { return };
                 let copied = async {
-                    match fleet.open_log(&site, true).await {
+                    match fleet.open_log(&site, LINES, true).await {
                         Ok(child) => copy.all_of(child, &site.launch.variables).await,
                         Err(why) => copy.note(&format!("the log cannot be read: {why}")),
                     }

@@ -11,8 +11,8 @@ use crate::stored::{
     applied_index, examine, examine_ours, read_keys, read_log, read_members, read_our_log, summary,
 };
 use crate::{
-    Claim, Control as _, Error, Fleet, Ids, Need, Outcome, PodTask, Ran, Site, Task, condition,
-    kube, snapshot, trial, without_scripts,
+    Claim, Control as _, Error, Fleet, Ids, Need, Outcome, PodTask, Ran, RecentLog, Site, Task,
+    condition, kube, snapshot, trial, usage, without_scripts,
 };
 
 pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Claim>) -> Ran {
@@ -21,14 +21,25 @@ pub async fn perform(fleet: &Fleet, name: &str, task: &Task, claim: Option<&Clai
         // A check follows an inspection, and changes nothing.
         let seen = fleet.sites().into_iter().find(|it| it.name == name && it.known().is_ok());
         let site = match seen.filter(|_| {
-            matches!(task, Task::Check(_) | Task::ReadMembers | Task::ReadCondition { .. })
+            matches!(
+                task,
+                Task::Check(_)
+                    | Task::ReadMembers
+                    | Task::ReadCondition { .. }
+                    | Task::ReadUsage { .. }
+                    | Task::ReadRecentLog
+            )
         }) {
             Some(site) => site,
             None => fleet.look_before_task(name).await?,
         };
         // Its failure is not shown, so it must not use up the notice of another service manager.
-        if *task == Task::ReadMembers {
+        if matches!(task, Task::ReadMembers | Task::ReadUsage { .. }) {
             return run(&site, task, claim).await;
+        }
+        if *task == Task::ReadRecentLog {
+            let lines = fleet.last_lines(&site, RecentLog::LINES).await?;
+            return Ok(Outcome::RecentLog(RecentLog::of(&lines)));
         }
         if let Task::ReadCondition { with_log } = task {
             if let Some(kube) = &fleet.reach.kube {
@@ -193,6 +204,8 @@ pub fn refusal(site: &Site, task: &Task, listed: &[u64]) -> Option<String> {
         Task::Check(_)
         | Task::ReadMembers
         | Task::ReadCondition { .. }
+        | Task::ReadUsage { .. }
+        | Task::ReadRecentLog
         | Task::Unprepare { .. } => None,
         Task::InstallCertificate { .. } => site.renewal_refusal(),
         Task::Forget => Some(format!("{name} is not a node of a local cluster")),
@@ -230,6 +243,9 @@ pub async fn run(site: &Site, task: &Task, claim: Option<&Claim>) -> Result<Outc
         (Task::ReadLog, _) => return read_log(&shell, site).await,
         (Task::ReadCondition { .. }, _) => {
             return condition::read(&shell, site).await.map(Outcome::Condition);
+        }
+        (Task::ReadUsage { period, peer_urls }, _) => {
+            return Ok(Outcome::Usage(Box::new(usage::read(site, *period, peer_urls).await?)));
         }
         (Task::Prepare { snapshot: Some(original), revision, root_password, .. }, _) => {
             let raise = if can_raise_revision(&shell, site).await? {

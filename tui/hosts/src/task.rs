@@ -4,10 +4,11 @@
 //! a plan, inside the member's data directory, which keeps the old data.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use protocol::NodeAction;
 
-use crate::{Condition, Error, Member};
+use crate::{Condition, Error, Member, RecentLog, Usage};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
@@ -50,6 +51,12 @@ pub enum Task {
     ReadCondition {
         with_log: bool,
     },
+    /// Watches its process, and its connections with clients and with the members at these URLs.
+    ReadUsage {
+        period: Duration,
+        peer_urls: Vec<String>,
+    },
+    ReadRecentLog,
     /// Replaces the first certificate in a file, whose old content is kept beside it under the name of `work`.
     InstallCertificate {
         path: String,
@@ -141,6 +148,8 @@ impl Task {
                 | Self::ReadKeys
                 | Self::ReadMembers
                 | Self::ReadCondition { .. }
+                | Self::ReadUsage { .. }
+                | Self::ReadRecentLog
                 | Self::Check(_)
                 | Self::Examine
                 | Self::Pod(PodTask::StartUtility)
@@ -166,6 +175,8 @@ impl Task {
             Self::ReadLog => format!("read the log of {name}"),
             Self::ReadMembers => format!("read the member list from the data of {name}"),
             Self::ReadCondition { .. } => format!("read the disks and certificates of {name}"),
+            Self::ReadUsage { .. } => format!("watch the process of {name}"),
+            Self::ReadRecentLog => format!("read what {name} has logged"),
             Self::InstallCertificate { path, .. } => format!("renew {path} of {name}"),
             Self::Prepare { .. } => format!("prepare {name} for a new cluster"),
             Self::Unprepare { .. } => {
@@ -208,6 +219,8 @@ pub enum Outcome {
     Keys(health::sides::KeyTable),
     Members(StoredMembers),
     Condition(Condition),
+    Usage(Box<Usage>),
+    RecentLog(RecentLog),
     Program {
         version: String,
         removed: Vec<String>,

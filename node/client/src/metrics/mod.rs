@@ -1,4 +1,4 @@
-//! Reads the page `/metrics` of a member, and keeps what the terminal UI shows.
+//! Reads the page `/metrics` of a member, and keeps what is shown or judged.
 //!
 //! The result has a bounded size, whatever the page contains.
 
@@ -95,7 +95,24 @@ fn take_number(page: &mut MetricsPage, sample: &Sample<'_>) {
         "etcd_debugging_mvcc_watcher_total" => &mut page.watchers,
         "etcd_network_client_grpc_received_bytes_total" => &mut page.received,
         "etcd_network_client_grpc_sent_bytes_total" => &mut page.sent,
-        _ => return,
+        "etcd_disk_defrag_inflight" => &mut page.defragmenting,
+        "etcd_disk_backend_defrag_duration_seconds_sum" => &mut page.defragmented_seconds,
+        "etcd_mvcc_hash_rev_duration_seconds_sum" => &mut page.hashed_seconds,
+        "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds_sum" => {
+            &mut page.compaction_pauses_ms
+        }
+        "process_cpu_seconds_total" => &mut page.cpu_seconds,
+        "process_open_fds" => &mut page.open_files,
+        "process_max_fds" => &mut page.files_max,
+        name => {
+            page.is_ours |= name.starts_with("etcd_tui_");
+            if let Some(name) = name.strip_suffix("_sum").filter(|_| sample.value.is_finite())
+                && let Some(histogram) = histogram_of(page, name, sample)
+            {
+                histogram.sum += sample.value;
+            }
+            return;
+        }
     };
     *number = Some(sample.value).filter(|value| value.is_finite());
 }
@@ -116,26 +133,31 @@ fn take_requests(page: &mut MetricsPage, sample: &Sample<'_>) {
     }
 }
 
-fn take_bucket(page: &mut MetricsPage, name: &str, sample: &Sample<'_>) {
-    let histogram: &mut Histogram = match name {
+fn histogram_of<'a>(
+    page: &'a mut MetricsPage,
+    name: &str,
+    sample: &Sample<'_>,
+) -> Option<&'a mut Histogram> {
+    match name {
         "etcd_server_request_duration_seconds" => {
-            let kind = sample.label("type");
-            if !matches!(kind.as_deref(), Some("Put" | "DeleteRange" | "Txn")) {
-                return;
-            }
-            &mut page.writes
+            let is_write = matches!(&*sample.label("type")?, "Put" | "DeleteRange" | "Txn");
+            is_write.then_some(&mut page.writes)
         }
-        "etcd_disk_wal_fsync_duration_seconds" => &mut page.disk_sync,
-        "etcd_disk_backend_commit_duration_seconds" => &mut page.backend_commit,
+        "etcd_disk_wal_fsync_duration_seconds" => Some(&mut page.disk_sync),
+        "etcd_disk_backend_commit_duration_seconds" => Some(&mut page.backend_commit),
         "etcd_network_peer_round_trip_time_seconds" => {
-            let Some(peer) = sample.label("To") else { return };
+            let peer = sample.label("To")?;
             if page.round_trips.len() >= PEERS_MOST && !page.round_trips.contains_key(&*peer) {
-                return;
+                return None;
             }
-            page.round_trips.entry(peer.into_owned()).or_default()
+            Some(page.round_trips.entry(peer.into_owned()).or_default())
         }
-        _ => return,
-    };
+        _ => None,
+    }
+}
+
+fn take_bucket(page: &mut MetricsPage, name: &str, sample: &Sample<'_>) {
+    let Some(histogram) = histogram_of(page, name, sample) else { return };
     let bound = sample.label("le").and_then(|bound| bound.parse::<f64>().ok());
     if let Some(bound) = bound
         && !bound.is_nan()

@@ -42,6 +42,17 @@ pub struct MetricsPage {
     pub auth_revision: Option<f64>,
     pub received: Option<f64>,
     pub sent: Option<f64>,
+    /// 1 while it is defragmented.
+    pub defragmenting: Option<f64>,
+    /// These three are the sums of all such work since its start.
+    pub defragmented_seconds: Option<f64>,
+    pub hashed_seconds: Option<f64>,
+    pub compaction_pauses_ms: Option<f64>,
+    pub cpu_seconds: Option<f64>,
+    pub open_files: Option<f64>,
+    pub files_max: Option<f64>,
+    /// Whether the member is our own node.
+    pub is_ours: bool,
 }
 
 /// How many requests of a kind were answered.
@@ -57,6 +68,8 @@ pub struct Requests {
 pub struct Histogram {
     /// By upper bound, in ascending order. The last bound is infinite.
     buckets: Vec<(f64, f64)>,
+    /// Of all observations.
+    pub sum: f64,
 }
 
 impl Histogram {
@@ -70,6 +83,12 @@ impl Histogram {
 
     pub fn buckets(&self) -> &[(f64, f64)] {
         &self.buckets
+    }
+
+    /// The observations above the last bound that does not exceed this one.
+    pub fn above(&self, bound: f64) -> f64 {
+        let within = self.buckets.iter().rfind(|(known, _)| *known <= bound * 1.001);
+        self.count(f64::INFINITY) - within.map_or(0.0, |(_, count)| *count)
     }
 
     /// The count of a bound; 0 if the histogram does not have it yet.

@@ -67,6 +67,8 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
         | Task::ReadKeys
         | Task::ReadMembers
         | Task::ReadCondition { .. }
+        | Task::ReadUsage { .. }
+        | Task::ReadRecentLog
         | Task::Check(_)
         | Task::Examine
         | Task::Pod(_)

@@ -51,6 +51,8 @@ pub struct PodState {
     /// How many of the last two runs of its container have logged something, but no line of etcd.
     pub runs_without_etcd: u32,
     pub has_volatile_data: bool,
+    /// In thousandths of a processor.
+    pub cpu_limit_millis: Option<u64>,
     /// Where its chart keeps the password of root.
     pub root_password: Option<String>,
     /// Whether etcd-tui has moved its data aside.
@@ -328,6 +330,7 @@ impl Pod {
                 .ok()
                 .map(jiff::Timestamp::as_second),
             has_volatile_data: self.has_volatile_data(),
+            cpu_limit_millis: self.cpu_limit_millis(),
             root_password: self.root_password().map(|source| source.to_string()),
             is_emptied: self.has_hold() && self.annotation(DATA_MOVED).is_some(),
             bootstrap_ids: Some(self.bootstrap_ids()),
@@ -335,6 +338,15 @@ impl Pod {
             work_parent: parent
                 .filter(|parent| !parent.is_empty() && self.mount(parent) == self.mount(&data)),
             ..PodState::default()
+        }
+    }
+
+    /// The API server writes such a quantity as `500m` or `2`.
+    fn cpu_limit_millis(&self) -> Option<u64> {
+        let limit = self.container["resources"]["limits"]["cpu"].as_str()?;
+        match limit.strip_suffix('m') {
+            Some(millis) => millis.parse().ok(),
+            None => limit.parse::<u64>().ok()?.checked_mul(1_000),
         }
     }
 

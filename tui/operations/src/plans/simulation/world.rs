@@ -288,7 +288,9 @@ impl World {
             }
             Task::Examine if data.is_damaged => return Ok(Outcome::Damaged("bad page".into())),
             Task::Examine => return Ok(Outcome::Sound { revision: data.log.revision }),
-            Task::ReadKeys => return Ok(Outcome::Untested("the model has no keys".into())),
+            Task::ReadKeys | Task::ReadUsage { .. } | Task::ReadRecentLog => {
+                return Ok(Outcome::Untested("the model has none".into()));
+            }
             Task::ReadCondition { .. } => return Ok(Outcome::Condition(Default::default())),
             Task::ReadLog => {
                 return Ok(Outcome::Log(LogEnd {
