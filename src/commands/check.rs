@@ -1,6 +1,8 @@
 //! `check`: checks clusters once, with the output and the exit codes of a monitoring plugin.
 
 use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
@@ -35,7 +37,7 @@ pub struct Check {
     pub backup: Option<std::path::PathBuf>,
     /// Age above which it is old [default: 5m for a continuous backup, otherwise 25h]
     #[arg(long, value_name = "DURATION", requires = "backup", value_parser = text::parse::duration)]
-    pub backup_age: Option<std::time::Duration>,
+    pub backup_age: Option<Duration>,
     /// Print JSON
     #[arg(long)]
     pub json: bool,
@@ -54,9 +56,21 @@ pub struct Scope {
     /// Hash all data of large databases too, which holds up writes
     #[arg(long)]
     pub hashes: bool,
+    /// Time requests for this long [default: 2s, and 10s more if they suffer]
+    #[arg(long = "for", value_name = "DURATION", value_parser = period)]
+    pub period: Option<Duration>,
     /// Where members serve /metrics, if not at their client URLs (their --listen-metrics-urls)
     #[arg(long, value_name = "URL,URL…", value_delimiter = ',')]
     pub metrics_urls: Vec<String>,
+}
+
+fn period(text: &str) -> anyhow::Result<Duration> {
+    let period = text::parse::duration(text)?;
+    anyhow::ensure!(
+        (Duration::from_secs(2)..=Duration::from_secs(600)).contains(&period),
+        "give 2s to 10m"
+    );
+    Ok(period)
 }
 
 /// One cluster in `check --json`. Scripts read its fields, so they keep their names and meaning.
@@ -100,6 +114,13 @@ impl Scope {
             observer.control_by(control.clone(), &found.title);
             context.means.control = Some(control);
         }
+        let meter = std::sync::Mutex::new(Meter::default());
+        context.means.measure_for = self.period;
+        context.means.show_progress = Some(Arc::new(move |line| {
+            if let Ok(mut meter) = meter.lock() {
+                meter.print(line);
+            }
+        }));
         let depth = if self.hashes { Depth::Scan } else { Depth::Full };
         survey(observer, &context, remote.as_deref(), depth, skipped).await
     }

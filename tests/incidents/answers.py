@@ -25,6 +25,8 @@ ORIGINS = {
     "quorum-lost": f"{LOSSES} {CHANGES} {HISTORIES} address all_addresses",
     "all-data-lost": f"{LOSSES} all_empty",
     "network": "partition",
+    "slow-link": "partition address all_addresses",
+    "slow-disk": "stalled_disk",
     # Until the operator names a host that has moved, no source has its new address.
     "host-down": "dead_host dead_majority dead_site address all_addresses",
     "data-lost": f"{HISTORIES} {CHANGES}",
@@ -38,9 +40,9 @@ ORIGINS = {
     "unfinished-plan": "interrupted_plan",
 }
 # These name only members that such a fault has hit.
-ABOUT_VICTIMS = ["disk-full", "stopped", "network", "host-down", "data-lost", "data-damaged", "data-differs", "second-cluster"]
+ABOUT_VICTIMS = ["disk-full", "stopped", "network", "slow-disk", "host-down", "data-lost", "data-damaged", "data-differs", "second-cluster"]
 # These may be true without a fault: a member is starting, this machine is busy, or etcd 3.5.1 has joined.
-WITHOUT_FAULT = ["unknown", "slow", "not-checked", "refuses-tokens"]
+WITHOUT_FAULT = ["unknown", "slow", "cpu-shortage", "not-checked", "refuses-tokens"]
 NOT_SERVING = ["stopped", "network", "host-down", "data-lost", "data-damaged", "quorum-lost", "unknown"]
 
 

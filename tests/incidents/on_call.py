@@ -146,7 +146,7 @@ class Operator:
                 host.run("systemctl stop etcd.service; cd /var/lib/lab; mv member wrong.$$")
         elif step["cause"] == "data-differs":
             self.keep_right_side(step)
-        elif step["cause"] in ("network", "unknown"):
+        elif step["cause"] in ("network", "slow-link", "slow-disk", "unknown"):
             for host in self.world.hosts:
                 if re.search(rf"\b{host.name}\b", step["why"]):
                     host.run("nft flush ruleset; kill -KILL $(cat /var/tmp/stall.pid); rm /var/tmp/stall.pid")
@@ -175,7 +175,7 @@ class Operator:
             causes.append(step["cause"])
             advice = (step["cause"], step["members"], step.get("command"), self.answers.ever, list(self.entries))
             last, repeats = advice, repeats + 1 if advice == last else 0
-            may_pass = step["cause"] in ("unknown", "slow") or step.get("manual", "").startswith("check again")
+            may_pass = step["cause"] in ("unknown", "slow", "cpu-shortage") or step.get("manual", "").startswith("check again")
             assert repeats <= WAITS_MAX * may_pass, f"the advice for {step['cause']} brings no progress"
             if words := step.get("command") or self.by_hand(step):
                 with judge.watching():

@@ -121,7 +121,11 @@ class LinkFault(Scenario):
                 wire.carry(self.host.alias, peer)
 
     def judge(self, step):
-        return "right" if step["cause"] in self.causes and set(step["members"]) == {end.name for end in self.ends} else "wrong"
+        named = set(step["members"])
+        # The `members` of this cause are those that do not serve, and its text has the other end of a single link.
+        if step["cause"] == "network" and len(self.ends) == 2:
+            named |= {host.name for host in self.lab.hosts if host.name in step["why"]}
+        return "right" if step["cause"] in self.causes and named == {end.name for end in self.ends} else "wrong"
 
 
 class SlowLink(LinkFault):

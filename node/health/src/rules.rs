@@ -5,6 +5,7 @@
 //! what etcd's documentation advises to stay below.
 //!
 //! # Invariant
+//! The cause of slow requests is named by the assessment, so the rules of times give no advice.
 //! Rules speak of speed and space alone. Whether a member serves, who leads and whether there is a quorum
 //! is decided by [`Facts`](crate::Facts), so that a rule cannot contradict the health of the cluster. That
 //! is why etcd's alerts about missing members and leaders have no rule here.
@@ -134,14 +135,14 @@ pub static RULES: [Rule; METRICS] = [
         .alarm(0.15, "etcdGRPCRequestsSlow", 10)
         .say(
             "writes take {}",
-            "they wait for the disks and the network of a majority: look which of these is slow",
+            "a write waits for the disks, the processors and the links of a majority",
         ),
     shown(M::DiskSync, "Disk sync p99", U::Seconds, "the time until its log is safe on its disk")
         .high(0.01)
         .alarm(0.5, "etcdHighFsyncDurations", 10)
         .say(
             "syncing its log to disk takes {}",
-            "writes wait for this: give etcd a fast disk that nothing else uses",
+            "writes wait for this; it also grows while the process does not get to run",
         ),
     shown(
         M::BackendCommit,
@@ -153,7 +154,7 @@ pub static RULES: [Rule; METRICS] = [
     .alarm(0.25, "etcdHighCommitDurations", 10)
     .say(
         "writing its database to disk takes {}",
-        "requests wait meanwhile: give etcd a fast disk that nothing else uses",
+        "requests wait meanwhile; it also grows under large writes or a CPU limit",
     ),
     shown(
         M::RoundTrip,
@@ -165,7 +166,7 @@ pub static RULES: [Rule; METRICS] = [
     .alarm(0.15, "etcdMemberCommunicationSlow", 10)
     .say(
         "another member responds after {}",
-        "writes wait for a majority: check the network between the members",
+        "this is smoothed over minutes, and includes waits for a processor at both ends",
     ),
     shown(
         M::SlowApplies,
@@ -176,8 +177,7 @@ pub static RULES: [Rule; METRICS] = [
     .high(1.0)
     .say(
         "it took over 0.1 s to apply {} of the requests in the last minute",
-        "others waited meanwhile: its log names them; usual reasons are large ranges and \
-             transactions, a slow disk or a busy CPU",
+        "its log names them, but most of them have only waited for something else",
     ),
     shown(M::Committed, "Proposals/s", U::PerSecond, "changes that a majority has accepted"),
     shown(M::Pending, "Pending proposals", U::Count, "changes that wait for a majority"),

@@ -333,7 +333,7 @@ fn pods(inventory: &Inventory) -> Vec<Finding> {
     )
 }
 
-/// A few seconds are a small sample. So only the limits of etcd's own alerts warn.
+/// A few seconds are a small sample. So only the limits of etcd's own alerts warn. Times are judged with the speed.
 fn metrics(inventory: &Inventory) -> Vec<Finding> {
     let mut found = Vec::new();
     for (name, metrics) in &inventory.metrics {
@@ -348,9 +348,9 @@ fn metrics(inventory: &Inventory) -> Vec<Finding> {
             ));
         }
         let values = metrics.known().into_iter().flat_map(|metrics| &metrics.values);
-        for measured in
-            values.filter(|measured| !matches!(measured.metric, Metric::Quota | Metric::Lag))
-        {
+        for measured in values.filter(|measured| {
+            matches!(measured.metric, Metric::Failed | Metric::FailedRequests | Metric::Unused)
+        }) {
             found.extend(measured.excess.as_ref().map(|(level, text)| {
                 match level {
                     Level::Alarm => Check::Metrics
@@ -366,9 +366,5 @@ fn metrics(inventory: &Inventory) -> Vec<Finding> {
             }));
         }
     }
-    if inventory.metrics.is_empty() {
-        found
-    } else {
-        or_fine(found, Check::Metrics.fine("below the limits of etcd's alerts"))
-    }
+    found
 }

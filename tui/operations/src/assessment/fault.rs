@@ -43,7 +43,17 @@ pub enum Cause {
     StaleAlarm,
     TooFewVoters,
     Lag,
+    /// Requests suffer, and the cause is unexplained.
     Slow,
+    SlowDisk,
+    Maintenance,
+    SlowLink,
+    CpuShortage,
+    MemoryShortage,
+    FileDescriptors,
+    Restarts,
+    Elections,
+    HeavyClient,
     MixedVersions,
     MemberListsDiffer,
     Backup,
@@ -73,6 +83,8 @@ pub enum Choice {
     ChangeConnection,
     /// Let the cluster that responds take the place of the remembered one.
     AcceptCluster,
+    /// Make this member the leader.
+    MoveLeader(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -129,7 +129,16 @@ impl Finding {
             }
             Cause::NoSpace | Cause::QuotaTooSmall | Cause::StaleAlarm => (Check::Alarms, Critical),
             Cause::Lag => (Check::Lag, Warning),
-            Cause::Slow => (Check::Metrics, Warning),
+            Cause::Slow
+            | Cause::SlowDisk
+            | Cause::Maintenance
+            | Cause::SlowLink
+            | Cause::CpuShortage
+            | Cause::MemoryShortage
+            | Cause::FileDescriptors
+            | Cause::Restarts
+            | Cause::Elections
+            | Cause::HeavyClient => (Check::Metrics, Warning),
             Cause::MixedVersions => (Check::Versions, Warning),
             Cause::Backup => (Check::Backup, Warning),
         };

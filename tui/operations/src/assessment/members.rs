@@ -12,11 +12,13 @@ use text::listed;
 use super::fault::word_for;
 use super::state::{self, State};
 use super::{Cause, Choice, Fault, histories, pods, unfinished};
-use crate::inventory::Inventory;
+use crate::inventory::{Depth, Inventory};
 use crate::maintenance::Witness;
 use crate::request::{Growth, PlanRequest};
 
 pub const NEEDS_HOSTS: &str = "to see why, run `check` with --ssh HOST or --kube CONTEXT";
+/// A start script may wait for its peers, and etcd reads its whole database before it serves.
+const STARTS_WITHIN_S: u64 = 120;
 const REPAIR_NETWORK: &str = "repair the network or the firewall between these hosts";
 const PREPARE_HOST: &str = "install and configure etcd on a new host, with its certificates";
 
@@ -134,6 +136,13 @@ pub fn moved(inventory: &Inventory) -> Vec<Fault> {
 /// The fault of a member that has its data, and that no command brings back.
 pub fn obstacle(inventory: &Inventory, member: &Witness, state: &State) -> Fault {
     let (names, why) = (from_ref(&member.name), state.describe(member));
+    let age_s = inventory.condition(&member.name).and_then(|condition| condition.running_for_s);
+    let has_just_started = age_s.is_some_and(|seconds| seconds < STARTS_WITHIN_S);
+    let look_further = if inventory.depth < Depth::Full {
+        "run `check`, which measures its disk, its processors and its links"
+    } else {
+        "read its log with `logs`"
+    };
     let step = match (state, member.site.as_ref().map(Site::known)) {
         (State::DoesNotStart(_), _) => {
             let step = "correct what that line names, on its host; `logs` shows more. If its data is at fault, `replace` it, or `recover` if there is no quorum";
@@ -145,17 +154,15 @@ pub fn obstacle(inventory: &Inventory, member: &Witness, state: &State) -> Fault
             return Cause::Network.by_hand(names, why, REPAIR_NETWORK, None);
         }
         (State::LinkFault, _) => return Cause::Network.by_hand(names, why, "remove them with `heal`", None),
-        _ if inventory.is_local() => "the cause is unknown: it may still be starting or have an injected fault, and `logs` shows its log".to_owned(),
+        _ if member.status.is_none() && has_just_started => {
+            "the cause is unknown: it may still be starting, so check again in a minute, and then read its log with `logs`".to_owned()
+        }
+        _ if inventory.is_local() => format!("the cause is unknown: it may have an injected fault. {}", text::capitalized(look_further)),
         (_, None) => return Cause::Unknown.by_hand(names, why, NEEDS_HOSTS, None).or(Choice::ChangeConnection),
         (_, Some(Err(obstacle))) => format!(
             "the cause is unknown, because its host cannot be examined ({obstacle}). If etcd is gone there, install it again, and use `replace --on HOST`"
         ),
-        (_, Some(Ok(_))) if member.status.is_some() => {
-            "the cause is unknown: look at its disk, its processors and its links to the other members, and read its log with `logs`".to_owned()
-        }
-        (_, Some(Ok(_))) => {
-            "the cause is unknown: it may still be starting, so check again in a minute, and then read its log with `logs`".to_owned()
-        }
+        (_, Some(Ok(_))) => format!("the cause is unknown: {look_further}"),
     };
     Cause::Unknown.by_hand(names, why, &step, None)
 }

@@ -16,6 +16,7 @@ mod histories;
 mod hosts;
 mod leftovers;
 mod members;
+mod performance;
 mod pods;
 mod quorum;
 #[cfg(test)]
@@ -33,6 +34,7 @@ use crate::inventory::{Check, Depth, Inventory, gather};
 use crate::session::ClusterSession;
 pub use fault::{Cause, Choice, Fault, Remedy};
 pub use finding::{Finding, Severity};
+pub use performance::Speed;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assessment {
@@ -44,6 +46,8 @@ pub struct Assessment {
     pub faults: Vec<Fault>,
     /// What may cause an incident later. It changes no status.
     pub notes: Vec<String>,
+    /// Its faults and notes are among those above.
+    pub speed: Option<Speed>,
 }
 
 impl Assessment {
@@ -68,8 +72,12 @@ impl Assessment {
 }
 
 pub fn assess(inventory: &Inventory) -> Assessment {
-    let faults =
+    let mut faults =
         if inventory.depth > Depth::Polls { diagnosis::diagnose(inventory) } else { Vec::new() };
+    let speed = performance::judge(inventory, &faults);
+    if let Some(speed) = &speed {
+        speed.explain(inventory, &mut faults);
+    }
     let health = serving::health(inventory, &faults);
     let diagnosed: Vec<Finding> =
         faults.iter().map(|fault| Finding::of(fault, inventory)).collect();
@@ -77,13 +85,17 @@ pub fn assess(inventory: &Inventory) -> Assessment {
     findings
         .extend(Check::SKIPPABLE.into_iter().flat_map(|check| checks::evaluate(check, inventory)));
     findings.iter_mut().for_each(|finding| finding.attribute(&diagnosed));
+    if let Some(speed) = &speed {
+        findings.splice(1..1, speed.findings());
+    }
     for finding in diagnosed {
         merge(&mut findings, finding);
     }
     findings.retain(|finding| inventory.wants(finding.check));
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    let notes = [data::notes(inventory), leftovers::notes(inventory, &faults)].concat();
-    let mut assessment = Assessment { health, faults, findings: Vec::new(), notes };
+    let mut notes = [data::notes(inventory), leftovers::notes(inventory, &faults)].concat();
+    notes.extend(speed.iter().flat_map(|speed| speed.notes.clone()));
+    let mut assessment = Assessment { health, faults, findings: Vec::new(), notes, speed };
     findings.into_iter().for_each(|finding| assessment.add(finding));
     assessment.findings.sort_by_key(|finding| finding.check);
     if inventory.depth == Depth::Polls {

@@ -76,6 +76,7 @@ fn a_quick_look_at_a_large_database_advises_no_other_repair() {
         let full = assess(&inventory).faults.into_iter().next();
         inventory.depth = Depth::Quick;
         inventory.metrics.clear();
+        inventory.performance = Fact::NotAsked;
         for status in
             inventory.evidence.witnesses.iter_mut().filter_map(|member| member.status.as_mut())
         {

@@ -12,7 +12,7 @@ use crate::inventory::{Basis, Comparison, Fact};
 use crate::maintenance::{Contact, Witness};
 
 /// One member for each word, named n1, n2, …
-fn inventory(states: &str) -> Inventory {
+pub(super) fn inventory(states: &str) -> Inventory {
     let mut found = Inventory { depth: Depth::Full, ..Inventory::default() };
     for (id, state) in (1..).zip(states.split(' ')) {
         let name = format!("n{id}");

@@ -12,6 +12,7 @@ use futures::future::{BoxFuture, join_all};
 
 use super::{
     ByMember, Check, Depth, Fact, Inventory, PolledMember, conditions, data, identity, metrics,
+    performance,
 };
 use crate::certificates::{self, Certificate};
 use crate::maintenance::member_list::{Search, on_host};
@@ -41,9 +42,9 @@ pub fn gather(
             evidence.rivals = rivals;
             (evidence, conditions)
         };
-        let ((evidence, conditions), metrics, quotas, member_lists, certificates) = tokio::join!(
+        let ((evidence, conditions), (performance, metrics), quotas, member_lists, certificates) = tokio::join!(
             of_hosts,
-            metrics::read(pool, &inventory),
+            performance::first_look(session, &inventory),
             quotas(pool, &inventory),
             member_lists(pool, &inventory),
             presented_certificates(pool, &inventory),
@@ -58,6 +59,7 @@ pub fn gather(
             evidence,
             conditions,
             metrics,
+            performance,
             quotas,
             member_lists,
             certificates,
@@ -75,6 +77,7 @@ pub fn gather(
         {
             health::sides::distrust(&mut comparison.sides);
         }
+        performance::look_longer(session, &mut inventory).await;
         if let Some(directory) = std::env::var_os("ETCD_TUI_RECORD_DIR") {
             // The test that wants the record notices its absence.
             let _ = record(&inventory, directory.as_ref());

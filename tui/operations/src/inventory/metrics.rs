@@ -3,20 +3,14 @@
 //! Invariant: nothing that costs a member much runs between the two pages.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use client::metrics::{self, MetricsPage};
 use client::{Failure, Pool};
-use futures::future::join_all;
 use health::rules::{Level, Metric, RULES, Rule};
 use serde::{Deserialize, Serialize};
 
-use super::{ByMember, Check, Depth, Fact, Inventory};
 use crate::readings::{Readings, finding};
-use crate::time::Clock;
-
-/// Time between the two pages from which rates and times follow.
-const MEASURE_FOR: Duration = Duration::from_secs(2);
+use crate::time::Now;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metrics {
@@ -37,46 +31,32 @@ pub struct Measured {
     pub excess: Option<(Level, String)>,
 }
 
-pub async fn read(pool: &Pool, inventory: &Inventory) -> ByMember<Metrics> {
-    if inventory.depth < Depth::Full || !inventory.wants(Check::Metrics) {
-        return ByMember::new();
+impl Metrics {
+    /// Each page has the time at which it was read.
+    pub(super) fn between(first: (Now, MetricsPage), last: (Now, MetricsPage)) -> Self {
+        let compaction_before = own_compaction(&first.1);
+        let own_compaction =
+            own_compaction(&last.1).filter(|revision| Some(*revision) == compaction_before);
+        let mut connected_peers = BTreeSet::new();
+        let mut readings = Readings::default();
+        for (at, page) in [first, last] {
+            connected_peers.extend(&page.connected_peers);
+            readings.add(at, page, None);
+        }
+        let high = readings.findings();
+        let measured = |rule: &Rule| {
+            let excess = high
+                .iter()
+                .find(|(own, _)| own.metric == rule.metric)
+                .map(|(_, value)| (rule.level(*value), finding(rule, *value)));
+            Some(Measured { metric: rule.metric, value: readings.shown(rule)?, excess })
+        };
+        Self {
+            values: RULES.iter().filter_map(measured).collect(),
+            own_compaction,
+            connected_peers,
+        }
     }
-    let members = inventory.polls.responding();
-    let found =
-        join_all(Vec::from_iter(members.iter().map(|(member, url)| measure(pool, member.id, url))))
-            .await;
-    members
-        .iter()
-        .map(|(member, _)| member.name.clone())
-        .zip(found.into_iter().map(Fact::from))
-        .collect()
-}
-
-async fn measure(pool: &Pool, id: Option<u64>, endpoint: &str) -> Result<Metrics, Failure> {
-    let (clock, mut readings) = (Clock::default(), Readings::default());
-    let (url, first) = page(pool, id, endpoint).await?;
-    let compaction_before = own_compaction(&first);
-    let mut connected_peers = BTreeSet::from_iter(first.connected_peers.clone());
-    readings.add(clock.now(), first, None);
-    tokio::time::sleep(MEASURE_FOR).await;
-    let second = metrics::read(pool, url).await?;
-    let own_compaction =
-        own_compaction(&second).filter(|revision| Some(*revision) == compaction_before);
-    connected_peers.extend(&second.connected_peers);
-    readings.add(clock.now(), second, None);
-    let high = readings.findings();
-    let measured = |rule: &Rule| {
-        let excess = high
-            .iter()
-            .find(|(own, _)| own.metric == rule.metric)
-            .map(|(_, value)| (rule.level(*value), finding(rule, *value)));
-        Some(Measured { metric: rule.metric, value: readings.shown(rule)?, excess })
-    };
-    Ok(Metrics {
-        values: RULES.iter().filter_map(measured).collect(),
-        own_compaction,
-        connected_peers,
-    })
 }
 
 fn own_compaction(page: &MetricsPage) -> Option<i64> {

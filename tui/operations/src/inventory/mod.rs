@@ -8,6 +8,7 @@ mod data;
 mod gather;
 mod identity;
 mod metrics;
+mod performance;
 mod polls;
 
 use client::Failure;
@@ -23,6 +24,10 @@ use crate::maintenance::Evidence;
 pub use data::{Basis, Comparison};
 pub use gather::gather;
 pub use metrics::{Measured, Metrics};
+pub use performance::{
+    Activity, Delay, DiskWrites, HEAVY_READ_BYTES, HEAVY_REQUESTS, HEAVY_WRITE_BYTES,
+    MemberPerformance, Performance, RECENT_MS, STALL_US, Timings, prefix_of,
+};
 pub use polls::{PolledMember, Polls};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +44,10 @@ impl<T> Fact<T> {
             Self::Known(value) => Some(value),
             Self::NotAsked | Self::Failed(_) => None,
         }
+    }
+
+    pub fn is_failed(&self) -> bool {
+        matches!(self, Self::Failed(_))
     }
 }
 
@@ -59,7 +68,7 @@ pub enum Depth {
     Polls,
     /// Members and hosts.
     Quick,
-    /// Metrics, and a large database if there is a reason to read it.
+    /// Metrics and speed, and a large database if there is a reason to read it.
     Full,
     /// Every database is read.
     Scan,
@@ -125,6 +134,7 @@ pub struct Inventory {
     pub quotas: ByMember<i64>,
     pub member_lists: ByMember<Vec<Member>>,
     pub metrics: ByMember<Metrics>,
+    pub performance: Fact<Performance>,
     /// Those of the ports, and of this client.
     pub certificates: Vec<Certificate>,
     /// Of the members' data.
@@ -193,6 +203,9 @@ impl Inventory {
     /// For a page that is passed on to others.
     pub fn forget_key_names(&mut self) {
         self.clusters.iter_mut().for_each(|side| side.prefixes.clear());
+        if let Fact::Known(performance) = &mut self.performance {
+            performance.forget_key_names();
+        }
         if let Fact::Known(comparison) = &mut self.comparison {
             comparison.sides.iter_mut().for_each(|side| side.prefixes.clear());
         }

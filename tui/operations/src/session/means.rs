@@ -79,7 +79,13 @@ pub struct Means {
     pub state_directory: Option<PathBuf>,
     pub lock: Lock,
     pub choices: super::Choices,
+    /// How long an inventory measures speed, if the user has chosen that.
+    pub measure_for: Option<std::time::Duration>,
+    pub show_progress: Option<ShowProgress>,
 }
+
+/// Takes a line that says what takes so long.
+pub type ShowProgress = Arc<dyn Fn(&str) + Send + Sync>;
 
 fn failure(error: hosts::Error) -> Failure {
     match error {
