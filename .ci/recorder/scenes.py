@@ -111,7 +111,7 @@ def faults(lab: Lab) -> Pictures:
         ui.until(f"Memory .*{BAR}{{7}}")
         lab.cli("fault leader fsync-delay 120")
         ui.press("Left", "Left", *["Right"] * (int(leader[1:]) - 1))
-        slow = (r"Writes take \d{3} ms", f"the disk of {leader}", r"Disk sync.* \d{3} ms")
+        slow = (r"writes take \d{3} ms", f"cause: {leader} is the leader, and its disk", r"Disk sync.* \d{3} ms")
         yield "metrics", still(ui.until(*slow, f"┌ {leader} ", f"Memory .*{BAR}{{12}}"))
     lab.cli("fault all none")
     with opened(lab, "attach") as ui:

@@ -16,6 +16,8 @@ use crate::messages::msg::{Reply, RequestId};
 const SETTLES_WITHIN: u64 = 3;
 const IMPAIRED_EVERY: u64 = 10;
 const HEALTHY_EVERY: u64 = 60;
+/// While the screen Metrics is shown.
+const SPEED_EVERY_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]
 pub struct Assessing {
@@ -63,7 +65,8 @@ impl Model {
 
     /// After each round of polls.
     pub(super) fn assess_if_due(&mut self) {
-        let is_looked_at = self.screen().title() == "Checks";
+        let shows_speed = self.screen().title() == "Metrics";
+        let is_looked_at = shows_speed || self.screen().title() == "Checks";
         let Self { shared, assessing, out, .. } = self;
         let cluster = &shared.cluster;
         // These cause the faults, or repair them.
@@ -91,7 +94,12 @@ impl Model {
             );
             shared.assessed.iter_mut().for_each(|assessed| assessed.is_outdated = true);
         }
+        let is_stale = shared
+            .assessed
+            .as_ref()
+            .is_none_or(|assessed| shared.now.since(assessed.at) >= SPEED_EVERY_MS);
         let is_due = assessing.is_requested
+            || shows_speed && is_stale && assessing.due_in_round.is_some()
             || assessing.due_in_round.is_some_and(|round| round <= cluster.rounds);
         if !is_due || assessing.asked.is_some() || shared.is_reconnecting {
             return;

@@ -59,6 +59,15 @@ fn menu(shared: &Shared, step: &str, then: Option<&PlanRequest>, choices: &[Choi
     for choice in choices {
         let (text, command) = match choice {
             Choice::Run(text, requests) => (text.as_str(), Command::Request(requests.clone())),
+            Choice::MoveLeader(name) => {
+                let operation = Operation::Member(MemberAction::MoveLeader, name.clone());
+                entries.push(Entry::new(
+                    format!("make {name} the leader"),
+                    "",
+                    Command::Operate(operation),
+                ));
+                continue;
+            }
             _ if session.local => continue,
             Choice::ChangeConnection if session.is_saved_context => (
                 "change the hosts or the login of this connection",

@@ -35,8 +35,9 @@ pub fn lines(screen: &MetricsScreen, shared: &Shared) -> Vec<Vec<Piece>> {
         if !row.healthy() {
             page.add(Tone::Text, " ", &format!("The cluster: {}", shared.cluster.health().reason));
         }
-        let writes = screen.writes(shared, &rows);
-        page.add(writes.tone, " ", &writes.text);
+        for (tone, text) in super::verdict::paragraphs(shared) {
+            page.add(tone, " ", &text);
+        }
     }
     page.lines
 }

@@ -1,5 +1,4 @@
-//! The screen Metrics: what the members measure about themselves, why writes are slow, and what is wrong
-//! with a member.
+//! The screen Metrics: the assessment's verdict on speed, and what the members measure about themselves.
 //!
 //! The pages `/metrics` are read every two seconds while the screen is shown, and always on a local
 //! cluster. A member whose page cannot be read is shown as unknown, with the reason.
@@ -8,8 +7,8 @@
 mod explain;
 #[cfg(test)]
 pub mod tests;
+mod verdict;
 mod view;
-mod writes;
 
 use super::Screen;
 use crate::cluster::shared::Shared;
@@ -26,19 +25,15 @@ use client::Failure;
 use client::metrics::MetricsPage;
 use health::rules::{Level, Metric, RULES};
 use operations::cluster::member_row::MemberRow;
-use operations::cluster::samples::{Sample, Samples};
 use operations::readings::Readings;
 use operations::time::Now;
 use protocol::Role;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use text::order::Order as _;
-use writes::{Verdict, Voter};
 
 /// Polls are a second apart, and a little more or less.
 const READ_EVERY_MS: u64 = 1_900;
-/// Reads from which the time of the network is taken.
-const READS: usize = 5;
 
 /// A page that is read again and again.
 #[derive(Debug, Default)]
@@ -200,41 +195,6 @@ impl MetricsScreen {
             role => role == Role::Leader,
         }
     }
-
-    /// How long writes take, and why.
-    fn writes(&self, shared: &Shared, rows: &[MemberRow]) -> Verdict {
-        let has_rates = |row| self.source(shared, row).is_some_and(|it| it.readings.has_rates());
-        if !rows.iter().any(has_rates) {
-            return Verdict::unknown("Reading the metrics of the members …");
-        }
-        // The member list may be hidden from this user.
-        let are_listed = rows.iter().any(|row| row.voter);
-        let voters = rows.iter().filter(|row| row.voter || !are_listed).map(|row| {
-            let readings = self.source(shared, row).map(|source| &source.readings);
-            let value = |metric| readings.and_then(|it| it.value(metric));
-            Voter {
-                name: row.name.clone(),
-                leads: self.leads(shared, row),
-                watched_s: readings.map_or(0, Readings::watched_s),
-                write: value(Metric::Write),
-                disk_sync: value(Metric::DiskSync),
-                typical_sync: readings.and_then(Readings::typical_sync),
-                backend_commit: value(Metric::BackendCommit),
-                round_trips: readings.map(|it| it.round_trips().to_vec()).unwrap_or_default(),
-            }
-        });
-        let (reads, local) = (&shared.cluster.reads, &shared.cluster.local_reads);
-        let network = median(reads).zip(median(local)).map(|(all, local)| (all - local) / 1e6);
-        writes::verdict(&voters.collect::<Vec<_>>(), network)
-    }
-}
-
-/// Of the last reads, in microseconds.
-fn median(samples: &Samples) -> Option<f64> {
-    let value = |sample| if let Sample::Value(value) = sample { Some(value) } else { None };
-    let mut values: Vec<f64> = samples.newest(READS).filter_map(value).collect();
-    values.order_by(f64::total_cmp);
-    values.get(values.len() / 2).copied()
 }
 
 /// Colour and symbol of a value.
@@ -271,9 +231,14 @@ impl Screen for MetricsScreen {
         }
     }
 
-    fn hints(&self, _shared: &Shared) -> Vec<Action> {
+    fn hints(&self, shared: &Shared) -> Vec<Action> {
         let first = if self.explained.is_some() { Action::Back } else { Action::Explain };
-        vec![first, Action::NextMember]
+        shared
+            .fault()
+            .map(|_| Action::NextStep)
+            .into_iter()
+            .chain([first, Action::NextMember])
+            .collect()
     }
 
     fn act(&mut self, shared: &Shared, out: &mut Outbox, action: Action) {

@@ -1,11 +1,14 @@
 //! Tests of the screen.
 
+use crate::cluster::assessed::Assessed;
 use crate::messages::effect::Effect;
 use crate::messages::msg::{Msg, Reply, RequestId};
 use crate::testing::*;
 use client::metrics::{Histogram, MetricsPage, Requests};
 use client::{Failure, FailureKind};
 use health::rules::{Metric, RULES};
+use operations::assessment::{Assessment, Cause, Choice, Severity, Speed};
+use operations::inventory::Check;
 
 /// A histogram of so many observations, each group a little below its time in seconds.
 fn histogram(groups: &[(f64, f64)]) -> Histogram {
@@ -58,6 +61,7 @@ fn page(node: usize, seconds: u64, slow: Option<(u64, f64)>) -> MetricsPage {
         watchers: Some(12.0),
         received: Some(done * 640.0),
         sent: Some(done * 90.0),
+        ..MetricsPage::default()
     }
 }
 
@@ -91,7 +95,33 @@ pub fn measured(sync_s: f64) -> Scene {
         });
         scene.round().round();
     }
+    scene.model.shared.assessed = Some(Assessed {
+        assessment: assessment(&scene, sync_s),
+        at: scene.now,
+        is_outdated: false,
+    });
     scene
+}
+
+fn assessment(scene: &Scene, sync_s: f64) -> Assessment {
+    let mut speed =
+        Speed { summary: "writes take under 4 ms (measured for 2 s)".into(), ..Speed::default() };
+    if sync_s >= 0.1 {
+        let why = "n1 is the leader, and its disk takes 100 ms for a sync".to_owned();
+        let step =
+            "find what else uses the disk of n1, or move etcd's data to a faster disk of its own";
+        let mut fault = Cause::SlowDisk.by_hand(&["n1".into()], why, step, None);
+        fault.choices.push(Choice::MoveLeader("n2".into()));
+        speed.summary = "writes take 150 ms at all members (measured for 10 s)".into();
+        speed.faults.push(fault);
+    }
+    let mut assessment =
+        Assessment { health: scene.model.shared.cluster.health(), ..Assessment::default() };
+    assessment.add(Check::Quorum.fine("all serve"));
+    for fault in &speed.faults {
+        assessment.add(Check::Metrics.with_fault(Severity::Warning, fault.clone()));
+    }
+    Assessment { speed: Some(speed), ..assessment }
 }
 
 #[test]
@@ -115,11 +145,29 @@ fn pages_are_read_every_two_seconds_while_the_screen_is_shown() {
 
 #[test]
 fn the_reason_for_slow_writes_is_on_the_screen_without_a_key() {
-    let scene = measured(0.1);
+    let mut scene = measured(0.1);
     let text = scene.text();
-    assert!(text.contains("Writes take"), "{text}");
-    assert!(text.contains("the disk of n1"), "{text}");
+    assert!(text.contains("writes take 150 ms"), "{text}");
+    assert!(text.contains("cause: n1 is the leader, and its disk"), "{text}");
     assert!(text.contains("n1  Disk sync p99"), "the reason is selected: {text}");
+    let text = scene.press(&["n"]).text();
+    assert!(text.contains("make n2 the leader"), "{text}");
+}
+
+#[test]
+fn the_screen_has_no_verdict_of_its_own_and_asks_for_one() {
+    let mut scene = measured(0.1);
+    scene.model.shared.assessed = None;
+    let text = scene.text();
+    assert!(text.contains("Timing requests") && !text.contains("cause"), "{text}");
+    let asks = |scene: &mut Scene| {
+        (0..10).any(|_| {
+            scene.round().effects.iter().any(|effect| matches!(effect, Effect::Gather(..)))
+        })
+    };
+    let mut scene = Scene::local(3);
+    assert!(!asks(scene.press(&["1"])), "a local cluster is left to its load");
+    assert!(asks(scene.press(&["6"])));
 }
 
 #[test]
@@ -161,6 +209,8 @@ fn a_page_elsewhere_belongs_to_the_member_that_it_names() {
 #[test]
 fn the_screen_cluster_opens_the_explanation_of_its_member() {
     let mut scene = measured(0.1);
+    // The menu would begin with the advised step.
+    scene.model.shared.assessed = None;
     scene.press(&["1", "enter", "enter"]);
     assert_eq!(scene.screen(), "Metrics");
     let text = scene.text();

@@ -1,10 +1,9 @@
-//! Draws the screen Metrics: what writes wait for and what is above a limit in sentences, a table of
+//! Draws the screen Metrics: the verdict and what is above a limit in sentences, a table of
 //! metrics and members, and the chart of the selected one with its limits.
 
-use super::writes::Wait;
 use super::{MetricsScreen, style};
 use crate::cluster::shared::Shared;
-use crate::widgets::canvas::{Canvas, Piece};
+use crate::widgets::canvas::{Canvas, Piece, paragraphs};
 use crate::widgets::chart::{self, Limit, Scale, nice};
 use crate::widgets::hit::Hit;
 use crate::widgets::layout;
@@ -28,6 +27,8 @@ const VALUE: u16 = 13;
 /// The lines of history beside a value.
 const SPARK_LEAST: u16 = 4;
 const SPARK_MOST: u16 = 30;
+/// The frame, the heading and one metric.
+const TABLE_LEAST: u16 = 4;
 /// The shortest time on a logarithmic axis.
 const SHORTEST_S: f64 = 0.000_1;
 
@@ -39,8 +40,8 @@ struct Parts {
 
 fn parts(size: (u16, u16), sentences: usize) -> Parts {
     let body = layout::frame(size).body;
-    let most = if body.height >= 30 { 5 } else { 3 };
-    let sentences = Rect { height: (sentences as u16).min(most).min(body.height), ..body };
+    let sentences =
+        Rect { height: (sentences as u16).min(body.height.saturating_sub(TABLE_LEAST)), ..body };
     let rest = body.height - sentences.height;
     let chart = match rest {
         0..=11 => 0,
@@ -72,25 +73,11 @@ pub fn draw(screen: &MetricsScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     }
 }
 
-/// What writes wait for, then what is wrong, the worst first. One line each, but the first.
+/// The verdict, and as many of the values above a limit as there is room for, the worst first.
 fn sentences(screen: &MetricsScreen, shared: &Shared, rows: &[MemberRow]) -> Vec<Vec<Piece>> {
     let width = usize::from(shared.size.0).saturating_sub(2);
-    let writes = screen.writes(shared, rows);
-    // The first sentence is the finding; the others explain it.
-    let mut tone = writes.tone;
-    let mut lines: Vec<Vec<Piece>> = Vec::new();
-    for line in text::wrap(&writes.text, width) {
-        let (finding, rest) = line.split_at(line.find(". ").map_or(line.len(), |at| at + 1));
-        lines.push(vec![(tone, finding.to_owned()), (Tone::Text, rest.to_owned())]);
-        if finding.ends_with('.') {
-            tone = Tone::Text;
-        }
-    }
-    let is_said = |metric: Metric, row: &MemberRow| {
-        let wait = writes.wait.as_ref();
-        let is_reason = |it: &Wait| it.metric == metric && it.member.as_ref() == Some(&row.name);
-        metric == Metric::Write || wait.is_some_and(is_reason)
-    };
+    let verdict = paragraphs(&super::verdict::paragraphs(shared), width);
+    let mut lines = Vec::from_iter(verdict.into_iter().map(|piece| vec![piece]));
     let mut found: Vec<(Level, Vec<Piece>)> = Vec::new();
     for row in rows {
         let Some(source) = screen.source(shared, row) else { continue };
@@ -103,7 +90,8 @@ fn sentences(screen: &MetricsScreen, shared: &Shared, rows: &[MemberRow]) -> Vec
             ));
         }
         for (rule, value) in source.readings.findings() {
-            if is_said(rule.metric, row) {
+            // The verdict says whether these matter.
+            if rule.unit == Unit::Seconds || rule.metric == Metric::SlowApplies {
                 continue;
             }
             let level = rule.level(value);
@@ -116,7 +104,9 @@ fn sentences(screen: &MetricsScreen, shared: &Shared, rows: &[MemberRow]) -> Vec
         }
     }
     found.order_by_key(|(level, _)| std::cmp::Reverse(*level));
-    lines.extend(found.into_iter().map(|(_, line)| line));
+    let most: usize = if layout::frame(shared.size).body.height >= 30 { 5 } else { 3 };
+    let room = most.saturating_sub(lines.len());
+    lines.extend(found.into_iter().map(|(_, line)| line).take(room));
     lines
 }
 
@@ -295,7 +285,7 @@ fn selected(
     chart::draw_scaled(canvas, chart, history, scale, &limits, |it| show(rule.unit, it), tone);
 }
 
-/// A sentence about the value: what to do if it is above a limit, or else what it is.
+/// A sentence about the value: what follows if it is above a limit, or else what it is.
 fn meaning(rule: &Rule, value: Option<f64>, is_known: bool) -> String {
     match value {
         Some(value) if rule.level(value) > Level::Fine => text::capitalized(rule.advice),
