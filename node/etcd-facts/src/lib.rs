@@ -3,6 +3,7 @@
 //! Invariant: a fact cites etcd's source, or is tested on what a real etcd has written.
 
 mod behaviour;
+pub mod envelope;
 pub mod event;
 pub mod exit;
 mod flags;

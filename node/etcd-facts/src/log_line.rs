@@ -8,6 +8,29 @@ use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::Value;
 
+/// The directories in zap's `caller`, and the packages of capnslog, that an etcd server logs from.
+const SERVER_PACKAGES: [&str; 19] = [
+    "rafthttp",
+    "etcdserver",
+    "traceutil",
+    "v3rpc",
+    "txn",
+    "mvcc",
+    "wal",
+    "raft",
+    "embed",
+    "etcdmain",
+    "backend",
+    "membership",
+    "osutil",
+    "pkg",
+    "apply",
+    "read",
+    "etcdhttp",
+    "v3compactor",
+    "compactor",
+];
+
 /// The parts of a log line.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct LogLine {
@@ -48,6 +71,35 @@ impl LogLine {
     /// The message without that package.
     pub fn text(&self) -> &str {
         &self.message[self.package().map_or(0, |package| package.len() + ": ".len())..]
+    }
+
+    /// Whether an etcd server or our node has written it. Other programs use the same loggers.
+    pub fn is_of_server(&self) -> bool {
+        let place = self.package().unwrap_or(&self.caller);
+        let (directory, file) = place.split_once('/').unwrap_or((place, ""));
+        // From 3.6 on raft is a module, whose directory has the same form as that of etcd's client.
+        let is_of_raft = directory.starts_with("v3@")
+            && ["raft.go", "node.go", "log.go"].iter().any(|name| file.starts_with(name));
+        SERVER_PACKAGES.contains(&directory) || is_of_raft || file.contains(".rs:")
+    }
+
+    /// The id of the member that has written it, if the line has it.
+    pub fn own_id(&self) -> Option<u64> {
+        let in_text = || {
+            let openings = ["raft.node: ", "starting member ", "restarting member "];
+            let text = self.text();
+            openings.iter().find_map(|opening| text.strip_prefix(opening))?.split(' ').next()
+        };
+        let id = self.field("local-member-id").or_else(in_text)?;
+        u64::from_str_radix(id, 16).ok().filter(|id| *id != 0)
+    }
+
+    /// The name of that member, which it logs when it starts.
+    pub fn own_name(&self) -> Option<&str> {
+        match self.text() {
+            "starting an etcd server" | "closing etcd server" => self.field("name"),
+            text => text.strip_prefix("name = "),
+        }
     }
 
     /// Time, level, perhaps a logger, caller, message and perhaps fields, separated by tabs.
@@ -171,7 +223,7 @@ pub fn bare(line: &str) -> Cow<'_, str> {
     if line.contains('\x1b') { without_colours(&line).into() } else { line }
 }
 
-fn without_colours(line: &str) -> String {
+pub(crate) fn without_colours(line: &str) -> String {
     let mut pieces = line.split("\x1b[");
     let mut plain = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
@@ -187,32 +239,48 @@ fn unwrapped(line: &str) -> Cow<'_, str> {
     if let [_, "stderr" | "stdout", "F" | "P", rest] = line.splitn(4, ' ').collect::<Vec<_>>()[..] {
         return rest.into();
     }
-    of_journal(line).map_or(line.into(), Cow::Owned)
+    of_journal(line).map_or(line.into(), |(_, text)| text.into())
 }
 
-fn of_journal(line: &str) -> Option<String> {
+/// The fields of `journalctl -o json` that are of use. One that an entry has twice is a list.
+#[derive(Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+struct JournalEntry {
+    #[serde(rename = "__REALTIME_TIMESTAMP")]
+    micros: String,
+    #[serde(default)]
+    message: Value,
+    #[serde(default)]
+    package: Value,
+    #[serde(default)]
+    priority: Value,
+}
+
+/// When the journal has received the line, and the line.
+pub(crate) fn of_journal(line: &str) -> Option<(u64, String)> {
     if !line.contains("__REALTIME_TIMESTAMP") {
         return None;
     }
-    let entry: Value = serde_json::from_str(line).ok()?;
-    let micros = entry["__REALTIME_TIMESTAMP"].as_str()?.parse().ok()?;
-    let message = match &entry["MESSAGE"] {
-        Value::String(text) => text.clone(),
+    let entry: JournalEntry = serde_json::from_str(line).ok()?;
+    let micros: i64 = entry.micros.parse().ok()?;
+    let unix_ms = u64::try_from(micros / 1_000).ok()?;
+    let message = match entry.message {
+        Value::String(text) => text,
         // Text with a control character is a list of bytes.
-        other => String::from_utf8_lossy(
-            &serde_json::from_value::<Vec<u8>>(other.clone()).unwrap_or_default(),
-        )
-        .into_owned(),
+        other => {
+            String::from_utf8_lossy(&serde_json::from_value::<Vec<u8>>(other).unwrap_or_default())
+                .into_owned()
+        }
     };
     let message = message.trim_end().replace('\n', " ");
     // Under systemd, etcd 3.4 sends level and package as fields of the journal.
-    let Some(package) = entry["PACKAGE"].as_str().filter(|_| LogLine::parse(&message).is_none())
+    let Some(package) = entry.package.as_str().filter(|_| LogLine::parse(&message).is_none())
     else {
-        return Some(message);
+        return Some((unix_ms, message));
     };
-    let letter = "CCCEWNID".chars().nth(entry["PRIORITY"].as_str()?.parse().ok()?)?;
+    let letter = "CCCEWNID".chars().nth(entry.priority.as_str()?.parse().ok()?)?;
     let time = jiff::Timestamp::from_microsecond(micros).ok()?.strftime("%Y-%m-%d %H:%M:%S%.6fZ");
-    Some(format!("{time} {letter} | {package}: {message}"))
+    Some((unix_ms, format!("{time} {letter} | {package}: {message}")))
 }
 
 /// A log line as text: `15:04:05.123 info message name=value`. Other lines are unchanged.
