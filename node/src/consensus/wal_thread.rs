@@ -20,6 +20,8 @@ use super::wal::WalError;
 use crate::metrics::WalCounts;
 use crate::util::mailbox::Receiver;
 
+/// A longer sync is logged, as by etcd.
+const SLOW_SYNC: Duration = Duration::from_secs(1);
 /// Pause before a removal of old snapshots is repeated, because one was in use, or after an error.
 const PRUNE_PAUSE: Duration = Duration::from_secs(1);
 const PRUNE_PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
@@ -69,7 +71,11 @@ impl LogThread {
         let done = self.keeper.sync()?;
         if bytes > 0 {
             self.counts.bytes.fetch_add(bytes, Ordering::Relaxed);
-            self.counts.fsync.observe(begin.elapsed());
+            let took = begin.elapsed();
+            self.counts.fsync.observe(took);
+            if took > SLOW_SYNC {
+                tracing::warn!(?took, expected_duration = ?SLOW_SYNC, "slow fdatasync");
+            }
         }
         if done.is_empty() {
             return Ok(());
