@@ -89,7 +89,7 @@ pub struct SlowRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestStats {
     pub took: Duration,
-    /// Address and port. For a call through the JSON gateway it is the member itself.
+    /// Address and port. For a call through the JSON gateway it is the member itself. Our node leaves it empty.
     pub remote: String,
     /// Such as `/etcdserverpb.KV/Range`.
     pub method: String,
@@ -278,9 +278,10 @@ impl RequestStats {
     fn of(line: &LogLine) -> Option<Self> {
         let content = line.field("request content").unwrap_or_default();
         Some(Self {
-            took: duration(line.field("time spent")?)?,
-            remote: line.field("remote")?.to_owned(),
-            method: line.field("response type")?.to_owned(),
+            // The second names are those of our node.
+            took: duration(line.field("time spent").or(line.field("time-spent"))?)?,
+            remote: line.field("remote").unwrap_or_default().to_owned(),
+            method: line.field("response type").or(line.field("request"))?.to_owned(),
             // They are -1 for methods that have no keys.
             request_bytes: line.field("request size").and_then(|size| size.parse().ok()),
             response_bytes: line.field("response size").and_then(|size| size.parse().ok()),
@@ -381,6 +382,17 @@ mod tests {
             "raft2027/01/03 07:37:57 INFO: raft.node: 57 changed leader from 57 to 1a at term 3";
         let elected = EventKind::LeaderElected { term: 3, leader: 0x1a, previous: Some(0x57) };
         assert_eq!(kind(raft), Some(elected));
+    }
+
+    #[test]
+    fn a_slow_call_of_our_node_has_no_client() {
+        let line = r#"{"level":"warn","ts":"2027-01-03T08:32:13.033Z","caller":"api/rpc_call.rs:114","msg":"request stats","time-spent":"1.5s","request":"/etcdserverpb.KV/Range"}"#;
+        let call = RequestStats {
+            took: Duration::from_millis(1_500),
+            method: "/etcdserverpb.KV/Range".into(),
+            ..RequestStats::default()
+        };
+        assert_eq!(kind(line), Some(EventKind::RequestStats(call)));
     }
 
     #[test]
