@@ -84,7 +84,7 @@ impl Environment {
     }
 
     /// A text of etcd's without the secrets that it quotes, which are those of variables with its prefix.
-    pub(crate) fn redact(&self, text: &str) -> String {
+    pub fn redact(&self, text: &str) -> String {
         let mut text = Vec::from_iter(text.split('\n').map(without_logged_value)).join("\n");
         // A token may be the name of the cluster, and so a part of its paths and URLs.
         let is_public = |part: &str| self.shown().any(|(_, value)| value.contains(part));

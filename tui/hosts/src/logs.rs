@@ -16,6 +16,7 @@ use tokio::process::Child;
 use tokio::task::JoinSet;
 
 use crate::commands::log_script;
+use crate::managers::Tail;
 use crate::shell::Shell;
 use crate::{Environment, Error, Exit, Fleet, Site};
 
@@ -38,7 +39,10 @@ impl Fleet {
     }
 
     /// The pod whose log kubectl reads, unless the user has a command for that.
-    fn pod_log<'a>(&'a self, site: &'a Site) -> Option<(&'a crate::kube::Kube, &'a str)> {
+    pub(crate) fn pod_log<'a>(
+        &'a self,
+        site: &'a Site,
+    ) -> Option<(&'a crate::kube::Kube, &'a str)> {
         let pod = site.pod.as_ref().filter(|_| self.settings.logs.is_none())?;
         Some((self.reach.kube.as_deref()?, &pod.name))
     }
@@ -47,7 +51,7 @@ impl Fleet {
         if let Some((kube, pod)) = self.pod_log(site) {
             return kube.follow_log(pod, lines).await;
         }
-        let script = log_script(site, self.settings.logs.as_deref(), lines, follows);
+        let script = log_script(site, self.settings.logs.as_deref(), Tail::Last { lines, follows });
         Shell::at(site.ssh.as_ref())?.spawn(&script.map_err(Error::Refused)?).await
     }
 

@@ -90,7 +90,11 @@ fn scripts(site: &Site) -> Vec<(String, Vec<String>)> {
     let (manager, work) = (site.manager().unwrap(), || "etcd-tui-1".to_owned());
     let actions = NodeAction::ALL.into_iter().filter(|it| site.refusal(*it).is_none());
     let (mut tasks, mut needs): (Vec<_>, _) = (actions.map(Task::Act).collect(), vec![Need::Start]);
-    let mut others = Vec::from_iter(log_script(site, None, 1000, true).map(|it| ("logs", it)));
+    let mut others = Vec::new();
+    let last = Tail::Last { lines: 1000, follows: true };
+    for (name, tail) in [("logs", last), ("logs since", Tail::Since(1_767_366_245))] {
+        others.extend(log_script(site, None, tail).map(|it| (name, it)));
+    }
     if site.rebuild_refusal().is_none() {
         tasks.extend([
             Task::MoveAside { work: work(), cluster: 9, member: 1 },

@@ -103,21 +103,20 @@ pub fn script(site: &Site, task: &Task) -> Vec<String> {
     }
 }
 
-/// The script that prints the last lines of a member's log, and with `follows` all later ones.
-pub fn log_script(
-    site: &Site,
-    own_command: Option<&str>,
-    lines: usize,
-    follows: bool,
-) -> Result<String, String> {
+/// The script that prints a member's log.
+pub fn log_script(site: &Site, own_command: Option<&str>, tail: Tail) -> Result<String, String> {
     let manager = site.known()?.manager(&site.launch);
     if let Some(command) = own_command {
         let (name, command) = user_command(site, command);
         // It does not end by itself.
-        let limit = if follows { "" } else { "timeout 2 " };
+        let limit = match tail {
+            Tail::Last { follows: false, .. } => "timeout 2 ",
+            Tail::Last { follows: true, .. } | Tail::Since(_) => "",
+        };
         return Ok(format!("{name}\nfollow {limit}sh -c {command} || [ $? = 124 ]"));
     }
-    match manager.log(site, Tail { lines, follows }) {
+    match manager.log(site, tail) {
+        Some(command) if matches!(tail, Tail::Since(_)) => Ok(command),
         Some(command) => Ok(format!("follow {command}")),
         None => {
             Err(format!("{} logs to no file: --logs-command says how to read its log", site.name))

@@ -145,6 +145,23 @@ impl Kube {
         started.map_err(|error| child::not_run("kubectl", &error))
     }
 
+    /// kubectl for the previous run, if there was one, and for the present one; with whether it must succeed.
+    /// The kubelet may have removed the previous one, and gives neither a rotated file nor an earlier run.
+    pub async fn whole_logs(&self, pod: &str) -> Result<Vec<(Child, bool)>, Error> {
+        let pod = self.existing(pod).await?;
+        let start = |flags: &[&str]| {
+            let mut command = self.kubectl.command(&[])?;
+            command.args(arguments(&pod, 0)).args(["--tail=-1", "--timestamps"]).args(flags);
+            command.spawn().map_err(|error| child::not_run("kubectl", &error))
+        };
+        let mut runs = Vec::new();
+        if pod.state().restarts > 0 {
+            runs.push((start(&["--previous"])?, false));
+        }
+        runs.push((start(&[])?, true));
+        Ok(runs)
+    }
+
     async fn beginning(&self, pod: &Pod) -> Vec<String> {
         self.read_log(pod, 0, &["--tail=-1", "--limit-bytes=32768"]).await.unwrap_or_default()
     }

@@ -134,7 +134,12 @@ impl ServiceManager for Commands<'_> {
     fn log(&self, site: &Site, tail: Tail) -> Option<String> {
         match (process::log(site, tail), self.stop) {
             (None, Some(stop)) if self.is_supervisord => {
-                let verb = if tail.follows { " tail -f " } else { " tail -200000 " };
+                let verb = match tail {
+                    Tail::Last { follows: true, .. } => " tail -f ",
+                    Tail::Last { follows: false, .. } => " tail -200000 ",
+                    // Its files have 50 MB by default.
+                    Tail::Since(_) => " tail -50000000 ",
+                };
                 Some(stop.replacen(" stop ", verb, 1) + " stderr")
             }
             (command, _) => command,

@@ -121,12 +121,14 @@ impl ServiceManager for Container<'_> {
     }
 
     fn log(&self, _site: &Site, tail: Tail) -> Option<String> {
-        Some(format!(
-            "{} logs --tail {} {}",
-            quote(self.engine),
-            tail.arguments(),
-            quote(self.name)
-        ))
+        let engine = quote(self.engine);
+        let name = quote(self.name);
+        Some(match tail {
+            Tail::Last { lines, follows } => {
+                format!("{engine} logs --tail {} {name}", super::last_arguments(lines, follows))
+            }
+            Tail::Since(seconds) => format!("container_since {seconds} {engine} {name}"),
+        })
     }
 
     fn one_off(&self, launch: &Launch) -> Invocation {

@@ -257,20 +257,27 @@ impl Site {
     }
 }
 
-/// The last `lines` lines of a log, and with `follows` all later ones.
+/// Which end of a log is wanted.
 #[derive(Clone, Copy)]
-pub struct Tail {
-    pub lines: usize,
-    pub follows: bool,
+pub enum Tail {
+    /// With `follows`, all later lines too.
+    Last { lines: usize, follows: bool },
+    /// From these seconds since 1970 on. Its commands need the functions of `history.sh`.
+    Since(u64),
+}
+
+/// The count, and the flag with which most programs follow.
+fn last_arguments(lines: usize, follows: bool) -> String {
+    format!("{lines}{}", if follows { " -f" } else { "" })
 }
 
 impl Tail {
-    /// The count, and the flag with which most programs follow.
-    fn arguments(self) -> String {
-        format!("{}{}", self.lines, if self.follows { " -f" } else { "" })
-    }
-
     fn of_file(self, word: &str) -> String {
-        format!("tail -n {}{} {word}", self.lines, if self.follows { " -F" } else { "" })
+        match self {
+            Self::Last { lines, follows } => {
+                format!("tail -n {lines}{} {word}", if follows { " -F" } else { "" })
+            }
+            Self::Since(seconds) => format!("rotated_since {seconds} {word}"),
+        }
     }
 }

@@ -108,5 +108,8 @@ impl ServiceManager for StaticPod<'_> {
 }
 
 pub fn pod_log(tail: Tail) -> String {
-    tail.of_file(r#""$(pod_log)""#)
+    match tail {
+        Tail::Last { .. } => tail.of_file(r#""$(pod_log)""#),
+        Tail::Since(seconds) => format!("pod_logs_since {seconds}"),
+    }
 }

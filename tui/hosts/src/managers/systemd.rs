@@ -94,7 +94,14 @@ impl ServiceManager for Systemd<'_> {
 }
 
 pub fn journal(unit: &str, tail: Tail) -> String {
-    format!("journalctl -u {} -o json --all --no-pager -n {}", quote(unit), tail.arguments())
+    let unit = quote(unit);
+    match tail {
+        Tail::Last { lines, follows } => {
+            let last = super::last_arguments(lines, follows);
+            format!("journalctl -u {unit} -o json --all --no-pager -n {last}")
+        }
+        Tail::Since(seconds) => format!("journal_since {seconds} {unit}"),
+    }
 }
 
 pub fn trial(unit: &str, site: &Site) -> TrialPlan {
