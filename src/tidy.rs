@@ -90,6 +90,16 @@ const MUST_NOT_MENTION: &[(&[&str], &[&str])] = &[
         ],
         &["tokio", "tonic", "Instant::now", "SystemTime::now", "rand::"],
     ),
+    (
+        &[
+            "tui/operations/src/episodes/episode",
+            "tui/operations/src/episodes/member_log",
+            "tui/operations/src/episodes/merge",
+            "tui/operations/src/episodes/reader",
+            "tui/operations/src/episodes/report",
+        ],
+        &["tokio", "std::fs", "Instant::now", "Timestamp::now"],
+    ),
     // Their harness would silently drop such a test.
     (&["tests/it"], &["tokio::test"]),
     // Tasks of clients are measured: `turns::spawn`.

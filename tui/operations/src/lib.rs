@@ -8,6 +8,7 @@ pub mod certificates;
 pub mod cluster;
 pub mod connection_test;
 pub mod edits;
+pub mod episodes;
 pub mod exchange;
 pub mod history;
 pub mod inventory;
