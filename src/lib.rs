@@ -27,6 +27,7 @@ mod inherited;
 #[cfg(test)]
 mod interface_tests;
 mod local_control;
+mod log_files;
 mod logging;
 mod output;
 mod settings;

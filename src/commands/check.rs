@@ -9,6 +9,7 @@ use clap::builder::PossibleValuesParser;
 use futures::future::join_all;
 use operations::assessment::{Assessment, Cause, Fault, Finding, Severity, assess};
 use operations::cluster::Cluster;
+use operations::episodes::Past;
 use operations::inventory::{Check as Subject, Depth, Inventory};
 use operations::survey::survey;
 use playground::launch;
@@ -16,6 +17,7 @@ use serde::Serialize;
 use text::order::Order as _;
 
 use super::next_step::{self, NextStep};
+use super::past::{self, PastArguments};
 use super::target::{Found, POLL_EVERY, Target};
 use crate::contexts::{self, Contexts, RouteDown};
 use crate::output::{self, Meter};
@@ -41,6 +43,8 @@ pub struct Check {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    pub past: PastArguments,
     #[command(flatten)]
     pub scope: Scope,
     #[command(flatten)]
@@ -83,6 +87,8 @@ pub struct Checked {
     next: Option<NextStep>,
     later: Vec<NextStep>,
     notes: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    past: Option<Past>,
     #[serde(skip)]
     pub headline: String,
 }
@@ -158,6 +164,7 @@ impl Checked {
             next: steps.next(),
             later: steps.collect(),
             notes: assessment.notes,
+            past: None,
         }
     }
 
@@ -175,8 +182,9 @@ impl Checked {
             self.notes.iter().map(|note| format!("Note:  {note}.")).collect();
         lines.extend(self.steps());
         let advice: String = lines.iter().map(|line| format!("{line}\n")).collect();
+        let past = self.past.as_ref().map(past::text).unwrap_or_default();
         format!(
-            "{} {}: {}\n{}{advice}",
+            "{} {}: {}\n{}{advice}{past}",
             self.status.label(),
             self.cluster,
             self.headline,
@@ -186,6 +194,9 @@ impl Checked {
 }
 
 pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
+    if !arguments.past.logs.is_empty() {
+        return arguments.past.of_files(arguments.json);
+    }
     let mut meter = Meter::default();
     let clusters =
         clusters(arguments).await.unwrap_or_else(|error| vec![("all".to_owned(), Err(error))]);
@@ -212,11 +223,9 @@ pub async fn run(arguments: &Check) -> anyhow::Result<ExitCode> {
                 .await,
             );
         }
-        checked.push(Checked::new(
-            name,
-            assessment,
-            &found.map(|found| found.naming).unwrap_or_default(),
-        ));
+        let past = arguments.past.of_cluster(&name, found.as_ref()).await;
+        let naming = found.map(|found| found.naming).unwrap_or_default();
+        checked.push(Checked { past, ..Checked::new(name, assessment, &naming) });
     }
     drop(meter);
     checked.order_by_key(|it| std::cmp::Reverse(it.status));

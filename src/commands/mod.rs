@@ -43,6 +43,7 @@ pub mod node;
 pub mod node_action;
 pub mod open;
 mod open_cluster;
+mod past;
 mod plan;
 pub mod proxy;
 pub mod ps;

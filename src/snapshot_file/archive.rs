@@ -60,7 +60,8 @@ pub fn contents(
     }
 }
 
-fn head(file: &mut dyn Read) -> io::Result<Vec<u8>> {
+/// The first bytes, which tell the kind of a file.
+pub fn head(file: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     file.take(HEAD_BYTES).read_to_end(&mut head)?;
     Ok(head)

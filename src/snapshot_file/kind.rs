@@ -18,12 +18,11 @@ pub enum Kind {
 }
 
 const ENCRYPTED: &str = "encrypted: decrypt it first";
-const OTHERS: [(&[u8], &str); 9] = [
+const PACKINGS: [(&[u8], &str); 8] = [
     (b"\xfd7zXZ\0", "compressed with xz: extract it with `xz -d`"),
     (b"BZh", "compressed with bzip2: extract it with `bzip2 -d`"),
     (b"\x04\x22\x4d\x18", "compressed with lz4: extract it with `lz4 -d`"),
     (b"7z\xbc\xaf", "compressed with 7-Zip: extract it with `7z x`"),
-    (b"SQLite format 3\0", "a SQLite database (k3s without etcd), not a snapshot"),
     (b"Salted__", ENCRYPTED),
     (b"age-encryption.org/", ENCRYPTED),
     (b"-----BEGIN AGE ENCRYPTED", ENCRYPTED),
@@ -31,14 +30,22 @@ const OTHERS: [(&[u8], &str); 9] = [
 ];
 
 impl Kind {
+    /// What to do about a compression or an encryption that is not read here.
+    pub fn foreign_packing(head: &[u8]) -> Option<&'static str> {
+        PACKINGS.iter().find(|(magic, _)| head.starts_with(magic)).map(|(_, what)| *what)
+    }
+
     pub fn of(head: &[u8]) -> Self {
         let has = |at: usize, magic: &[u8]| head.get(at..).is_some_and(|it| it.starts_with(magic));
-        if let Some((_, what)) = OTHERS.iter().find(|(magic, _)| has(0, magic)) {
+        if let Some(what) = Self::foreign_packing(head) {
             return Self::Other(what);
         }
         let is_text = |byte: &u8| !byte.is_ascii_control() || byte.is_ascii_whitespace();
         match head {
             [] => Self::Other("empty: save the snapshot again"),
+            _ if has(0, b"SQLite format 3\0") => {
+                Self::Other("a SQLite database (k3s without etcd), not a snapshot")
+            }
             _ if has(16, BBOLT) => Self::Database,
             [0x1f, 0x8b, ..] => Self::Gzip,
             // The second is a frame without data, with which pzstd begins.

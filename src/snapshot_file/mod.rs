@@ -5,13 +5,13 @@
 //! - The source is only read.
 //! - What a result is known to lack is in [`SnapshotFile::losses`].
 
-mod archive;
+pub mod archive;
 mod directory;
 mod extracted;
-mod kind;
+pub mod kind;
 #[cfg(test)]
 mod tests;
-mod zstd;
+pub mod zstd;
 
 use std::io;
 

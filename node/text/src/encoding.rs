@@ -63,6 +63,21 @@ enum Encoding {
     Utf16(fn([u8; 2]) -> u16),
 }
 
+impl Encoding {
+    fn of(head: &[u8]) -> Self {
+        match head {
+            [0xff, 0xfe, ..] | [1..=127, 0, _, 0, ..] => Self::Utf16(u16::from_le_bytes),
+            [0xfe, 0xff, ..] | [0, 1..=127, 0, _, ..] => Self::Utf16(u16::from_be_bytes),
+            _ => Self::Utf8,
+        }
+    }
+}
+
+/// Whether a file that begins with these bytes is in UTF-16.
+pub fn is_utf16(head: &[u8]) -> bool {
+    matches!(Encoding::of(head), Encoding::Utf16(_))
+}
+
 /// Decodes a file of any size, part by part.
 pub struct Decoder<R> {
     file: R,
@@ -89,11 +104,7 @@ impl<R: Read> Decoder<R> {
             return Ok(None);
         }
         let is_first = self.encoding.is_none();
-        let encoding = *self.encoding.get_or_insert(match self.undecoded[..] {
-            [0xff, 0xfe, ..] | [1..=127, 0, _, 0, ..] => Encoding::Utf16(u16::from_le_bytes),
-            [0xfe, 0xff, ..] | [0, 1..=127, 0, _, ..] => Encoding::Utf16(u16::from_be_bytes),
-            _ => Encoding::Utf8,
-        });
+        let encoding = *self.encoding.get_or_insert(Encoding::of(&self.undecoded));
         let (text, used) = valid_start(&self.undecoded, encoding);
         self.undecoded.drain(..used);
         self.check_zeros(&text)?;

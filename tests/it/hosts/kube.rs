@@ -156,6 +156,25 @@ fn pods_are_reached_by_their_own_names_and_a_route_that_is_down_is_no_loss() {
 }
 
 #[test]
+fn the_past_of_a_pod_includes_its_previous_container() {
+    let shop = Shop::start();
+    let line = |seconds_ago: i64, message: &str| {
+        let time =
+            (jiff::Timestamp::now() - jiff::SignedDuration::from_secs(seconds_ago)).to_string();
+        let line = json!({"level": "warn", "ts": time, "caller": "wal/wal.go:1", "msg": message, "took": "3s"});
+        json!(format!("{time} {line}"))
+    };
+    shop.edit(|objects| {
+        objects[1]["status"]["containerStatuses"][0]["restartCount"] = json!(1);
+        objects[1]["previous log"] = line(600, "slow fdatasync");
+        objects[1]["log"] = line(300, "starting an etcd server");
+    });
+    let said = shop.says("check --since 1h --skip metrics", "the disk of n2 stalled for 3.0 s");
+    assert!(said.contains("n2 started again with no shutdown in the log"), "{said}");
+    assert!(said.contains("The log of n1 has no line of etcd"), "{said}");
+}
+
+#[test]
 fn a_pod_that_may_not_come_back_is_deleted_only_with_consent() {
     let shop = Shop::start();
     shop.says("replace n2 --write", "Kubernetes does not allow a utility pod");

@@ -95,6 +95,36 @@ fn a_kubeadm_cluster_gets_every_write_of_its_survivor_back() {
     lab.says(1, "kill cp1 --context prod --write", "has no node cp1");
 }
 
+/// `old` is a file on the host of cp2 that gets an hour-old stall, compressed.
+fn the_past_is_read_on_the_hosts(kind: &str, old: &str) {
+    let Some(lab) = Lab::start(kind) else { return };
+    lab.says(0, "context add prod --ssh cp1 --read-key", "saved prod");
+    let time = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(1);
+    let line = format!(
+        r#"{{"level":"warn","ts":"{time}","caller":"wal/wal.go:1","msg":"slow fdatasync","took":"3s"}}"#
+    );
+    lab.on(2, &format!("echo '{line}' | gzip >{old}; touch -d '-1 hour' {old}"));
+    let said =
+        lab.says(0, "check prod --skip metrics --since 2h", "the disk of cp2 stalled for 3.0 s");
+    assert!(said.contains("The log of cp3 begins at"), "{said}");
+    let said =
+        lab.says(0, "check prod --skip metrics --since 30m", "cp2 begins before this period");
+    assert!(!said.contains("stalled for 3.0 s"), "{said}");
+    lab.on(2, &format!("echo damaged >{old}"));
+    lab.says(0, "check prod --skip metrics --since 2h", "The log of cp2 is incomplete: gzip");
+}
+
+#[test]
+fn the_past_of_a_process_includes_its_rotated_files() {
+    the_past_is_read_on_the_hosts("plain", "/var/log/etcd.log.2.gz");
+}
+
+#[test]
+fn the_past_of_a_static_pod_includes_its_rotated_files() {
+    let file = "/var/log/pods/kube-system_etcd-$(hostname)_0/etcd/0.log.20260101-000000.gz";
+    the_past_is_read_on_the_hosts("kubeadm", file);
+}
+
 #[test]
 fn a_host_that_is_cut_off_is_no_reason_to_recover_or_to_replace() {
     let Some(lab) = Lab::start("plain") else { return };

@@ -2,6 +2,7 @@
 
 mod keys;
 mod naming;
+mod past;
 mod variables;
 
 use crate::support::cluster::Cluster;
