@@ -72,6 +72,9 @@ pub struct Executor {
     temporary_directory: PathBuf,
     /// The log files being followed.
     tails: HashMap<(String, PathBuf), AbortHandle>,
+    reading_episodes: Option<AbortHandle>,
+    /// The reading of the lines of one episode.
+    reading_lines: Option<AbortHandle>,
     clusters: Option<Arc<dyn Clusters>>,
     /// The saved clusters whose health is followed.
     followed: Vec<AbortHandle>,
@@ -157,6 +160,8 @@ impl Executor {
             save_snapshot,
             planned: None,
             tails: HashMap::new(),
+            reading_episodes: None,
+            reading_lines: None,
             clusters,
             followed: Vec::new(),
         };
@@ -470,6 +475,16 @@ impl Executor {
                 self.complete(async move { files::complete_host(&typed) })
             }
             Effect::TailLogs(files) => self.tail(files),
+            Effect::ReadLogs { id, files, wanted } => {
+                let reading = if wanted.keeps_lines {
+                    &mut self.reading_lines
+                } else {
+                    &mut self.reading_episodes
+                };
+                stop(reading);
+                let task = tail::read_all(self.options.remote.clone(), files, wanted, id, messages);
+                *reading = Some(self.lasting.spawn(task));
+            }
             Effect::Tried(offer) => {
                 if let Some(directory) = &self.edits.means.state_directory {
                     // Without the file, the next session makes the offer again.

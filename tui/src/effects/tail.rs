@@ -1,9 +1,12 @@
-//! Follows the log files of local nodes: reads what was appended, a few times a second.
+//! Follows the log files of local nodes: reads what was appended, a few times a second. Also reads whole logs.
 
-use crate::messages::msg::Msg;
+use crate::messages::msg::{Msg, RequestId};
+use operations::episodes::sources::{self, Source, Wanted};
+use operations::remote::Remote;
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -74,6 +77,25 @@ pub async fn run(node: String, path: PathBuf, messages: mpsc::Sender<Msg>) {
         }
         tokio::time::sleep(READ_EVERY).await;
     }
+}
+
+/// The files of remote members are copies of their last lines, so their hosts are asked.
+pub async fn read_all(
+    remote: Option<Arc<Remote>>,
+    files: Vec<(String, PathBuf)>,
+    wanted: Wanted,
+    id: RequestId,
+    messages: mpsc::Sender<Msg>,
+) {
+    let sources = match remote {
+        Some(remote) => {
+            remote.survey().await;
+            Source::of_fleet(&remote.fleet)
+        }
+        None => files.into_iter().map(|(name, path)| Source::Local { name, path }).collect(),
+    };
+    // Fails only when the session has ended.
+    let _ = messages.send(Msg::LogsRead(id, sources::read(sources, wanted).await)).await;
 }
 
 #[cfg(test)]

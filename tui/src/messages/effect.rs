@@ -176,6 +176,12 @@ pub enum Effect {
     Supervisor(SupervisorCommand),
     /// Follow the log files of these nodes, and no others. Files followed already continue.
     TailLogs(Vec<(String, PathBuf)>),
+    /// Read the whole logs of the members. `files` are those of local nodes.
+    ReadLogs {
+        id: RequestId,
+        files: Vec<(String, PathBuf)>,
+        wanted: operations::episodes::sources::Wanted,
+    },
     /// List all clusters that the program can open.
     ListClusters(RequestId),
     /// Report the health of these saved clusters, and of no others.
@@ -278,10 +284,8 @@ impl Effect {
     /// Whether the effect changes the cluster. A read-only session executes none that does.
     pub fn writes(&self) -> bool {
         match self {
-            Self::Edit(..)
-            | Self::MakeEdit(_)
-            | Self::MoveLeader { .. }
-            | Self::StartLiveRequests => true,
+            Self::Edit(..) | Self::MakeEdit(_) | Self::StartLiveRequests => true,
+            Self::MoveLeader { .. } => true,
             Self::Maintain(_, request) => request.writes(),
             Self::Access(_, request) => request.writes(),
             Self::Leases(_, request) => request.writes(),
@@ -330,6 +334,7 @@ impl Effect {
             | Self::CancelOpening
             | Self::CompleteFile(_)
             | Self::TailLogs(_)
+            | Self::ReadLogs { .. }
             | Self::ListClusters(_)
             | Self::FollowContexts(_)
             | Self::ReadContext(..)

@@ -19,6 +19,7 @@ use client::metrics::MetricsPage;
 use operations::cluster::PollResult;
 use operations::connection_test::ConnectionTest;
 use operations::edits::{Compared, EditUpdate, KeyNow};
+use operations::episodes::{MemberLog, TimedLine};
 use operations::history::{Deletions, KeyHistory, RecentChanges};
 use operations::journal::JournalEntry;
 use operations::maintenance::Answer;
@@ -109,6 +110,8 @@ pub enum Msg {
         node: String,
         lines: Vec<String>,
     },
+    /// The reply to `ReadLogs`.
+    LogsRead(RequestId, Vec<(MemberLog, Vec<TimedLine>)>),
     /// Live requests of the course that finished since the last message. Sent without any as well,
     /// for the clock.
     LiveRequests {

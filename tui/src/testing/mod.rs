@@ -99,7 +99,47 @@ pub fn act(action: NodeAction, selector: &str) -> Request {
     Request::Act { action, selector: selector.into() }
 }
 
+/// A line of etcd that was logged so many seconds before [`START`].
+pub fn log_line(seconds_ago: u64, message: &str, took: &str) -> String {
+    let time = jiff::Timestamp::from_second((START.unix_ms / 1_000 - seconds_ago) as i64).unwrap();
+    format!(
+        r#"{{"level":"warn","ts":"{time}","caller":"wal/wal.go:1","msg":"{message}","took":"{took}"}}"#
+    )
+}
+
+/// The lines of nodes: a start, a stall of the disk with a victim, and a slow request.
+pub fn troubled_night() -> Vec<(&'static str, String)> {
+    vec![
+        ("n1", log_line(30_000, "starting an etcd server", "0s")),
+        ("n1", log_line(14_005, "slow fdatasync", "2.5s")),
+        ("n1", log_line(14_000, "slow fdatasync", "3s")),
+        ("n2", log_line(14_002, "apply request took too long", "2.6s")),
+        ("n2", log_line(4_000, "apply request took too long", "1.2s")),
+    ]
+}
+
 impl Scene {
+    /// Answers the last request for whole logs. Each log begins a day ago.
+    pub fn answer_logs(&mut self, lines: &[(&str, String)]) -> &mut Self {
+        use operations::episodes::{MemberLog, Reader, TimeZone};
+        let asked = self.effects.iter().rev().find_map(|effect| match effect {
+            Effect::ReadLogs { id, files, wanted } => Some((*id, files.clone(), wanted.clone())),
+            _ => None,
+        });
+        let (id, files, wanted) = asked.expect("no logs were asked for");
+        let read = |(name, _): (String, _)| {
+            let mut reader = Reader::new(wanted.period.clone(), TimeZone::UTC, 0).keeping_lines();
+            reader.take_line(&log_line(86_401, "ready to serve client requests", "0s"));
+            let own = lines.iter().filter(|(node, _)| *node == name);
+            own.for_each(|(_, line)| reader.take_line(line));
+            let (part, kept) = reader.finish();
+            let mut log = MemberLog::named(&name, None);
+            log.absorb(part);
+            (log, kept)
+        };
+        self.send(Msg::LogsRead(id, files.into_iter().map(read).collect()))
+    }
+
     /// A session that has just begun.
     pub fn new(local: bool, read_only: bool) -> Self {
         let session = SessionInfo {

@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 
+use super::past::PastPane;
+
 /// Lines kept in memory: about an hour of a busy cluster. The files have all of them.
 const LINES_KEPT: usize = 20_000;
 
@@ -30,6 +32,7 @@ pub struct LogsScreen {
     pub wrap: bool,
     /// The files that are followed; `None` until the screen is opened.
     pub followed: Option<Vec<(String, PathBuf)>>,
+    pub past: PastPane,
 }
 
 impl LogsScreen {
@@ -58,7 +61,7 @@ impl LogsScreen {
                 self.lines.pop_front();
             }
         }
-        if self.paused {
+        if self.paused && self.past.chosen.is_none() {
             self.back += shown;
         }
     }
@@ -69,9 +72,12 @@ impl LogsScreen {
         of_node && text::passes(&line.text, &self.filter)
     }
 
-    /// The lines that are shown, newest first.
+    /// The lines that are shown, newest first: those of the chosen episode, or else the last ones.
     pub fn newest(&self) -> impl Iterator<Item = &NodeLine> {
-        self.lines.iter().rev().filter(|line| self.matches(line))
+        let chosen = self.past.chosen.as_ref().map(|chosen| &chosen.lines);
+        let last = chosen.is_none().then_some(&self.lines);
+        let lines = chosen.into_iter().flatten().chain(last.into_iter().flatten());
+        lines.rev().filter(|line| self.matches(line))
     }
 
     pub fn clear(&mut self) {

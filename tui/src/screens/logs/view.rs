@@ -1,7 +1,9 @@
 //! Draws the screen Logs: the newest line at the bottom, JSON as text.
 
+use super::axis;
 use super::state::{LogsScreen, NodeLine};
 use crate::cluster::shared::Shared;
+use crate::keymap::action::Action;
 use crate::widgets::canvas::{Canvas, Piece};
 use crate::widgets::layout;
 use crate::widgets::theme::Tone;
@@ -12,7 +14,10 @@ use unicode_width::UnicodeWidthStr;
 
 pub fn draw(logs: &LogsScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     let offset_s = shared.session.utc_offset_s;
-    let inner = canvas.frame(layout::frame(shared.size).body, &title(logs, offset_s), true);
+    let mut body = layout::frame(shared.size).body;
+    let above = layout::take(&mut body, axis::height(&logs.past, shared));
+    axis::draw(&logs.past, shared, canvas, above);
+    let inner = canvas.frame(body, &title(logs, shared), true);
     let height = usize::from(inner.height);
     let room = usize::from(inner.width.saturating_sub(2));
     let names = shared.cluster.nodes().iter().map(|node| node.name.len());
@@ -32,7 +37,12 @@ pub fn draw(logs: &LogsScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     }
     rows.truncate(height);
     if rows.is_empty() {
+        let chosen = logs.past.chosen.as_ref();
         let text = match (logs.is_empty(), logs.filter.is_empty()) {
+            _ if chosen.is_some_and(|it| it.asked.is_some()) => "reading its lines …",
+            _ if chosen.is_some_and(|it| it.lines.is_empty()) => {
+                "its lines could not be read again"
+            }
             (true, _) => "no lines yet",
             (false, true) => "no lines of this node yet",
             (false, false) => "no line matches the filter; esc clears it",
@@ -44,13 +54,20 @@ pub fn draw(logs: &LogsScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     }
 }
 
-fn title(logs: &LogsScreen, offset_s: i32) -> Vec<Piece> {
+fn title(logs: &LogsScreen, shared: &Shared) -> Vec<Piece> {
+    let offset_s = shared.session.utc_offset_s;
     let node = logs.node.as_deref().unwrap_or("all nodes");
     let mut title = vec![(Tone::Title, format!("Logs {node}"))];
     if !logs.filter.is_empty() {
         title.push((Tone::Warn, format!(" /{}", logs.filter)));
     }
+    let chosen = logs.past.chosen.as_ref();
     title.push(match (logs.paused, logs.back) {
+        _ if chosen.is_some() => {
+            let part = if chosen.is_some_and(|it| it.is_cut) { "the beginning of " } else { "" };
+            let key = shared.key("Logs", Action::Follow);
+            (Tone::Warn, format!(" ‖ {part}the episode, press {key} to follow"))
+        }
         (false, _) => (Tone::Good, " ● following".to_owned()),
         (true, 0) => (Tone::Warn, " ‖ paused".to_owned()),
         (true, back) => {
@@ -60,6 +77,7 @@ fn title(logs: &LogsScreen, offset_s: i32) -> Vec<Piece> {
     if !logs.raw {
         title.push((Tone::Dim, format!(" {}", text::zone(offset_s))));
     }
+    title.extend(chosen.and_then(|it| it.error.as_ref()).map(|why| (Tone::Bad, format!(" {why}"))));
     title
 }
 

@@ -350,7 +350,7 @@ fn help() {
 #[test]
 fn logs() {
     let mut scene = Scene::local(2);
-    scene.press(&["7"]);
+    scene.press(&["7"]).answer_logs(&[]);
     for (node, second) in [("n1", 1), ("n2", 3), ("n1", 2)] {
         let line = format!(
             r#"{{"level":"{}","ts":"2026-01-02T03:04:0{second}.500Z","msg":"message {second}","peer":"n9"}}"#,
@@ -359,6 +359,14 @@ fn logs() {
         scene.send(Msg::Log { node: node.into(), lines: vec![line] });
     }
     check("logs", &mut scene);
+}
+
+#[test]
+fn logs_of_an_episode() {
+    let mut scene = Scene::local(2);
+    scene.press(&["7"]).answer_logs(&troubled_night());
+    scene.press(&["e", "e"]).answer_logs(&troubled_night());
+    check("logs-episode", &mut scene);
 }
 
 /// The course after two of three members were killed.
