@@ -35,6 +35,9 @@ pub struct Condition {
     /// By how many seconds the host's clock is ahead of this machine's, if that is beyond doubt.
     #[serde(default)]
     pub clock_ahead_s: i64,
+    /// Of the host's time zone.
+    #[serde(default)]
+    pub utc_offset_s: i64,
     /// The age of its process, in seconds.
     #[serde(default)]
     pub running_for_s: Option<u64>,
@@ -184,7 +187,7 @@ pub async fn read(shell: &Shell, site: &Site) -> Result<Condition, Error> {
         None => {}
     }
     lines.extend(site.pid().map(|pid| format!("running_for {pid}")));
-    lines.push("date '+now %s'".to_owned());
+    lines.push("date '+now %s %z'".to_owned());
     let asked_at = jiff::Timestamp::now().as_second();
     let output = tokio::time::timeout(crate::host_timeout(), shell.run(&lines.join("\n"))).await;
     for line in String::from_utf8_lossy(&output.unwrap_or(Err(Error::Late))?).lines() {
@@ -201,7 +204,10 @@ pub async fn read(shell: &Shell, site: &Site) -> Result<Condition, Error> {
 fn take_line(condition: &mut Condition, directories: &[String], line: &str) -> Option<()> {
     let index = |word: &str| word.parse::<usize>().ok();
     match line.split(' ').collect::<Vec<_>>()[..] {
-        ["now", seconds] => condition.now = seconds.parse().ok()?,
+        ["now", seconds, zone] => {
+            condition.now = seconds.parse().ok()?;
+            condition.utc_offset_s = etcd_facts::stamp::offset_s(zone)?;
+        }
         ["running-for", seconds] => condition.running_for_s = seconds.parse().ok(),
         ["etcd", "Version:", version] => condition.version = Some(text::printable(version)),
         ["leftover", kib, path] => {

@@ -294,7 +294,10 @@ async fn recent_log(
         Ok(_) => return Fact::NotAsked,
         Err(_) => return Fact::Failed(Failure::local("it did not arrive in time")),
     };
-    let ahead_ms = inventory.condition(name).map_or(0, |condition| condition.clock_ahead_s * 1_000);
+    let ahead_ms = inventory.condition(name).map_or(0, |condition| {
+        let zone_s = if log.is_in_local_time { condition.utc_offset_s } else { 0 };
+        (condition.clock_ahead_s + zone_s) * 1_000
+    });
     let now = unix_ms();
     let (mut requests, mut others) = (0, 0);
     log.events.reverse();
