@@ -333,6 +333,9 @@ fn restarts(tally: &Tally) -> Option<String> {
             format!("started again{repeated} with no shutdown in the log")
         }
         (0, _) => format!("started{repeated}"),
+        _ if details.last_stop_ms > details.last_start_ms => {
+            format!("started{repeated} and then stopped on a signal")
+        }
         _ => format!("stopped on a signal and started{repeated}"),
     })
 }

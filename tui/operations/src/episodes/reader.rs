@@ -253,8 +253,12 @@ impl Reader {
                 self.leader = None;
                 self.defragmenting_since_ms = None;
                 tally.starts = 1;
+                tally.details_mut().last_start_ms = unix_ms;
             }
-            EventKind::Stopping => tally.stops = 1,
+            EventKind::Stopping => {
+                tally.stops = 1;
+                tally.details_mut().last_stop_ms = unix_ms;
+            }
             EventKind::Fatal { message } => {
                 tally.details_mut().fatal_message = Some(self.quoted(&message));
             }

@@ -61,6 +61,11 @@ pub(super) struct Details {
     pub transfers: Vec<Transfer>,
     #[serde(skip)]
     pub lost_peers: Vec<u64>,
+    /// When the last start and the last stop were logged; 0 without one.
+    #[serde(skip)]
+    pub last_start_ms: u64,
+    #[serde(skip)]
+    pub last_stop_ms: u64,
     /// Starts before which the log has an earlier run, and no shutdown.
     pub starts_without_shutdown: u32,
     pub fatal_message: Option<String>,
@@ -101,6 +106,8 @@ static NO_DETAILS: Details = Details {
     elections: Vec::new(),
     transfers: Vec::new(),
     lost_peers: Vec::new(),
+    last_start_ms: 0,
+    last_stop_ms: 0,
     starts_without_shutdown: 0,
     fatal_message: None,
     no_space_alarms: 0,
@@ -195,6 +202,8 @@ impl Details {
                 self.lost_peers.push(*peer);
             }
         }
+        self.last_start_ms = self.last_start_ms.max(other.last_start_ms);
+        self.last_stop_ms = self.last_stop_ms.max(other.last_stop_ms);
         self.starts_without_shutdown += other.starts_without_shutdown;
         self.no_space_alarms += other.no_space_alarms;
         self.defragmentations_begun += other.defragmentations_begun;

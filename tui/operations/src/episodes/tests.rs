@@ -209,6 +209,13 @@ fn parts_that_overlap_count_once_and_a_crash_between_them_is_seen() {
 }
 
 #[test]
+fn a_member_that_was_stopped_last_is_not_said_to_have_started_after_that() {
+    let log =
+        line(1, "starting an etcd server", "") + &line(3, "received signal; shutting down", "");
+    assert_eq!(sentences(&past_of(&[&log])), ["cp1 started and then stopped on a signal"]);
+}
+
+#[test]
 fn a_log_of_endless_warnings_keeps_their_number_in_limited_room() {
     let log = log_of("cp1", &String::from_iter((0..25_000).map(|second| slow(second + 1, 150))));
     assert!(log.slots.len() <= 20_000);
