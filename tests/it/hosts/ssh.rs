@@ -106,7 +106,7 @@ fn the_past_is_read_on_the_hosts(kind: &str, old: &str) {
     lab.on(2, &format!("echo '{line}' | gzip >{old}; touch -d '-1 hour' {old}"));
     let said =
         lab.says(0, "check prod --skip metrics --since 2h", "the disk of cp2 stalled for 3.0 s");
-    assert!(said.contains("The log of cp3 begins at"), "{said}");
+    assert!(said.contains("The log of cp3 begins"), "{said}");
     let said =
         lab.says(0, "check prod --skip metrics --since 30m", "cp2 begins before this period");
     assert!(!said.contains("stalled for 3.0 s"), "{said}");

@@ -104,8 +104,8 @@ fn a_stall_of_a_local_disk_is_found_after_rotation_and_changes_no_exit_code() {
     machine.ok(&["put", "key", "value", "--cluster", "lab"]);
     machine.ok(&["fault", "n1", "none", "--cluster", "lab"]);
     let node = machine.node("lab", "n1");
-    let log = node["log_path"].as_str().unwrap();
-    assert!(playground::logs::rotate(log.as_ref(), 0).unwrap());
+    let log = machine.directory("lab").join("nodes/n1/node.log");
+    assert!(playground::logs::rotate(&log, 0).unwrap());
     let said = eventually("a healthy present", || {
         match machine.run(&["check", "lab", "--since", "1h", "--skip", "metrics"]) {
             (0, said) => Ok(said),

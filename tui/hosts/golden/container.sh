@@ -97,6 +97,8 @@ tool=$(tool_of /proc/7/root/bin/etcd)
 [ -z "$(raising "$tool" 1)" ] || echo raises
 ## logs
 follow docker logs --tail 1000 -f etcd
+## logs since
+container_since 1767366245 docker etcd
 ## examine
 data=/srv/etcd; wal=/srv/etcd/member/wal
 tool=$(tool_of /proc/7/root/bin/etcd)

@@ -9,3 +9,5 @@ systemctl restart k3s.service
 has_programs /bin/etcd
 ## logs
 follow journalctl -u k3s.service -o json --all --no-pager -n 1000 -f
+## logs since
+journal_since 1767366245 k3s.service

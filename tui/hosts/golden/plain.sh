@@ -121,6 +121,8 @@ has_programs setsid
 has_no_v2_keys /bin/etcd "$data" "$wal"
 ## logs
 follow tail -n 1000 -F /log
+## logs since
+rotated_since 1767366245 /log
 ## examine
 data=/data; wal=/data/member/wal
 tool=$(tool_of /bin/etcd)

@@ -6,3 +6,5 @@ terminate 7 900
 has_programs /bin/etcd
 ## logs
 follow tail -n 1000 -F "$(pod_log)"
+## logs since
+pod_logs_since 1767366245

@@ -129,6 +129,8 @@ has_image etcd:3.7.4
 has_no_v2_keys /proc/7/root/bin/etcd "$data" "$wal"
 ## logs
 follow tail -n 1000 -F "$(pod_log)"
+## logs since
+pod_logs_since 1767366245
 ## examine
 data=/srv/etcd; wal=/srv/etcd/member/wal
 tool=$(tool_of /proc/7/root/bin/etcd)

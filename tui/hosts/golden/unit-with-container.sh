@@ -131,6 +131,8 @@ tool=$(tool_of /proc/7/root/bin/etcd)
 [ -z "$(raising "$tool" 1)" ] || echo raises
 ## logs
 follow journalctl -u etcd.service -o json --all --no-pager -n 1000 -f
+## logs since
+journal_since 1767366245 etcd.service
 ## examine
 data=/srv/etcd; wal=/srv/etcd/member/wal
 tool=$(tool_of /proc/7/root/bin/etcd)

@@ -136,6 +136,8 @@ has_programs cmp; note_package /bin/etcd; cmp -s /new/etcd /bin/etcd || has_room
 has_no_v2_keys /bin/etcd "$data" "$wal"
 ## logs
 follow journalctl -u etcd.service -o json --all --no-pager -n 1000 -f
+## logs since
+journal_since 1767366245 etcd.service
 ## examine
 data=/data; wal=/data/member/wal
 tool=$(tool_of /bin/etcd)
