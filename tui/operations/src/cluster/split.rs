@@ -29,7 +29,23 @@ impl fmt::Display for Split {
     }
 }
 
+/// Whether it has shown the cluster id of the session. Without a quorum or with another password, it gives no status.
+fn is_of_session(endpoint: &EndpointState) -> bool {
+    let failure = endpoint.failure.as_ref().map(|failure| failure.kind);
+    endpoint.answers() || matches!(failure, Some(FailureKind::NoLeader | FailureKind::Login))
+}
+
 impl Cluster {
+    /// Whether the session has met the cluster that the pods bootstrap. `None` if it has met none.
+    fn has_bootstrap_ids(&self, cluster_id: u64) -> Option<bool> {
+        if let Some(status) = self.answers().next() {
+            return Some(status.cluster_id == cluster_id);
+        }
+        let met = self.sites.iter().find(|site| self.endpoints_of(site).any(is_of_session))?;
+        let pod = met.pod.as_ref()?;
+        Some(pod.bootstrap_ids.is_some_and(|ids| Some(ids.member) == pod.logged_member))
+    }
+
     fn endpoints_of<'a>(&'a self, site: &'a Site) -> impl Iterator<Item = &'a EndpointState> {
         let is_own =
             |host: String| host.split('.').next() == site.pod.as_ref().map(|pod| pod.name.as_str());
@@ -63,8 +79,10 @@ impl Cluster {
         let bootstrap_id =
             self.sites.iter().find_map(|site| site.pod.as_ref()?.bootstrap_ids)?.cluster;
         // The steps of a recovery know both of its clusters.
-        let is_bootstrapped =
-            self.answers().next().filter(|_| !self.is_recovering())?.cluster_id == bootstrap_id;
+        if self.is_recovering() {
+            return None;
+        }
+        let is_bootstrapped = self.has_bootstrap_ids(bootstrap_id)?;
         let (mut own, mut foreign, mut has_newer_data) = (Vec::new(), Vec::new(), false);
         for site in &self.sites {
             let Some(pod) = site.pod.as_ref().filter(|pod| !pod.is_emptied) else { continue };
@@ -82,7 +100,7 @@ impl Cluster {
             if self.is_ahead_of_leader(site) {
                 has_newer_data = true;
                 foreign.push(site.name.clone());
-            } else if self.endpoints_of(site).any(EndpointState::answers) {
+            } else if self.endpoints_of(site).any(is_of_session) {
                 own.push(site.name.clone());
             } else if has_later_id
                 || site.process.is_some() && self.endpoints_of(site).any(is_other)
@@ -97,5 +115,44 @@ impl Cluster {
         } else {
             Some(Split { bootstrapped: foreign, others: own })
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use client::Failure;
+    use hosts::{Ids, Launch, Member, PodState, Process, Runs};
+
+    use super::*;
+    use crate::cluster::PollResult;
+    use crate::time::Now;
+
+    #[test]
+    fn a_session_that_has_met_the_survivor_and_cannot_log_in_sees_the_split() {
+        let url = |number| format!("http://etcd-{number}.peers:2379");
+        let mut cluster = Cluster::default();
+        cluster.given = (0..3).map(url).collect();
+        cluster.sync_endpoints();
+        for number in 0..3 {
+            let name = format!("etcd-{number}");
+            let member = Member { name: name.clone(), ..Member::default() };
+            let mut site =
+                Site::new(member, Runs::K3s, Launch::default(), Some(Process::default()));
+            let mut pod = PodState::default();
+            pod.name = name;
+            pod.bootstrap_ids = Some(Ids { member: 10 + number, cluster: 7, is_ours: false });
+            pod.logged_member = Some(if number == 2 { 99 } else { 10 + number });
+            site.pod = Some(pod);
+            cluster.sites.push(site);
+            let kind = if number == 2 { FailureKind::NoLeader } else { FailureKind::OtherCluster };
+            let outcome = Err(Failure::new(kind, "no status"));
+            cluster.on_poll(
+                Now::default(),
+                PollResult::Status { endpoint: url(number), rtt_us: 1, outcome },
+            );
+        }
+        let split = cluster.split().unwrap();
+        assert_eq!(split.bootstrapped, ["etcd-0", "etcd-1"]);
+        assert_eq!(split.others, ["etcd-2"]);
     }
 }
