@@ -274,7 +274,8 @@ impl StatefulSet {
         self.lab.crash(&format!("{command} --context prod --write --force"), "as a learner");
         self.tools.run("rm -f bin/kubectl").unwrap();
         assert_eq!(self.advice("--context prod", "has not finished"), command);
-        self.says(0, &command, "writes work");
+        let said = self.lab.says(0, &format!("{command} --context prod --write"), "writes work");
+        assert!(!said.contains("its old data is in"), "{said}");
         self.assert_whole();
     }
 

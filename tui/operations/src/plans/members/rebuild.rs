@@ -67,16 +67,23 @@ pub struct MoveAside {
     replacement: Replacement,
     new: Newcomer,
     had_data: bool,
+    /// Any data that is seen afterwards is on a new volume.
+    loses_claim: bool,
 }
 
 impl MoveAside {
     pub fn new(replacement: Replacement, new: Newcomer) -> Self {
-        Self { replacement, new, had_data: false }
+        Self { replacement, new, had_data: false, loses_claim: false }
     }
 
     fn task(&self) -> Task {
         let Replacement { work, cluster, old, .. } = self.replacement.clone();
         Task::MoveAside { work, cluster, member: old.id }
+    }
+
+    fn has_deleted_claim(&self, seen: &Situation<'_>) -> bool {
+        let pod = seen.cluster.site(&self.replacement.name).and_then(|site| site.pod.as_ref());
+        pod.is_some_and(|pod| pod.deleted_claim().is_some())
     }
 
     fn place(&self, seen: &Situation<'_>) -> String {
@@ -114,6 +121,9 @@ impl Step for MoveAside {
             None if seen.cluster.members.iter().any(|it| it.id == self.replacement.old.id) => {
                 Check::Blocked("it must be removed first".to_owned())
             }
+            _ if self.has_deleted_claim(seen) => {
+                harmless("its data is deleted with its claim".to_owned())
+            }
             _ => harmless(format!("its data is kept in {}", self.place(seen))),
         }
     }
@@ -128,9 +138,13 @@ impl Step for MoveAside {
             .cluster
             .site(&self.replacement.name)
             .is_some_and(|site| site.data.is_some());
-        let done = Next::Done(match self.had_data {
-            true => format!("its old data is in {}", self.place(context.seen)),
-            false => "no data was left to move".to_owned(),
+        self.loses_claim |= self.has_deleted_claim(context.seen);
+        let done = Next::Done(if self.loses_claim {
+            "its old data was deleted with its claim".to_owned()
+        } else if self.had_data {
+            format!("its old data is in {}", self.place(context.seen))
+        } else {
+            "no data was left to move".to_owned()
         });
         on_host::ask(context, event, &self.replacement.name, self.task(), "stopping it")
             .map_or_else(|next| next, |_| done)
