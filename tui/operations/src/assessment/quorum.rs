@@ -11,6 +11,19 @@ use crate::inventory::Inventory;
 use crate::maintenance::{Contact, Witness};
 use crate::request::PlanRequest;
 
+/// etcd closes the connection of a revoked certificate without a word.
+pub fn may_be_revoked(inventory: &Inventory) -> bool {
+    let checks_revocation = |member: &Witness| {
+        let has_exited =
+            inventory.condition(&member.name).is_some_and(|condition| condition.exit.is_some());
+        member.runs_etcd()
+            && !has_exited
+            && member.host().is_some_and(|site| site.launch.get("client-crl-file").is_some())
+    };
+    inventory.polls.unreachable.as_ref().is_some_and(|failure| failure.kind == FailureKind::Broken)
+        && inventory.evidence.listed().any(checks_revocation)
+}
+
 pub fn no_access(inventory: &Inventory) -> Option<Fault> {
     let failure = inventory.polls.unreachable.as_ref()?;
     let has_hosts = inventory.evidence.listed().any(|member| member.host().is_some());
@@ -40,6 +53,10 @@ pub fn no_access(inventory: &Inventory) -> Option<Fault> {
                 .by_hand(&[], why, "check the files of --cacert, --cert and --key", None)
                 .or(Choice::ChangeConnection),
         ),
+        _ if may_be_revoked(inventory) => {
+            let step = "see whether the members' client-crl-file revokes this certificate, and give another with --cert and --key";
+            Some(Cause::NoAccess.by_hand(&[], why, step, None).or(Choice::ChangeConnection))
+        }
         _ => None,
     }
 }

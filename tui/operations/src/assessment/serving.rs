@@ -98,6 +98,10 @@ pub fn finding(inventory: &Inventory, health: &Health) -> Finding {
                 Severity::Unknown,
                 format!("a quorum serves, but this client's connection fails: {failure}"),
             ),
+            _ if super::quorum::may_be_revoked(inventory) => problem(
+                Severity::Unknown,
+                format!("the members close this client's connections: {failure}"),
+            ),
             FailureKind::NoLeader => problem(Severity::Critical, failure.text.clone()),
             FailureKind::Address | FailureKind::Route | FailureKind::Tls => {
                 problem(Severity::Unknown, format!("no member responds to this client: {failure}"))

@@ -306,3 +306,16 @@ fn old_data_is_offered_for_deletion_only_while_all_voters_serve() {
         assert_eq!(note.contains("rm -r '/my data/etcd-tui-1'"), is_offered, "{note}");
     }
 }
+
+#[test]
+fn a_client_whose_certificate_may_be_revoked_has_seen_no_loss_of_the_quorum() {
+    let mut inventory = inventory("runs runs runs");
+    inventory.polls.unreachable = Some(client::Failure::new(client::FailureKind::Broken, "closed"));
+    for witness in &mut inventory.evidence.witnesses {
+        witness.contact = Contact::Closed;
+        witness.site.as_mut().unwrap().launch.arguments.push("--client-crl-file=/crl".into());
+    }
+    let assessment = assess(&inventory);
+    assert_eq!(assessment.status(), Severity::Unknown);
+    assert_eq!(assessment.faults[0].cause, Cause::NoAccess);
+}
