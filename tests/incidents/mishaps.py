@@ -56,6 +56,14 @@ def older_password(incident):
     operator.password = "secret"
 
 
+def backup_with_users(incident):
+    world = incident.world
+    world.must(world.hosts[0], "auth", "disable")
+    world.has_users = False
+    says(incident, 1, "restore backup.db --write", "the backup needs a login and this session has none")
+    world.has_users = True
+
+
 def foreign_certificate(incident):
     host = incident.world.hosts[-1]
     host.crash()
@@ -173,4 +181,5 @@ ALL = {
     recovery_of_two_histories: "tls=0,users=0,grown=0,context=fresh",
     stopped_last_copy: "tls=0,users=0,grown=0,context=none",
     only_endpoints: "3.7,tls=0,users=1,grown=0,context=none",
+    backup_with_users: "3.7,tls=0,users=1,grown=0,context=none",
 }

@@ -24,7 +24,9 @@ pub fn refused_login(inventory: &Inventory) -> Option<Fault> {
     let (plan, recovery) =
         inventory.saved_plans.iter().find_map(|plan| Some((plan, plan.choices.recovery()?)))?;
     let refusal =
-        inventory.polls.refusal.as_ref().filter(|refusal| refusal.kind == FailureKind::Login)?;
+        inventory.polls.refusal.as_ref().filter(|refusal| {
+            matches!(refusal.kind, FailureKind::Login | FailureKind::Anonymous)
+        })?;
     if recovery.snapshot.is_none() || recovery.expects_writes() {
         return None;
     }
@@ -32,7 +34,7 @@ pub fn refused_login(inventory: &Inventory) -> Option<Fault> {
         "the plan \"{}\" has not finished, because the restored cluster refuses this login ({refusal})",
         plan.title
     );
-    let step = "use the password that was valid when the backup was taken";
+    let step = "log in with --user, and the password that was valid when the backup was taken";
     Some(
         Cause::NoAccess
             .by_hand(&[], why, step, Some(PlanRequest::recover()))

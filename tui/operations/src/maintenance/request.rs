@@ -45,6 +45,8 @@ pub enum Answer {
     },
     /// `None` if this session has no password.
     BackupLogin(Option<BackupLogin>),
+    /// The backup needs a login, and this session has neither a password nor the certificate of one of its users.
+    BackupNeedsLogin,
     /// Whether the context has changed.
     Context(bool),
     Signed(Certificate),

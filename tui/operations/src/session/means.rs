@@ -163,9 +163,20 @@ impl ClusterSession {
 
     pub(super) async fn compare_login(&self, backup: PathBuf) -> Result<Answer, Failure> {
         let session = &self.pool.credentials().session;
-        let Some(user) = session.user() else { return Ok(Answer::BackupLogin(None)) };
+        let user = session.user();
+        let certified_name = self.pool.user_name().unwrap_or_default();
         let origin = session.origins().password;
         let compare = move || {
+            let Some(user) = user else {
+                let stored =
+                    hosts::login_in_snapshot(&backup, &certified_name, "").map_err(failure)?;
+                let is_locked_out = stored.is_required && stored.has_same_password.is_none();
+                return Ok(if is_locked_out {
+                    Answer::BackupNeedsLogin
+                } else {
+                    Answer::BackupLogin(None)
+                });
+            };
             let stored =
                 hosts::login_in_snapshot(&backup, &user.name, &user.password).map_err(failure)?;
             let password = hosts::PasswordHash::of(&user.password).map_err(failure)?;

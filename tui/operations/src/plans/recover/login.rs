@@ -28,6 +28,14 @@ pub fn compare(
         Event::Answered(Ok(Answer::BackupLogin(login))) => {
             Ok(login.map(|login| judge(login, secret)).unwrap_or_default())
         }
+        Event::Answered(Ok(Answer::BackupNeedsLogin)) => {
+            let mut consequence = "the backup needs a login and this session has none, so the plan stops when its first member runs, and goes on only with --user and a password of the backup".to_owned();
+            if secret.is_none() && context.seen.cluster.sites.iter().any(|site| site.pod.is_some())
+            {
+                consequence += ". Give the chart the backup's password of root first, or its pods may stay unready";
+            }
+            Ok(LoginChange { consequence: Some(consequence), root_password: None })
+        }
         Event::Answered(Err(failure)) => Err(Next::Failed(failure.text)),
         Event::Polled if context.awaiting => Err(Next::Wait(doing)),
         _ => Err(Next::Ask(Maintenance::CompareLogin { backup }, doing)),
