@@ -2,7 +2,7 @@
 
 import subprocess
 
-from faults import all_addresses, start_empty
+from faults import all_addresses, corrupt, start_empty
 from repairs import says
 from world import PROGRAMS, certify, eventually, shell
 
@@ -102,6 +102,18 @@ def lock_under_alarm(incident):
     host.post("maintenance/alarm", action="ACTIVATE", memberID=lease["member_id"], alarm="CORRUPT")
 
 
+def corrupt_leader(incident):
+    """etcd's periodic check raises the alarm for a follower then."""
+    world, (host, follower, _) = incident.world, incident.world.hosts
+    corrupt(incident, host)
+    own_id = world.must(host, "get", "marker")["header"]["member_id"]
+    eventually("its leadership", lambda: any(world.etcdctl(each, "move-leader", f"{own_id:x}") for each in world.hosts))
+    blamed = world.must(follower, "get", "marker")["header"]["member_id"]
+    follower.post("maintenance/alarm", action="ACTIVATE", memberID=blamed, alarm="CORRUPT")
+    says(incident, 1, f"replace {follower.name} --write", f"replace {host.name} first")
+    says(incident, 0, f"replace {host.name} --write", "writes work")
+
+
 def large_database(incident):
     """Only --hashes makes a member read it, also after a restart has emptied etcd's cache of hashes."""
     world, host = incident.world, incident.world.hosts[0]
@@ -182,4 +194,5 @@ ALL = {
     stopped_last_copy: "tls=0,users=0,grown=0,context=none",
     only_endpoints: "3.7,tls=0,users=1,grown=0,context=none",
     backup_with_users: "3.7,tls=0,users=1,grown=0,context=none",
+    corrupt_leader: "3.7,tls=0,users=0",
 }

@@ -50,6 +50,22 @@ fn of_voters(inventory: &Inventory) -> Health {
     .health()
 }
 
+/// etcd blames a follower that differs from the leader, also if the leader is the wrong one.
+fn misplaced_alarm(inventory: &Inventory) -> Option<String> {
+    let wrong = super::histories::outvoted(inventory);
+    let blamed = inventory
+        .evidence
+        .listed()
+        .find(|member| inventory.evidence.is_corrupt(member.member.id))?;
+    (!wrong.is_empty() && !wrong.contains(&blamed.name)).then(|| {
+        format!(
+            "the data of {} differs from the others', so the cluster refuses writes; etcd's alarm CORRUPT names {} instead",
+            text::listed(&wrong),
+            blamed.name
+        )
+    })
+}
+
 /// The number of voters that may fail means nothing while they may have the wrong data.
 pub fn health(inventory: &Inventory, faults: &[Fault]) -> Health {
     let own = of_voters(inventory);
@@ -58,6 +74,9 @@ pub fn health(inventory: &Inventory, faults: &[Fault]) -> Health {
         _ if let Some(split) = &inventory.polls.split => (State::Split, split.to_string()),
         _ if has(Cause::SecondCluster) => {
             (State::Split, "two clusters exist, and clients may reach either".to_owned())
+        }
+        State::WritesRefused if let Some(reason) = misplaced_alarm(inventory) => {
+            (State::WritesRefused, reason)
         }
         State::WritesRefused | State::NoLeader | State::NoQuorum | State::Unknown => return own,
         _ if has(Cause::DataDiffers) => (

@@ -322,11 +322,42 @@ impl Preflight {
             .collect();
     }
 
+    /// The voters whose data was compared, each with its id.
+    fn copies(
+        &self,
+        sides: &[Side],
+        intents: &[&Intent],
+        evidence: &Evidence,
+    ) -> Vec<(u64, copies::Copy)> {
+        let leader = evidence.statuses().max_by_key(|status| (status.term, status.leader));
+        let copy = |(voter, hash): &(Voter, Option<u32>)| {
+            let side = sides.iter().position(|side| side.members.contains(&voter.name));
+            let copy = copies::Copy {
+                name: voter.name.clone(),
+                hash: if sides.is_empty() { (*hash)? } else { side? as u32 },
+                leads: leader.is_some_and(|status| status.leader == voter.id),
+                is_leaving: intents.contains(&&Intent::Remove(voter.id))
+                    || evidence.member(voter.id).is_none(),
+            };
+            Some((voter.id, copy))
+        };
+        self.hashes.iter().filter_map(copy).collect()
+    }
+
     /// What follows from the results. The leader may have changed since the hashes were compared.
     pub fn judge(&self, intents: &[&Intent], evidence: &Evidence) -> Judgement {
         let sides = &mut self.sides.clone().unwrap_or_default();
         if evidence.doubt.is_some() {
             health::sides::distrust(sides);
+        }
+        let compared = self.copies(sides, intents, evidence);
+        let all = Vec::from_iter(compared.iter().map(|(_, copy)| copy.clone()));
+        if let Some(blamed) = evidence.voters().find(|voter| evidence.is_corrupt(voter.member.id)) {
+            for member in leaving(intents, evidence) {
+                if member.serves() && !evidence.is_corrupt(member.member.id) {
+                    copies::beside_alarm(&all, &member.name, &blamed.name)?;
+                }
+            }
         }
         let leaving = Vec::from_iter(leaving(intents, evidence).map(|member| member.name.clone()));
         let mut risks = copies::discard(sides, &leaving);
@@ -360,22 +391,14 @@ impl Preflight {
                 return Err(Rule::Preflight.awaits("the members refuse this client, so their hashes cannot be compared: check its login"));
             }
             let is_removed = |id: u64| intents.contains(&&Intent::Remove(id));
-            let leader = evidence.statuses().max_by_key(|status| (status.term, status.leader));
-            let copy = |(voter, hash): &(Voter, Option<u32>)| {
-                let side = sides.iter().position(|side| side.members.contains(&voter.name));
-                Some(copies::Copy {
-                    name: voter.name.clone(),
-                    hash: if sides.is_empty() { (*hash)? } else { side? as u32 },
-                    leads: leader.is_some_and(|status| status.leader == voter.id),
-                    is_leaving: is_removed(voter.id) || evidence.member(voter.id).is_none(),
-                })
-            };
-            // etcd itself has found such a member to be the wrong one.
+            // etcd itself has found such a member to be the wrong one, unless a majority has its data.
             let is_condemned =
                 |id| evidence.is_corrupt(id) && (is_removed(id) || evidence.member(id).is_none());
-            let open = self.hashes.iter().filter(|(voter, _)| !is_condemned(voter.id));
+            let open = compared
+                .into_iter()
+                .filter(|(id, copy)| !is_condemned(*id) || copies::is_common(&all, copy));
             let dead = evidence.listed().map(|listed| listed.member.id).find(|id| is_removed(*id));
-            let judged = copies::judge(&Vec::from_iter(open.filter_map(copy)), dead);
+            let judged = copies::judge(&Vec::from_iter(open.map(|(_, copy)| copy)), dead);
             risks.extend(judged.map_err(|objection| copies::without_blame(objection, sides))?);
         }
         if let Some(Err(failure)) = &self.saving {

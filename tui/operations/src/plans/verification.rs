@@ -153,9 +153,9 @@ pub struct Verification {
     revision: i64,
     result: String,
     cleared: Vec<String>,
-    /// An alarm CORRUPT that names no member, as those of etcd 3.4. Equal hashes show that the plan has
-    /// removed the right one.
-    unattributed: Option<Alarm>,
+    /// The alarms CORRUPT that name no member, as those of etcd 3.4, or a follower in the place of its corrupt leader.
+    /// Equal hashes show that the plan has removed the right one.
+    unattributed: Vec<Alarm>,
     /// Why it cannot be complete.
     gap: Option<String>,
     failed_ms: Option<u64>,
@@ -235,9 +235,14 @@ impl Verification {
         };
         self.left.extend(serving.iter().filter(|_| serving.len() > 1).map(hash));
         let is_unattributed = |alarm: &&Alarm| {
-            alarm.member == 0 && alarm.kind == "CORRUPT" && !self.goal.gone.is_empty()
+            // The new member has a copy of the leader's data, so it takes a third one to confirm that.
+            let may_be_misplaced = evidence.member(alarm.member).is_some() && serving.len() > 2;
+            (alarm.member == 0 || may_be_misplaced)
+                && alarm.kind == "CORRUPT"
+                && !self.goal.gone.is_empty()
         };
-        self.unattributed = evidence.alarms.iter().flatten().find(is_unattributed).cloned();
+        self.unattributed =
+            evidence.alarms.iter().flatten().filter(is_unattributed).cloned().collect();
         self.hashes.clear();
         self.go_on(context)
     }
@@ -288,13 +293,13 @@ impl Verification {
         let compared = match sameness(&self.hashes, self.revision) {
             _ if self.hashes.len() < 2 => String::new(),
             (Sameness::Same, _) if self.hashes.len() == context.seen.cluster.members.len() => {
-                if let Some((alarm, endpoint)) =
-                    self.unattributed.take().zip(context.seen.cluster.leader_endpoint())
+                if !self.unattributed.is_empty()
+                    && let Some(endpoint) = context.seen.cluster.leader_endpoint()
                 {
-                    let requests =
-                        [Maintenance::Disarm(alarm), Maintenance::TestWrite { endpoint }];
-                    (self.left, self.gap) =
-                        (requests.map(|request| (String::new(), request)).into(), None);
+                    let disarms = self.unattributed.drain(..).map(Maintenance::Disarm);
+                    let requests = disarms.chain([Maintenance::TestWrite { endpoint }]);
+                    self.left = requests.map(|request| (String::new(), request)).collect();
+                    self.gap = None;
                     return self.go_on(context);
                 }
                 "all members have the same data; ".to_owned()

@@ -56,12 +56,30 @@ pub fn without_blame(objection: Objection, sides: &[Side]) -> Objection {
     ))
 }
 
+/// Whether most of `copies` have this data.
+pub fn is_common(copies: &[Copy], copy: &Copy) -> bool {
+    2 * copies.iter().filter(|other| other.hash == copy.hash).count() > copies.len()
+}
+
+/// A serving member is removed while another one has the alarm CORRUPT. etcd's periodic check blames the first
+/// follower that differs from the leader (`PeriodicCheck` in `corrupt.go`), also if the leader is the wrong one.
+pub fn beside_alarm(copies: &[Copy], leaving: &str, blamed: &str) -> Result<(), Objection> {
+    let has_majority =
+        |name: &str| Some(is_common(copies, copies.iter().find(|copy| copy.name == name)?));
+    if has_majority(blamed) == Some(true) && has_majority(leaving) == Some(false) {
+        return Ok(());
+    }
+    Err(Rule::Preflight.refuses(format!(
+        "{blamed} has the alarm CORRUPT, and {leaving} has an intact copy of the data: replace {blamed} first"
+    )))
+}
+
 /// `dead` is the id of a member without a hash that the plan is to remove.
 pub fn judge(copies: &[Copy], dead: Option<u64>) -> Judgement {
     let names = |is_meant: &dyn Fn(&Copy) -> bool| -> Vec<String> {
         copies.iter().filter(|copy| is_meant(copy)).map(|copy| copy.name.clone()).collect()
     };
-    let is_common = |copy: &Copy| 2 * names(&|other| other.hash == copy.hash).len() > copies.len();
+    let is_common = |copy: &Copy| is_common(copies, copy);
     let (common, leaving) = (names(&is_common), names(&|copy| copy.is_leaving));
     let wrong = names(&|copy| !copy.is_leaving && !is_common(copy));
     let Some(first_wrong) = wrong.first() else { return Ok(Vec::new()) };
@@ -103,14 +121,27 @@ mod tests {
     use super::*;
 
     /// Each letter is the data of a member, in upper case if it leaves. The first one leads.
-    fn decision(members: &str) -> String {
+    fn copies(members: &str) -> Vec<Copy> {
         let copy = |(at, letter): (usize, char)| Copy {
             name: format!("n{}", at + 1),
             hash: letter.to_ascii_lowercase().into(),
             leads: at == 0,
             is_leaving: letter.is_uppercase(),
         };
-        match judge(&Vec::from_iter(members.chars().enumerate().map(copy)), Some(0xdead)) {
+        members.chars().enumerate().map(copy).collect()
+    }
+
+    #[test]
+    fn an_alarm_protects_the_others_unless_a_majority_agrees_with_its_member() {
+        for (members, is_allowed) in
+            [("Baa", true), ("Aab", false), ("Aaa", false), ("Abc", false), ("", false)]
+        {
+            assert_eq!(beside_alarm(&copies(members), "n1", "n3").is_ok(), is_allowed, "{members}");
+        }
+    }
+
+    fn decision(members: &str) -> String {
+        match judge(&copies(members), Some(0xdead)) {
             Ok(risks) => risks.first().map_or("allowed".into(), |risk| risk.text.clone()),
             Err(objection) => objection.text,
         }

@@ -63,11 +63,6 @@ pub fn remove(evidence: &Evidence, id: u64) -> Judgement {
         );
         return Err(too_few(evidence, Rule::Evidence, what, "bring them back first"));
     }
-    let corrupt = others().find(|it| evidence.is_corrupt(it.member.id));
-    if let Some(corrupt) = corrupt.filter(|_| target.serves() && !evidence.is_corrupt(id)) {
-        let other = &corrupt.name;
-        return Err(Rule::Preflight.refuses(format!("{other} has the alarm CORRUPT, and {name} has an intact copy of the data: replace {other} first")));
-    }
     if let Some(doubt) = evidence.doubt.as_ref().filter(|_| !target.serves()) {
         let text = format!(
             "this may not be the cluster that was here before ({doubt}), so {name} may have the last copy of the old data"
