@@ -22,10 +22,10 @@ const NO_ROUTE: &str = "logs cannot be read through the endpoints: reach the hos
 
 #[derive(Debug, Args)]
 pub struct PastArguments {
-    /// Also list the episodes of this period, such as 12h, from the logs of all members
+    /// Also list what the members have logged in this period, such as 12h
     #[arg(long, value_name = "DURATION", value_parser = text::parse::duration)]
     pub since: Option<Duration>,
-    /// List the episodes in saved logs, without a cluster: one file for each member, or - for standard input
+    /// The same for saved logs: one file for each member, or - for stdin
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["names", "all", "cluster", "context", "backup"])]
     pub logs: Vec<PathBuf>,
 }
