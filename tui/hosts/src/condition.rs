@@ -34,13 +34,13 @@ pub struct Condition {
     pub leftovers: Vec<Leftover>,
     /// By how many seconds the host's clock is ahead of this machine's, if that is beyond doubt.
     #[serde(default)]
-    pub clock_ahead_s: i64,
+    pub clock_ahead_s: i32,
     /// Of the host's time zone.
     #[serde(default)]
-    pub utc_offset_s: i64,
+    pub utc_offset_s: i32,
     /// The age of its process, in seconds.
     #[serde(default)]
-    pub running_for_s: Option<u64>,
+    pub running_for_s: Option<u32>,
 }
 
 /// What a plan has left beside the member's data.
@@ -195,7 +195,8 @@ pub async fn read(shell: &Shell, site: &Site) -> Result<Condition, Error> {
     }
     if condition.now > 0 {
         let answered_at = jiff::Timestamp::now().as_second().max(asked_at);
-        condition.clock_ahead_s = condition.now - condition.now.clamp(asked_at, answered_at);
+        let ahead_s = condition.now - condition.now.clamp(asked_at, answered_at);
+        condition.clock_ahead_s = ahead_s.try_into().unwrap_or(i32::MAX);
     }
     condition.files.retain(|file| file.role != FileRole::Client || !file.certificates.is_empty());
     Ok(condition)
@@ -206,7 +207,7 @@ fn take_line(condition: &mut Condition, directories: &[String], line: &str) -> O
     match line.split(' ').collect::<Vec<_>>()[..] {
         ["now", seconds, zone] => {
             condition.now = seconds.parse().ok()?;
-            condition.utc_offset_s = etcd_facts::stamp::offset_s(zone)?;
+            condition.utc_offset_s = etcd_facts::stamp::offset_s(zone)?.try_into().ok()?;
         }
         ["running-for", seconds] => condition.running_for_s = seconds.parse().ok(),
         ["etcd", "Version:", version] => condition.version = Some(text::printable(version)),

@@ -169,7 +169,7 @@ impl Kube {
 pub async fn condition(reach: &Reach, site: &Site, pod: &Pod) -> Condition {
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
     let (mut condition, mut read) = (Condition { now, ..Condition::default() }, HashMap::new());
-    condition.running_for_s = pod.state().started_at.map(|start| (now - start).max(0) as u64);
+    condition.running_for_s = pod.state().started_at.map(|start| (now - start).max(0) as u32);
     for (mut file, _) in crate::condition::files(site) {
         if file.role == FileRole::Client || pod.sources(&file.path).is_empty() {
             continue;

@@ -18,7 +18,7 @@ use crate::request::{Growth, PlanRequest};
 
 pub const NEEDS_HOSTS: &str = "to see why, run `check` with --ssh HOST or --kube CONTEXT";
 /// A start script may wait for its peers, and etcd reads its whole database before it serves.
-const STARTS_WITHIN_S: u64 = 120;
+const STARTS_WITHIN_S: u32 = 120;
 const REPAIR_NETWORK: &str = "repair the network or the firewall between these hosts";
 const PREPARE_HOST: &str = "install and configure etcd on a new host, with its certificates";
 

@@ -296,7 +296,7 @@ async fn recent_log(
     };
     let ahead_ms = inventory.condition(name).map_or(0, |condition| {
         let zone_s = if log.is_in_local_time { condition.utc_offset_s } else { 0 };
-        (condition.clock_ahead_s + zone_s) * 1_000
+        (i64::from(condition.clock_ahead_s) + i64::from(zone_s)) * 1_000
     });
     let now = unix_ms();
     let (mut requests, mut others) = (0, 0);

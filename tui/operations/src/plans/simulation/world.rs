@@ -263,18 +263,10 @@ impl World {
     /// The script of a task.
     pub fn run(&mut self, at: usize, task: &Task, warrant: &Warrant) -> Result<Outcome, Failure> {
         let host = &self.etcd.hosts[at];
-        let needs_space = matches!(
-            task,
-            Task::Check(Need::Rebuild { .. } | Need::NewCluster { .. } | Need::Upgrade { .. })
-                | Task::Join { .. }
-                | Task::Prepare { .. }
-                | Task::Copy { .. }
-                | Task::Upgrade(_)
-        );
         if host.is_dead {
             return Err(failure(FailureKind::Route));
         }
-        if host.is_full && needs_space {
+        if host.is_full && needs_space(task) {
             return Err(Failure::local("no space left"));
         }
         let data = host.data.clone().unwrap_or_default();
@@ -422,4 +414,15 @@ impl World {
         self.etcd.start(at);
         Ok(())
     }
+}
+
+fn needs_space(task: &Task) -> bool {
+    matches!(
+        task,
+        Task::Check(Need::Rebuild { .. } | Need::NewCluster { .. } | Need::Upgrade { .. })
+            | Task::Join { .. }
+            | Task::Prepare { .. }
+            | Task::Copy { .. }
+            | Task::Upgrade(_)
+    )
 }
