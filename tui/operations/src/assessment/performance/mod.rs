@@ -194,7 +194,9 @@ fn offer_other_leader(scene: &Scene<'_>, fault: &mut Fault) {
     }
     let evidence = &scene.inventory.evidence;
     let is_sound = |name: &String| {
-        !fault.members.contains(name)
+        let mut members = scene.members.iter().filter(|member| member.name == *name);
+        members.any(|member| resources::cpu_contended(scene, member).is_none())
+            && !fault.members.contains(name)
             && suspects(scene).iter().all(|suspect| !suspect.fault.members.contains(name))
     };
     let sound =

@@ -138,6 +138,20 @@ fn a_cpu_limit_is_named_and_the_syncs_that_it_prolongs_are_not() {
 }
 
 #[test]
+fn no_other_leader_is_offered_if_all_hosts_are_overloaded() {
+    let mut lab = Lab::new();
+    lab.suffer(&ALL, 300);
+    for index in ALL {
+        lab.usage(index).waiting_ms = Some(20_000);
+        let echoes = lab.member(index).timings.echoes.iter_mut().skip(index).step_by(3);
+        echoes.for_each(|echo| *echo = Some(250_000));
+    }
+    let speed = lab.speed();
+    assert_eq!(speed.faults[0].cause, Cause::CpuShortage);
+    assert!(speed.faults[0].choices.is_empty());
+}
+
+#[test]
 fn what_harms_no_request_or_is_too_small_is_a_note() {
     let mut lab = Lab::new();
     lab.activity(1).syncs.total_us = 3_000_000;
