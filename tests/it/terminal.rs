@@ -257,7 +257,7 @@ fn authentication_is_enabled_without_locking_oneself_out(engine: Engine) {
     assert_eq!(terminal.ends(), 0);
 }
 
-/// The screen Metrics names what writes wait for, and the member that does not serve.
+/// The screen Metrics says how long writes take, and names the member that does not serve.
 fn metrics_explain_slow_writes_and_a_dead_member(engine: Engine) {
     if !are_there([engine.program()]) {
         return;
@@ -274,7 +274,7 @@ fn metrics_explain_slow_writes_and_a_dead_member(engine: Engine) {
     for number in 0..50 {
         cluster.client(0).put(&format!("key-{number}"), "value").expect("a write");
     }
-    terminal.shows("longest for");
+    terminal.shows("(measured for");
     let follower = cluster.follower();
     let name = cluster.nodes[follower].name.clone();
     cluster.nodes[follower].kill();

@@ -73,7 +73,7 @@ pub fn draw(screen: &MetricsScreen, shared: &Shared, canvas: &mut Canvas<'_>) {
     }
 }
 
-/// The verdict, and as many of the values above a limit as there is room for, the worst first.
+/// The verdict, the members without metrics, and as many of the values above a limit as there is room for, the worst first.
 fn sentences(screen: &MetricsScreen, shared: &Shared, rows: &[MemberRow]) -> Vec<Vec<Piece>> {
     let width = usize::from(shared.size.0).saturating_sub(2);
     let verdict = paragraphs(&super::verdict::paragraphs(shared), width);
@@ -84,10 +84,7 @@ fn sentences(screen: &MetricsScreen, shared: &Shared, rows: &[MemberRow]) -> Vec
         let name = (Tone::Title, format!("{}: ", row.name));
         if let Some(failure) = &source.failure {
             let text = format!("its metrics are unknown: {failure}");
-            found.push((
-                Level::High,
-                vec![(Tone::Warn, "? ".into()), name.clone(), (Tone::Text, text)],
-            ));
+            lines.push(vec![(Tone::Warn, "? ".into()), name.clone(), (Tone::Text, text)]);
         }
         for (rule, value) in source.readings.findings() {
             // The verdict says whether these matter.
