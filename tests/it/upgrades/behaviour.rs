@@ -111,6 +111,16 @@ fn differences(path: &str, then: &Value, now: &Value, varying: &[&str]) -> Vec<S
     found
 }
 
+/// Without hosts, all contexts of one name share a lock on this machine, and other tests have a `prod` too.
+fn without_waits_for_the_lock(mut document: Value) -> Value {
+    if let Some(checks) = document.get_mut("checks").and_then(Value::as_array_mut) {
+        checks.retain(|check| {
+            check["rule"] != "lock" || !check["text"].as_str().unwrap().starts_with("waiting: ")
+        });
+    }
+    document
+}
+
 fn compare(caller: Caller) {
     let Some(previous) = tools::previous_release() else { return };
     if !tools::are_there([Engine::Etcd35.program(), Ctl::V35.program()]) {
@@ -134,6 +144,7 @@ fn compare(caller: Caller) {
     for (line, (then, now)) in lines.iter().zip(then.into_iter().zip(now)) {
         let documents = |text: &str| -> Value {
             let all = serde_json::Deserializer::from_str(text).into_iter::<Value>();
+            let all = all.map(|document| document.map(without_waits_for_the_lock));
             all.collect::<Result<_, _>>().unwrap_or_else(|_| panic!("{}: {text}", line.command))
         };
         let found = match &line.comparison.split([':', ',']).collect::<Vec<_>>()[..] {
