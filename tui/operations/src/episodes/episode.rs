@@ -49,7 +49,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Whether somebody has asked for it.
+    /// Whether an operator, rather than a fault, usually causes this kind of episode.
     pub fn is_deliberate(self) -> bool {
         matches!(self, Self::Defragmentation | Self::Restart | Self::Transfer)
     }

@@ -1,7 +1,7 @@
 //! What one member may lack or be busy with: disk, processors, memory, descriptors, and maintenance. Pure.
 //!
-//! Invariant: a sync is blamed on the disk only if the process was running meanwhile, because etcd measures the time
-//! on the clock.
+//! Invariant: a slow sync is blamed on the disk only if the process was not paused, because etcd measures a sync
+//! in wall-clock time.
 
 use std::slice::from_ref;
 

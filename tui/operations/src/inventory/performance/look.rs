@@ -1,6 +1,6 @@
 //! Measures the members for a moment, and again for longer if something is amiss.
 //!
-//! Invariant: a cluster that is well is measured for two seconds, and one that cannot have a quorum no longer.
+//! Invariant: measuring stops after two seconds if the cluster is healthy or cannot have a quorum.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
