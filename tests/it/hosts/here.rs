@@ -108,7 +108,7 @@ fn a_quorum_comes_back_from_a_snapshot() {
     };
     staging.says(3, &recover(&file), "the snapshot is not used");
     staging.lose_two();
-    staging.says(1, &recover(&cut), "✗ check the tools of n2");
+    staging.says(1, &recover(&cut), "the database file ends after 5000 bytes");
     assert_eq!(staging.cluster.client(2).get("kept", true), Ok(Some("1".into())), "n3 still runs");
     staging.says(0, &recover(&file), "add n3 to the new cluster: it serves");
     let client = staging.cluster.client(2);
