@@ -1,8 +1,9 @@
 """Incidents that need a healthy cluster, and so are not combined with faults. Each takes an incident."""
 
 import subprocess
+from pathlib import Path
 
-from faults import all_addresses, corrupt, start_empty
+from faults import all_addresses, corrupt, lost_data, start_empty
 from repairs import says
 from world import PROGRAMS, certify, eventually, shell
 
@@ -74,6 +75,33 @@ def foreign_certificate(incident):
     certify(host.pki / "member", host.name, host.address)
 
 
+def revoked_certificate(incident):
+    """etcd closes the connections of the certificate that was found on the host, so no member seems to respond."""
+    world, operator = incident.world, incident.operator
+    Path("ca.cnf").write_text("[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=30\n"
+                              "certificate=ca.crt\nprivate_key=ca.key\nunique_subject=no\n")
+
+    def publish_list():
+        shell("openssl ca -config ca.cnf -gencrl | openssl crl -outform der -out revoked.crl")
+        for host in world.hosts:
+            shell(f"install -m 644 revoked.crl {host.pki}")
+
+    shell("touch index")
+    publish_list()
+    for host in world.hosts:
+        host.configure(client_crl_file="/opt/pki/revoked.crl")
+        host.run("systemctl restart etcd.service")
+        world.must(host, "get", "marker")
+    for host in world.hosts:
+        shell(f"openssl ca -config ca.cnf -revoke {host.pki}/client.crt")
+    publish_list()
+    said = says(incident, 3, "check", "client-crl-file revokes this certificate")
+    assert "recover" not in said, "a repair is advised for a healthy cluster"
+    shell("rm index; touch index")
+    publish_list()
+    assert operator.check()["status"] == "ok"
+
+
 def dead_entry_host(incident):
     """The context names only that host, and the others were reached through it."""
     incident.world.hosts[0].vanish()
@@ -102,16 +130,32 @@ def lock_under_alarm(incident):
     host.post("maintenance/alarm", action="ACTIVATE", memberID=lease["member_id"], alarm="CORRUPT")
 
 
-def corrupt_leader(incident):
-    """etcd's periodic check raises the alarm for a follower then."""
-    world, (host, follower, _) = incident.world, incident.world.hosts
+def blame_follower(incident, host, follower):
+    """If the leader is corrupt, etcd's periodic check raises the alarm for a follower."""
+    world = incident.world
     corrupt(incident, host)
     own_id = world.must(host, "get", "marker")["header"]["member_id"]
     eventually("its leadership", lambda: any(world.etcdctl(each, "move-leader", f"{own_id:x}") for each in world.hosts))
     blamed = world.must(follower, "get", "marker")["header"]["member_id"]
     follower.post("maintenance/alarm", action="ACTIVATE", memberID=blamed, alarm="CORRUPT")
+
+
+def corrupt_leader(incident):
+    host, follower, _ = incident.world.hosts
+    blame_follower(incident, host, follower)
     says(incident, 1, f"replace {follower.name} --write", f"replace {host.name} first")
     says(incident, 0, f"replace {host.name} --write", "writes work")
+
+
+def alarmed_survivor(incident):
+    """The only copy that is left is intact, and has the alarm."""
+    follower, host, other = incident.world.hosts
+    blame_follower(incident, host, follower)
+    for lost in [host, other]:
+        lost_data(incident, lost)
+    says(incident, 1, "recover --write --force", f"--from {follower.name} if you trust")
+    said = says(incident, 0, f"recover --write --force --from {follower.name}", "because it has the alarm CORRUPT")
+    assert "refuses writes" not in said.splitlines()[-1], "the result names an alarm that was cleared"
 
 
 def large_database(incident):
@@ -185,6 +229,7 @@ ALL = {
     abandoned_restore: "3.7",
     restored_apart: "3.5",
     foreign_certificate: "tls=1",
+    revoked_certificate: "3.7,tls=1,users=0,grown=0,context=fresh",
     older_password: "tls=0,users=1,context=none",
     dead_entry_host: "context=fresh",
     foreign_backup: "users=0",
@@ -195,4 +240,5 @@ ALL = {
     only_endpoints: "3.7,tls=0,users=1,grown=0,context=none",
     backup_with_users: "3.7,tls=0,users=1,grown=0,context=none",
     corrupt_leader: "3.7,tls=0,users=0",
+    alarmed_survivor: "3.7,tls=0,users=0,grown=0,context=fresh",
 }

@@ -58,7 +58,7 @@ impl Facts {
                  disarm the alarm"
             ),
             "CORRUPT" => format!(
-                "the data of {member} differs from the others' (alarm CORRUPT), so the cluster refuses writes"
+                "the data of {member} differs from another member's (alarm CORRUPT), so the cluster refuses writes"
             ),
             _ => format!("alarm {kind} on {member}: see its log"),
         }

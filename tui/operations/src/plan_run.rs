@@ -18,6 +18,10 @@ use serde::Serialize;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+/// The round under way has asked too early, and a response may arrive after its round has ended.
+const ALARM_ROUNDS: usize = 3;
+const ALARMS_WITHIN: Duration = Duration::from_secs(5);
+
 /// A plan on a cluster that is observed.
 pub struct PlanRun {
     observer: Observer,
@@ -260,7 +264,24 @@ impl PlanRun {
         let orders =
             self.driver.start(&situation(&self.observer, &self.context.cluster), index, false);
         self.carry_out(orders, operator).await;
+        if self.next().is_none() && self.way_on().is_none() {
+            self.poll_alarms_again().await;
+        }
         Some(index)
+    }
+
+    /// The last step may have cleared an alarm since the last poll, and the result must not name that.
+    async fn poll_alarms_again(&mut self) {
+        let polls = async {
+            for _ in 0..ALARM_ROUNDS {
+                if self.observer.cluster.alarms.is_empty() {
+                    break;
+                }
+                self.observer.follow(vec![Polling::Now]);
+                self.observer.round().await;
+            }
+        };
+        let _ = tokio::time::timeout(ALARMS_WITHIN, polls).await;
     }
 
     /// Carries out orders, and passes answers and polls to the driver, until that is idle.

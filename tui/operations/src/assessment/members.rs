@@ -277,7 +277,7 @@ pub fn to_change(inventory: &Inventory) -> Vec<Fault> {
     for member in diverged {
         let why = match inventory.sides() {
             [] => format!(
-                "etcd has found that the data of {} differs from that of the other members",
+                "etcd's alarm CORRUPT says that the data of {} differs from that of another member",
                 member.name
             ),
             sides => format!(

@@ -33,7 +33,9 @@ pub fn trouble(shared: &Shared, row: &MemberRow) -> Option<(Tone, String)> {
     if let Some(alarm) = alarms.iter().find(|alarm| Some(alarm.member) == row.id) {
         let text = match alarm.kind.as_str() {
             "NOSPACE" => "it has reached its quota, so the cluster refuses writes".to_owned(),
-            "CORRUPT" => "etcd has found that its data differs from the others'".to_owned(),
+            "CORRUPT" => {
+                "etcd's alarm CORRUPT names it: its data or the leader's is wrong".to_owned()
+            }
             kind => format!("alarm {kind}: see its log"),
         };
         return Some((Tone::Bad, text));

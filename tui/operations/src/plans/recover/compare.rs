@@ -42,6 +42,9 @@ struct Found {
     tasks: Option<Vec<(String, Task)>>,
     /// The members whose data must not be used, each with the cause.
     unsound: Vec<(String, String)>,
+    /// Those with the alarm CORRUPT. If the leader is corrupt, etcd raises it for an intact follower, so the user may
+    /// choose one of them.
+    alarmed: Vec<String>,
     /// Those whose databases could not be examined.
     unexamined: Vec<(String, String)>,
     /// Those whose hosts cannot take new data.
@@ -95,6 +98,10 @@ enum NoSource {
     Unfit { name: String, findings: Vec<String> },
     #[error("no voter has intact data: choose a snapshot with --snapshot ({})", findings.join("; "))]
     NoData { findings: Vec<String> },
+    #[error(
+        "the only usable data is that of {0}, which has the alarm CORRUPT; etcd also raises that for an intact follower if the leader is corrupt. Choose --from {0} if you trust its keys, or a snapshot with --snapshot"
+    )]
+    OnlyAlarmed(String),
     #[error("the survivors have different histories, as after a start without data: {}. Choose the data to keep with {}", describe(.0), Vec::from_iter(.0.iter().map(|side| format!("--from {}", side.members[0]))).join(" or "))]
     Fork(Vec<Side>),
 }
@@ -143,8 +150,7 @@ impl Found {
             .map(|it| it.revision)
             .fold(evidence.remembered_revision, i64::max);
         let corrupt = evidence.listed().filter(|it| evidence.is_corrupt(it.member.id));
-        self.unsound =
-            corrupt.map(|it| (it.name.clone(), "it has the alarm CORRUPT".to_owned())).collect();
+        self.alarmed = corrupt.map(|it| it.name.clone()).collect();
         self.evidence = Some(evidence);
         Ok(())
     }
@@ -214,6 +220,7 @@ impl Found {
                 (&it.name, ranked.iter().find(|(name, _)| *name == it.name).map_or(0, |it| it.1));
             let flaw = match (cause(&self.unsound, name), cause(&self.unexamined, name)) {
                 (Some(why), _) => format!(", but {why}"),
+                _ if self.alarmed.contains(name) => ", but it has the alarm CORRUPT".to_owned(),
                 (None, Some(_)) => ", but its database could not be examined".to_owned(),
                 (None, None) => String::new(),
             };
@@ -283,11 +290,36 @@ impl Found {
         candidates.retain(|(name, _)| {
             recovery.snapshot.is_some() || cause(&self.unsound, name).is_none()
         });
-        let best = candidates.into_iter().min_by_key(|(name, lacks)| (*lacks, drawbacks(name)));
-        best.map(|(name, lacks)| (name.to_owned(), lacks)).ok_or_else(|| match &recovery.wanted {
-            Some(name) => NoSource::Unfit { name: name.clone(), findings: self.findings() },
-            None => NoSource::NoData { findings: self.findings() },
-        })
+        let is_avoided = |name: &str| {
+            recovery.snapshot.is_none()
+                && recovery.wanted.is_none()
+                && self.alarmed.iter().any(|alarmed| alarmed == name)
+        };
+        let best = candidates
+            .into_iter()
+            .min_by_key(|(name, lacks)| (is_avoided(name), *lacks, drawbacks(name)));
+        match (best, &recovery.wanted) {
+            (Some((name, _)), _) if is_avoided(name) => Err(NoSource::OnlyAlarmed(name.to_owned())),
+            (Some((name, lacks)), _) => Ok((name.to_owned(), lacks)),
+            (None, Some(name)) => {
+                Err(NoSource::Unfit { name: name.clone(), findings: self.findings() })
+            }
+            (None, None) => Err(NoSource::NoData { findings: self.findings() }),
+        }
+    }
+
+    /// What the alarm CORRUPT means for a new cluster with the data of `source`.
+    fn doubt_from_alarm(&self, source: &str) -> Option<String> {
+        match &self.alarmed[..] {
+            [] => None,
+            alarmed if alarmed.iter().any(|name| name == source) => {
+                Some(format!("the data of {source} may be wrong, because it has the alarm CORRUPT"))
+            }
+            alarmed => Some(format!(
+                "the data of {source} may be wrong if it was the leader when etcd raised the alarm CORRUPT for {}",
+                text::listed(alarmed)
+            )),
+        }
     }
 
     /// The member list `is_confirmed` if it is from a member or from its data.
@@ -350,6 +382,9 @@ impl Found {
         losses.splice(..0, recovery.foreign_origin().or(recovery.doubt.clone()));
         losses.extend(self.login.iter().filter_map(|login| login.consequence.clone()));
         let (source, lacks) = chosen;
+        if recovery.snapshot.is_none() {
+            losses.extend(self.doubt_from_alarm(&source));
+        }
         if let (Some(why), None) = (cause(&self.unexamined, &source), &recovery.snapshot) {
             losses.push(format!("whether the database of {source} is intact is unknown ({why})"));
         }
@@ -572,6 +607,31 @@ mod tests {
             Found { logs: Logs(["a", "b"].map(reading).into()), unexamined, ..Found::default() };
         assert_eq!(found.choose(&recovery).unwrap().0, "b");
         assert!(found.findings()[0].ends_with("could not be examined"));
+    }
+
+    #[test]
+    fn only_the_user_chooses_a_member_with_the_alarm_corrupt() {
+        let member =
+            |name: &str| (name.to_owned(), Member { name: name.into(), ..Member::default() });
+        let log = hosts::LogEnd { tip: etcd_log::Tip::new(2, 9), commit: 9, checksum: None };
+        let reading =
+            |name: &&str| Reading { name: (*name).into(), log: Ok(log.clone()), is_present: true };
+        let found = |survivors: &[&str]| Found {
+            logs: Logs(survivors.iter().map(reading).collect()),
+            alarmed: vec!["a".into()],
+            ..Found::default()
+        };
+        let recovery = |wanted: Option<&str>| Recovery {
+            members: ["a", "b"].map(member).into(),
+            wanted: wanted.map(Into::into),
+            ..Recovery::default()
+        };
+        let (both, alone) = (found(&["a", "b"]), found(&["a"]));
+        assert_eq!(both.choose(&recovery(None)).unwrap().0, "b");
+        assert!(both.doubt_from_alarm("b").unwrap().contains("if it was the leader"));
+        assert!(matches!(alone.choose(&recovery(None)), Err(NoSource::OnlyAlarmed(_))));
+        assert_eq!(alone.choose(&recovery(Some("a"))).unwrap().0, "a");
+        assert!(alone.doubt_from_alarm("a").unwrap().contains("because it has the alarm"));
     }
 
     #[test]
