@@ -329,6 +329,25 @@ impl StatefulSet {
         self.assert_whole();
     }
 
+    /// After a restore, two new pods bootstrap a second cluster. The last copy accepts no login without a quorum.
+    fn deleted_majority_after_restore(&self) {
+        let kept = self.seen.lock().unwrap().acknowledged.clone();
+        self.tools
+            .kubectl("delete pvc/data-etcd-0 pvc/data-etcd-1 pod/etcd-0 pod/etcd-1 --wait=false");
+        within(BOOT, "two clusters", || {
+            let output = self.lab.command("check --context prod").output().unwrap();
+            let said = String::from_utf8_lossy(&output.stdout).into_owned();
+            println!("{said}");
+            assert!(!said.contains("etcd-tui restart etcd-2"), "{said}");
+            if said.contains("two clusters") { Ok(()) } else { Err(said) }
+        });
+        self.says(0, "wipe etcd-0,etcd-1 --force", "etcd-1 is stopped");
+        self.seen.lock().unwrap().acknowledged = kept;
+        let command = self.advice("--context prod", "there is no quorum");
+        self.says(0, &format!("{command} --force"), "etcd-2 has the newest data");
+        self.assert_whole();
+    }
+
     /// `announced` is part of the question.
     fn restore_after_fresh_install(&self, announced: &str) {
         let kept = self.seen.lock().unwrap().acknowledged.clone();
@@ -414,7 +433,7 @@ fn hooked_whole_cluster() {
     set.lost_quorum();
 }
 
-fn all_incidents_of_the_chart(values: &str, announced: &str) {
+fn all_incidents_of_the_chart(values: &str, announced: &str) -> StatefulSet {
     let set = StatefulSet::start(values, "data");
     set.deleted_majority();
     set.damaged_volume();
@@ -422,11 +441,13 @@ fn all_incidents_of_the_chart(values: &str, announced: &str) {
     set.delete_each_pod();
     set.restore_after_fresh_install(announced);
     set.delete_each_pod();
+    set
 }
 
 #[test(Hosts)]
 fn scripted_with_defaults() {
-    all_incidents_of_the_chart("default", "replaced by the one in secret etcd:etcd-root-password");
+    let announced = "replaced by the one in secret etcd:etcd-root-password";
+    all_incidents_of_the_chart("default", announced).deleted_majority_after_restore();
 }
 
 #[test(Hosts)]
