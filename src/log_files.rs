@@ -201,14 +201,54 @@ fn push_utf16(file: &mut dyn Read, reader: &mut Reader) -> io::Result<()> {
     Ok(())
 }
 
-/// `logs/cp1.example.log.2.gz` is of `cp1.example`.
+/// `logs/cp1.example.log.2.gz` is of `cp1.example`. Only what the rotation of a log adds is removed, because files of
+/// one name are joined.
 fn member_of(path: &str) -> String {
-    let mut name = path.rsplit('/').next().unwrap_or(path);
-    if let Some((stem, _)) = name.split_once(".log").filter(|(stem, _)| !stem.is_empty()) {
-        name = stem;
-    }
+    let mut parts = path.rsplit('/');
+    let mut name = parts.next().unwrap_or(path);
     for extension in [".gz", ".zst", ".txt", ".json"] {
         name = name.strip_suffix(extension).unwrap_or(name);
     }
+    let is_rotation = |suffix: &str| {
+        suffix == ".old" || suffix.chars().all(|it| it.is_ascii_digit() || ".-_T".contains(it))
+    };
+    if let Some((stem, suffix)) = name.split_once(".log")
+        && !stem.is_empty()
+        && is_rotation(suffix)
+    {
+        name = stem;
+    }
+    // etcd's own rotation puts the time before the extension.
+    let time_begins = name.len().saturating_sub("-2027-01-02T02-05-00.000".len());
+    if let Some((stem, time)) = name.split_at_checked(time_begins)
+        && !stem.is_empty()
+        && time.starts_with("-2")
+        && is_rotation(time)
+    {
+        name = stem;
+    }
+    // OpenShift's must-gather has `POD/etcd/etcd/logs/current.log`.
+    if ["current", "previous"].contains(&name) {
+        name = parts.find(|part| !["logs", "etcd", ".", ""].contains(part)).unwrap_or("etcd");
+    }
     text::printable(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_files_of_one_member_get_one_name() {
+        for (path, member) in [
+            ("logs/cp1.example.log.2.gz", "cp1.example"),
+            ("etcd.log-20270102", "etcd"),
+            ("etcd-2027-01-02T02-05-00.000.log", "etcd"),
+            ("pods/etcd-master-0/etcd/etcd/logs/previous.log", "etcd-master-0"),
+            ("etcd.log.cp1", "etcd.log.cp1"),
+            ("etcd.logs.node1.txt", "etcd.logs.node1"),
+        ] {
+            assert_eq!(member_of(path), member);
+        }
+    }
 }

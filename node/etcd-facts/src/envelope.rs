@@ -27,6 +27,8 @@ pub struct Envelope<'a> {
     pub source: Option<&'a str>,
     /// Whether syslog names etcd as the program. Under systemd, 3.4 writes messages that have no other mark.
     pub is_of_etcd: bool,
+    /// Whether syslog names a program that is neither etcd, nor k3s, nor systemd.
+    pub is_of_other_program: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +103,9 @@ impl<'a> Envelope<'a> {
             }
             [Some(host), Some(program), Some(text)] if program.ends_with(':') && is_name(host) => {
                 envelope.text = text.into();
-                envelope.is_of_etcd = program.split(['[', ':', '.']).next() == Some("etcd");
+                let program = program.split(['[', ':', '.']).next().unwrap_or_default();
+                envelope.is_of_etcd = program == "etcd";
+                envelope.is_of_other_program = !["etcd", "k3s", "systemd"].contains(&program);
             }
             _ => {}
         }
@@ -112,7 +116,7 @@ impl<'a> Envelope<'a> {
     pub fn line_of_server(&self) -> Option<LogLine> {
         // `journalctl -o verbose`, `-o export` and other prefixes leave zap's line whole.
         let later = || LogLine::parse(&self.text[self.text.find(ZAP_START)?..]);
-        match LogLine::parse(&self.text).or_else(later) {
+        match LogLine::parse(&self.text).or_else(later).or_else(|| quoted_by_k0s(&self.text)) {
             Some(line) => {
                 let is_of_raft = self.text.starts_with("raft2");
                 (self.is_of_etcd || is_of_raft || line.is_of_server()).then_some(line)
@@ -137,15 +141,29 @@ impl Time<'_> {
     }
 }
 
+/// k0s logs each line of etcd as the quoted value of `msg`.
+fn quoted_by_k0s(text: &str) -> Option<LogLine> {
+    let (_, quoted) = text.strip_prefix("time=")?.split_once(" msg=")?;
+    let mut values = serde_json::Deserializer::from_str(quoted).into_iter::<String>();
+    LogLine::parse(&values.next()?.ok().filter(|line| line.starts_with(ZAP_START))?)
+}
+
 fn is_name(word: &str) -> bool {
     word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
 }
 
-/// `[pod/etcd-cp1/etcd] ` or `etcd-1  | `.
+/// `[pod/etcd-cp1/etcd] ` of kubectl, `etcd-1  | ` of docker, `10.0.0.1: ` of talosctl, or `etcd-1 etcd ` of stern.
 fn split_source(line: &str) -> (Option<&str>, &str) {
     let Some((first, rest)) = line.split_once(' ') else { return (None, line) };
     if let Some(pod) = first.strip_prefix("[pod/") {
         return (pod.split('/').next(), rest);
+    }
+    let (name, own) = match first.strip_suffix(':') {
+        Some(host) => (host, Some(rest)),
+        None => (first, rest.strip_prefix("etcd ")),
+    };
+    if let Some(own) = own.filter(|own| own.starts_with(ZAP_START) && is_name(name)) {
+        return (Some(name), own);
     }
     match rest.trim_start_matches(' ').strip_prefix("| ") {
         Some(rest) if is_name(first) => (Some(first), rest),
@@ -211,6 +229,20 @@ mod tests {
                 assert_eq!(envelope.line_of_server(), LogLine::parse(text), "{line}");
             }
             assert_eq!(Envelope::open(text), Envelope { text: text.into(), ..Envelope::default() });
+        }
+    }
+
+    #[test]
+    fn talosctl_and_stern_name_the_source_and_k0s_quotes_the_line() {
+        let own = r#"{"level":"warn","ts":"2026-01-02T15:04:05Z","caller":"wal/wal.go:805","msg":"slow fdatasync"}"#;
+        for (line, source) in [
+            (format!("10.0.0.1: {own}"), Some("10.0.0.1")),
+            (format!("etcd-1 etcd {own}"), Some("etcd-1")),
+            (format!("time=\"2026-01-02 15:04:05\" level=info msg={own:?} component=etcd"), None),
+        ] {
+            let envelope = Envelope::open(&line);
+            assert_eq!(envelope.source, source);
+            assert_eq!(envelope.line_of_server().unwrap().message, "slow fdatasync");
         }
     }
 

@@ -23,6 +23,8 @@ pub enum EventKind {
     Started,
     /// It shuts down on a signal.
     Stopping,
+    /// It shuts down for any reason. Under k3s it logs no signal before.
+    Closing,
     /// It ends with this message.
     Fatal {
         message: String,
@@ -50,6 +52,8 @@ pub enum EventKind {
         term: u64,
         leader: u64,
     },
+    /// It stands for election, which a voter without a leader repeats after each election timeout.
+    Campaign,
     /// The leader was asked to hand over. Both ends log it, the old leader twice.
     LeaderTransfer {
         to: u64,
@@ -66,9 +70,15 @@ pub enum EventKind {
     PeerInactive {
         peer: u64,
     },
+    /// The probes of this peer fail. That is logged every 5 s (`rafthttp/probing_status.go`).
+    PeerUnreachable {
+        peer: u64,
+    },
     TooManyOpenFiles,
     /// The NOSPACE alarm was raised.
     NoSpace,
+    /// A write was refused under that alarm.
+    RefusedForSpace,
 }
 
 /// A request above `--warning-apply-duration`. The time of a read includes its wait for the leader.
@@ -100,8 +110,11 @@ pub struct RequestStats {
     pub range_end: Option<String>,
 }
 
+/// systemd writes this into the journal of the unit.
+pub const KILLED_FOR_MEMORY: &str = "A process of this unit has been killed by the OOM killer.";
+
 /// Each line of an event has one of these, so most others need not be parsed.
-const MARKS: [&str; 18] = [
+const MARKS: [&str; 23] = [
     "took",
     "request stats",
     "leader",
@@ -112,6 +125,11 @@ const MARKS: [&str; 18] = [
     "became inactive",
     "oo many open files",
     "NOSPACE",
+    "no space",
+    "new election",
+    "prober detected",
+    "health check for peer",
+    "closing etcd server",
     "signal",
     "starting an etcd server",
     "etcd Version: ",
@@ -134,25 +152,56 @@ impl Event {
     }
 }
 
+fn is_out_of_files(text: &str) -> bool {
+    text.contains("too many open files") || text.contains("Too many open files")
+}
+
+/// What systemd says about a unit of etcd or k3s.
+fn about_unit(text: &str) -> Option<&str> {
+    let (unit, said) = text.split_once(".service: ")?;
+    (unit.starts_with("etcd") || unit == "k3s").then_some(said)
+}
+
 impl EventKind {
+    /// The end of the process, if Go's runtime or systemd reports it in a line that is not in etcd's format.
+    pub fn of_foreign_line(text: &str) -> Option<Self> {
+        let is_crash = text.starts_with("panic: ") || text.starts_with("fatal error: ");
+        if !is_crash && !text.starts_with("etcd") && !text.starts_with("k3s") {
+            return None;
+        }
+        match about_unit(text) {
+            Some("Deactivated successfully." | "Succeeded.") => Some(Self::Closing),
+            said if is_crash || said == Some(KILLED_FOR_MEMORY) => {
+                Some(Self::Fatal { message: text.to_owned() })
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the process has ended for lack of file descriptors.
+    pub fn is_exit_for_files(&self) -> bool {
+        matches!(self, Self::Fatal { message } if is_out_of_files(message))
+    }
+
     pub fn of(line: &LogLine) -> Option<Self> {
-        let is_out_of_files = |text: &str| {
-            text.contains("too many open files") || text.contains("Too many open files")
-        };
-        if let Some(kind) = Self::of_fields(line).or_else(|| Self::of_text(line.text())) {
-            return Some(kind);
+        let lacks_files =
+            || is_out_of_files(&line.message) || line.field("error").is_some_and(is_out_of_files);
+        match Self::of_fields(line).or_else(|| Self::of_text(line.text())) {
+            Some(Self::PeerUnreachable { .. }) if lacks_files() => {
+                return Some(Self::TooManyOpenFiles);
+            }
+            Some(kind) => return Some(kind),
+            None => {}
         }
         // These quote a request, whose text is the client's.
         if line.text().starts_with("failed to apply request") || line.text().starts_with("trace") {
             return None;
         }
-        let error = line.field("error");
         if line.level == "fatal" || line.level == "panic" {
-            let cause = error.map(|error| format!(": {error}")).unwrap_or_default();
+            let cause = line.field("error").map(|error| format!(": {error}")).unwrap_or_default();
             return Some(Self::Fatal { message: format!("{}{cause}", line.text()) });
         }
-        (is_out_of_files(&line.message) || error.is_some_and(is_out_of_files))
-            .then_some(Self::TooManyOpenFiles)
+        lacks_files().then_some(Self::TooManyOpenFiles)
     }
 
     /// zap's messages are constant.
@@ -170,6 +219,13 @@ impl EventKind {
             "slow fdatasync" => Self::SlowSync { took: time("took")? },
             "starting an etcd server" => Self::Started,
             "received signal; shutting down" => Self::Stopping,
+            "closing etcd server" => Self::Closing,
+            "prober detected unhealthy status" => {
+                Self::PeerUnreachable { peer: member("remote-peer-id")? }
+            }
+            "failed to apply request" if line.field("error") == Some("etcdserver: no space") => {
+                Self::RefusedForSpace
+            }
             "leadership transfer starting" => {
                 Self::LeaderTransfer { to: member("transferee-member-id")? }
             }
@@ -215,6 +271,10 @@ impl EventKind {
                 Self::CompactionFinished { took: time("(took ", ")")? }
             }
             "peer" => Self::PeerInactive { peer: id(rest.split_once(" became inactive")?.0)? },
+            "health" => Self::PeerUnreachable {
+                peer: id(between(text, "health check for peer ", " could not connect")?)?,
+            },
+            _ if rest.starts_with("is starting a new election at term ") => Self::Campaign,
             "alarm" if rest.starts_with("NOSPACE raised") => Self::NoSpace,
             _ => return Self::of_transfer(id(first)?, rest),
         })

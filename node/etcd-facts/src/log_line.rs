@@ -273,13 +273,17 @@ pub(crate) fn of_journal(line: &str) -> Option<(u64, String)> {
         }
     };
     let message = message.trim_end().replace('\n', " ");
+    let time = jiff::Timestamp::from_microsecond(micros).ok()?.strftime("%Y-%m-%d %H:%M:%S%.6fZ");
+    // Raft's lines of etcd 3.4 have the local time without a zone.
+    if let Some(line) = LogLine::of_raft(&message) {
+        return Some((unix_ms, format!("{time} I | raft: {}", line.message)));
+    }
     // Under systemd, etcd 3.4 sends level and package as fields of the journal.
     let Some(package) = entry.package.as_str().filter(|_| LogLine::parse(&message).is_none())
     else {
         return Some((unix_ms, message));
     };
     let letter = "CCCEWNID".chars().nth(entry.priority.as_str()?.parse().ok()?)?;
-    let time = jiff::Timestamp::from_microsecond(micros).ok()?.strftime("%Y-%m-%d %H:%M:%S%.6fZ");
     Some((unix_ms, format!("{time} {letter} | {package}: {message}")))
 }
 

@@ -94,6 +94,9 @@ fn no_json_field_is_lost() {
     // These have a step with a command, and a manual one.
     add("check", "c --json");
     add("check", "missing --json");
+    let logs = concat!(env!("CARGO_MANIFEST_DIR"), "/tui/operations/recorded-logs/3.7");
+    add("check --logs", &format!("{logs}/cp1.log.gz {logs}/cp2.log.gz {logs}/cp3.log.gz --json"));
+    add("check --since", "1h missing --json");
     add("snapshot save", &format!("{file} --cluster c --json"));
     add("backup --to", &format!("{file}.store --cluster c --json"));
     add("snapshot status --json", &format!("{file}.store"));

@@ -2,13 +2,10 @@
 //!
 //! Invariant: it may begin at any time, so the absence of an event proves nothing.
 
-use etcd_facts::event::{Event, EventKind};
+use etcd_facts::event::{Event, EventKind, KILLED_FOR_MEMORY};
 use etcd_facts::log_line::LogLine;
 use etcd_facts::stamp::Stamp;
 use serde::{Deserialize, Serialize};
-
-/// systemd writes this into the journal of the unit.
-const KILLED_FOR_MEMORY: &str = "A process of this unit has been killed by the OOM killer.";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentLog {
@@ -50,6 +47,13 @@ impl RecentLog {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_election_in_the_journal_has_the_time_of_the_journal() {
+        let entry = r#"{"__REALTIME_TIMESTAMP":"1767312000000000","MESSAGE":"raft2026/01/02 09:00:00 INFO: raft.node: a1 elected leader b2 at term 5"}"#;
+        let log = RecentLog::of(&[etcd_facts::log_line::bare(entry).into_owned()]);
+        assert_eq!((log.events[0].unix_ms, log.is_in_local_time), (1_767_312_000_000, false));
+    }
 
     #[test]
     fn only_the_end_of_the_last_run_counts_as_a_kill() {

@@ -10,6 +10,10 @@ use super::tally::{Election, Tally, Times};
 
 /// An election this close to a transfer is its result. Some lines have no fraction of a second.
 const TRANSFER_WITHIN_MS: u64 = 5_000;
+/// Shorter work explains no election: etcd's election timeout is 1 s by default.
+const DEPOSES_FROM_MS: u64 = 500;
+/// A split vote takes a few campaigns too.
+const CAMPAIGNS_PER_ELECTION: usize = 5;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Episode {
@@ -141,26 +145,51 @@ impl Group<'_> {
         names
     }
 
+    /// The members that others could not reach because they had been stopped in an earlier episode.
+    fn stopped_peers(&self) -> Vec<&MemberLog> {
+        let begins_ms = self.tallies().map(|tally| tally.begins_ms).min().unwrap_or(0);
+        let is_missed = |log: &&MemberLog| {
+            let mut peers = self.tallies().flat_map(|tally| &tally.details().unreachable_peers);
+            peers.any(|peer| log.id == Some(*peer))
+                && log.is_stopped_at(begins_ms)
+                && self.members.iter().all(|(own, _)| own.name() != log.name())
+        };
+        self.logs.iter().filter(is_missed).collect()
+    }
+
     /// With the members that it concerns.
     fn kind(&self) -> (Kind, Vec<String>) {
         // Work explains a delay if it has taken at least half of its time.
         let longest_ms = self.requests().longest_ms;
-        let explains = |work: Times| work.count > 0 && 2 * work.longest_ms >= longest_ms;
+        let has_election = self.unplanned_elections().next().is_some();
+        let explains = |work: Times| {
+            work.count > 0
+                && 2 * work.longest_ms >= longest_ms
+                && (!has_election || work.longest_ms >= DEPOSES_FROM_MS)
+        };
+        // The time of a read includes its wait for a leader.
+        let reads_much =
+            |tally: &Tally| explains(tally.details().large_reads) && tally.leader_losses == 0;
+        let lacks_space =
+            |tally: &Tally| tally.details().no_space_alarms + tally.writes_refused_for_space > 0;
         let defragments = |tally: &Tally| {
             explains(tally.details().defragmentations) || unfinished_defragmentations(tally) > 0
         };
         let has_exited = |tally: &Tally| {
             tally.details().fatal_message.is_some() || tally.details().starts_without_shutdown > 0
         };
-        let is_smooth = self.unplanned_elections().next().is_none() && longest_ms < 1_000;
+        let is_smooth = !has_election && longest_ms < 1_000;
+        let stopped = self.stopped_peers().into_iter().map(|log| log.name().to_owned());
+        let is_quiet = self.tallies().all(|tally| !tally.is_grave() && tally.delays().count == 0);
         let candidates = [
             (Kind::Disk, self.names(|tally| tally.slow_syncs.count > 0)),
             (Kind::OpenFiles, self.names(|tally| tally.out_of_files > 0)),
-            (Kind::NoSpace, self.names(|tally| tally.details().no_space_alarms > 0)),
+            (Kind::NoSpace, self.names(lacks_space)),
             (Kind::Exit, self.names(has_exited)),
             (Kind::Defragmentation, self.names(defragments)),
-            (Kind::LargeReads, self.names(|tally| explains(tally.details().large_reads))),
+            (Kind::LargeReads, self.names(reads_much)),
             (Kind::Restart, self.names(|tally| tally.starts + tally.stops > 0)),
+            (Kind::Restart, if is_quiet { stopped.collect() } else { Vec::new() }),
             (Kind::Transfer, if is_smooth { self.transferees() } else { Vec::new() }),
         ];
         let found = candidates.into_iter().find(|(_, members)| !members.is_empty());
@@ -194,14 +223,22 @@ impl Group<'_> {
         if self.tallies().any(|tally| tally.details().no_space_alarms > 0) {
             clauses.push("the alarm NOSPACE was raised".to_owned());
         }
+        let refused = self.tallies().map(|tally| tally.writes_refused_for_space).max();
+        if let Some(count @ 1..) = refused {
+            let writes = text::count_with_commas(count.into(), "write");
+            clauses.push(format!("the alarm NOSPACE blocked {writes}"));
+        }
         clauses.extend(self.alike(|tally| {
-            Some(format!("exited with \"{}\"", tally.details().fatal_message.as_ref()?))
+            let details = tally.details();
+            let when = if details.is_fatal_undated { " then or later" } else { "" };
+            Some(format!("exited{when} with \"{}\"", details.fatal_message.as_ref()?))
         }));
         clauses.extend(self.alike(defragmentation));
         if kind == Kind::LargeReads {
             clauses.extend(self.alike(large_reads));
         }
         clauses.extend(self.alike(restarts));
+        clauses.extend(self.stopped_peers().iter().map(|log| format!("{} was down", log.name())));
         let transferees = self.transferees();
         if !transferees.is_empty() {
             clauses.push(format!("the leadership was handed to {}", text::listed(&transferees)));
@@ -221,6 +258,24 @@ impl Group<'_> {
             (!peers.is_empty() && !was_down(tally))
                 .then(|| format!("lost the connection to {}", text::listed(&peers)))
         });
+        let stopped = self.stopped_peers();
+        clauses.extend(self.alike(|tally| {
+            let details = tally.details();
+            let is_new = |peer: &&u64| {
+                !is_explained(peer)
+                    && !details.lost_peers.contains(peer)
+                    && stopped.iter().all(|log| log.id != Some(**peer))
+            };
+            let peers = details.unreachable_peers.iter().filter(is_new);
+            let peers = Vec::from_iter(peers.map(|peer| self.name_of(*peer)));
+            (!peers.is_empty()).then(|| format!("could not reach {}", text::listed(&peers)))
+        }));
+        let usual_campaigns = CAMPAIGNS_PER_ELECTION * (self.elections.len() + 1);
+        clauses.extend(self.alike(|tally| {
+            let count = text::number(tally.campaigns.into());
+            (tally.campaigns as usize > usual_campaigns)
+                .then(|| format!("had no leader, and stood for election {count} times"))
+        }));
         if let Some(first) = self.unplanned_elections().next() {
             let count = text::count(self.unplanned_elections().count(), "election");
             clauses.push(match first.previous.filter(|_| kind == Kind::Unexplained) {

@@ -124,6 +124,13 @@ impl MemberLog {
         coverage.error.is_none() && coverage.etcd_lines > 0 && has_begun && !has_ended
     }
 
+    /// Whether it had logged a signal by then, and no later start.
+    pub(super) fn is_stopped_at(&self, unix_ms: u64) -> bool {
+        let mut earlier = self.slots.range(..=unix_ms).rev().map(|(_, tally)| tally);
+        let last = earlier.find(|tally| tally.starts + tally.stops > 0).map(Tally::details);
+        last.is_some_and(|details| details.last_stop_ms > details.last_start_ms)
+    }
+
     /// For each slot, the starts that follow a run without a shutdown. That run may be in another part.
     pub(super) fn starts_without_shutdown(&self) -> BTreeMap<u64, u32> {
         let first_line_ms = self.parts.iter().map(|part| *part.start()).min().unwrap_or(u64::MAX);
@@ -131,12 +138,13 @@ impl MemberLog {
         let mut was_started = false;
         let mut stops = 0;
         for (slot, tally) in &self.slots {
-            stops += tally.stops;
+            let own_stops = tally.stops + tally.details().closings;
+            stops += own_stops;
             if tally.starts > 0 {
                 let has_run = was_started || first_line_ms.saturating_add(PRELUDE_MS) < *slot;
                 let count = (tally.starts - u32::from(!has_run)).saturating_sub(stops);
                 found.extend((count > 0).then_some((*slot, count)));
-                stops = stops.saturating_sub(tally.starts).min(tally.stops);
+                stops = stops.saturating_sub(tally.starts).min(own_stops);
                 was_started = true;
             }
         }
@@ -159,6 +167,14 @@ impl MemberLog {
         logs.order_by_key(|log| text::natural(log.name()));
     }
 
+    /// The kubelet numbers the files of a container's runs, which do not overlap.
+    fn is_other_run_of(&self, other: &Self) -> bool {
+        let is_number = |log: &Self| log.name().parse::<u32>().is_ok();
+        let is_before =
+            |one: &Self, next: &Self| one.coverage.ends_unix_ms < next.coverage.begins_unix_ms;
+        is_number(self) && is_number(other) && (is_before(self, other) || is_before(other, self))
+    }
+
     /// Adds a file to the log of its member. Without ids, `etcd.log.1` belongs to `etcd.log`.
     pub fn join(self, logs: &mut Vec<Self>) {
         let directory = |log: &Self| {
@@ -167,7 +183,10 @@ impl MemberLog {
         };
         let is_same = |other: &&mut Self| match self.id.zip(other.id) {
             Some((own, others)) => own == others,
-            None => self.name() == other.name() && directory(&self) == directory(other),
+            None => {
+                (self.name() == other.name() || self.is_other_run_of(other))
+                    && directory(&self) == directory(other)
+            }
         };
         match logs.iter_mut().find(is_same) {
             Some(log) => log.absorb(self),

@@ -56,6 +56,7 @@ pub fn merge(logs: &[MemberLog]) -> Merged {
     for chain in chains(outside, MILD_PAUSE_MS) {
         let mut delays = Times::default();
         chain.slots.iter().for_each(|slot| delays.add(slot.tally.delays()));
+        let probes: u32 = chain.slots.iter().map(|slot| slot.tally.failed_peer_probes).sum();
         if chain.ends_ms - chain.begins_ms <= AFTERMATH_MS
             && near(&grave, chain.begins_ms, chain.ends_ms, PAUSE_MS).is_some()
         {
@@ -65,7 +66,7 @@ pub fn merge(logs: &[MemberLog]) -> Merged {
                     grave[at].slots.push(slot);
                 }
             }
-        } else if delays.count >= MILD_WARNINGS_MIN {
+        } else if delays.count.max(probes.into()) >= MILD_WARNINGS_MIN {
             lasting.push(chain);
         } else {
             scattered.add(delays);

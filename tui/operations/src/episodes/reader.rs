@@ -55,6 +55,8 @@ pub struct Reader {
     /// The last leader that this run of the member has known.
     leader: Option<Election>,
     defragmenting_since_ms: Option<u64>,
+    /// Whether this run has logged a signal or a shutdown.
+    is_stopping: bool,
     /// From the first to the last line of each member id and each pod.
     ids: BTreeMap<u64, RangeInclusive<u64>>,
     sources: BTreeMap<String, RangeInclusive<u64>>,
@@ -87,6 +89,7 @@ impl Reader {
             events: 0,
             leader: None,
             defragmenting_since_ms: None,
+            is_stopping: false,
             ids: BTreeMap::new(),
             sources: BTreeMap::new(),
             kept: None,
@@ -143,6 +146,11 @@ impl Reader {
             }
             envelope.text = std::mem::take(&mut self.pieces).into();
         }
+        if !envelope.is_of_other_program
+            && let Some(end) = EventKind::of_foreign_line(&envelope.text)
+        {
+            return self.take_end(end, &envelope);
+        }
         let parsed = envelope.line_of_server();
         let unix_ms = self.time_of(&envelope, parsed.as_ref());
         if let Some(unix_ms) = unix_ms {
@@ -151,9 +159,24 @@ impl Reader {
         match (parsed, unix_ms) {
             (Some(parsed), Some(unix_ms)) => self.take_own(&parsed, envelope.source, unix_ms),
             (Some(_), None) => self.log.coverage.unreadable_lines += 1,
-            (None, _) => {
-                self.log.coverage.unreadable_lines += u64::from(is_damaged(&envelope.text))
-            }
+            (None, _) => self.log.coverage.unreadable_lines += u64::from(is_damaged(&envelope)),
+        }
+    }
+
+    /// It counts only after a line of etcd.
+    fn take_end(&mut self, end: EventKind, envelope: &Envelope<'_>) {
+        if self.log.coverage.etcd_lines == 0 {
+            return;
+        }
+        let own_ms = self.time_of(envelope, Some(&LogLine::default()));
+        let Some(unix_ms) = own_ms.or(self.reached_ms()) else { return };
+        self.note_time(unix_ms, &envelope.text);
+        if self.period.contains(&unix_ms)
+            && let Some(mut tally) = self.tally(end, unix_ms)
+        {
+            tally.details_mut().is_fatal_undated = own_ms.is_none();
+            self.events += 1;
+            self.log.add(tally);
         }
     }
 
@@ -252,13 +275,21 @@ impl Reader {
             EventKind::Started => {
                 self.leader = None;
                 self.defragmenting_since_ms = None;
+                self.is_stopping = false;
                 tally.starts = 1;
                 tally.details_mut().last_start_ms = unix_ms;
             }
             EventKind::Stopping => {
+                self.is_stopping = true;
                 tally.stops = 1;
                 tally.details_mut().last_stop_ms = unix_ms;
             }
+            EventKind::Closing if self.is_stopping => return None,
+            EventKind::Closing => {
+                self.is_stopping = true;
+                tally.details_mut().closings = 1;
+            }
+            EventKind::Campaign => tally.campaigns = 1,
             EventKind::Fatal { message } => {
                 tally.details_mut().fatal_message = Some(self.quoted(&message));
             }
@@ -295,6 +326,11 @@ impl Reader {
                 return None;
             }
             EventKind::PeerInactive { peer } => tally.details_mut().lost_peers.push(peer),
+            EventKind::PeerUnreachable { peer } => {
+                tally.failed_peer_probes = 1;
+                tally.details_mut().unreachable_peers.push(peer);
+            }
+            EventKind::RefusedForSpace => tally.writes_refused_for_space = 1,
             EventKind::TooManyOpenFiles => tally.out_of_files = 1,
             EventKind::NoSpace => tally.details_mut().no_space_alarms = 1,
         }
@@ -391,9 +427,13 @@ fn as_utc(unix_ms: u64) -> Option<jiff::civil::DateTime> {
     Some(Offset::UTC.to_datetime(Timestamp::from_millisecond(unix_ms.try_into().ok()?).ok()?))
 }
 
-/// Whether a text that could not be read was a line of etcd's: JSON that a pager has cut off, or a message of
-/// 3.4 from `journalctl -o cat`, which has no time.
-fn is_damaged(text: &str) -> bool {
+/// Whether a text that could not be read was a line of etcd's: JSON that a pager has cut off, a message of
+/// 3.4 from `journalctl -o cat`, which has no time, or one whose month is in another language.
+fn is_damaged(envelope: &Envelope<'_>) -> bool {
+    let text = &*envelope.text;
+    if envelope.time.is_none() && text.split(' ').take(6).any(|word| word.starts_with("etcd[")) {
+        return true;
+    }
     if text.starts_with(ZAP_START) {
         return !text.trim_end().ends_with('}');
     }

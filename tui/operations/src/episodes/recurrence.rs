@@ -9,6 +9,9 @@ use text::order::Order as _;
 
 use super::episode::{Episode, Kind};
 
+/// The longest pause is at least so many times as long as a burst.
+const PAUSE_PER_BURST: u64 = 20;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Recurrence {
     pub kind: Kind,
@@ -64,11 +67,19 @@ fn recurrence(group: &[&Episode]) -> Option<Recurrence> {
     })
 }
 
+/// That of the episodes, or else of their bursts: one run of a job may cause several.
 fn period_ms(group: &[&Episode]) -> Option<u64> {
-    let interval = |pair: &[&Episode]| pair[1].begins_unix_ms - pair[0].begins_unix_ms;
-    let mut intervals = Vec::from_iter(group.windows(2).map(interval));
+    let times = Vec::from_iter(group.iter().map(|episode| episode.begins_unix_ms));
+    let longest = times.windows(2).map(|pair| pair[1] - pair[0]).max()?;
+    let mut bursts = times.clone();
+    bursts.dedup_by(|later, first| *later - *first < longest / PAUSE_PER_BURST);
+    regular_interval(&times).or_else(|| regular_interval(&bursts))
+}
+
+fn regular_interval(times: &[u64]) -> Option<u64> {
+    let mut intervals = Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0]));
     intervals.order();
-    let median = intervals[intervals.len() / 2];
+    let median = *intervals.get(intervals.len() / 2)?;
     let regular = intervals.iter().filter(|it| it.abs_diff(median) <= median / 10).count();
     (regular >= 2 && 4 * regular >= 3 * intervals.len()).then_some(median)
 }

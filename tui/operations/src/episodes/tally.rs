@@ -45,6 +45,10 @@ pub struct Tally {
     pub late_heartbeats: Times,
     pub late_read_indexes: u32,
     pub leader_losses: u32,
+    /// How often it has stood for election.
+    pub campaigns: u32,
+    pub failed_peer_probes: u32,
+    pub writes_refused_for_space: u32,
     pub starts: u32,
     pub stops: u32,
     pub out_of_files: u32,
@@ -61,6 +65,11 @@ pub(super) struct Details {
     pub transfers: Vec<Transfer>,
     #[serde(skip)]
     pub lost_peers: Vec<u64>,
+    #[serde(skip)]
+    pub unreachable_peers: Vec<u64>,
+    /// Shutdowns for which no signal was logged.
+    #[serde(skip)]
+    pub closings: u32,
     /// When the last start and the last stop were logged; 0 without one.
     #[serde(skip)]
     pub last_start_ms: u64,
@@ -69,6 +78,8 @@ pub(super) struct Details {
     /// Starts before which the log has an earlier run, and no shutdown.
     pub starts_without_shutdown: u32,
     pub fatal_message: Option<String>,
+    /// Whether that message has no time, and has got the one of the line before it.
+    pub is_fatal_undated: bool,
     pub no_space_alarms: u32,
     pub defragmentations_begun: u32,
     pub defragmentations: Times,
@@ -106,6 +117,9 @@ static NO_DETAILS: Details = Details {
     elections: Vec::new(),
     transfers: Vec::new(),
     lost_peers: Vec::new(),
+    unreachable_peers: Vec::new(),
+    closings: 0,
+    is_fatal_undated: false,
     last_start_ms: 0,
     last_stop_ms: 0,
     starts_without_shutdown: 0,
@@ -148,6 +162,9 @@ impl Tally {
         self.late_heartbeats.add(other.late_heartbeats);
         self.late_read_indexes += other.late_read_indexes;
         self.leader_losses += other.leader_losses;
+        self.campaigns += other.campaigns;
+        self.failed_peer_probes += other.failed_peer_probes;
+        self.writes_refused_for_space += other.writes_refused_for_space;
         self.starts += other.starts;
         self.stops += other.stops;
         self.out_of_files += other.out_of_files;
@@ -177,6 +194,8 @@ impl Tally {
         let details = self.details();
         let counts = [
             self.leader_losses,
+            self.campaigns,
+            self.writes_refused_for_space,
             self.starts,
             self.stops,
             self.out_of_files,
@@ -197,11 +216,9 @@ impl Details {
     fn add(&mut self, other: &Self) {
         self.elections.extend(&other.elections);
         self.transfers.extend(&other.transfers);
-        for peer in &other.lost_peers {
-            if !self.lost_peers.contains(peer) && self.lost_peers.len() < PEERS_MAX {
-                self.lost_peers.push(*peer);
-            }
-        }
+        add_peers(&mut self.lost_peers, &other.lost_peers);
+        add_peers(&mut self.unreachable_peers, &other.unreachable_peers);
+        self.closings += other.closings;
         self.last_start_ms = self.last_start_ms.max(other.last_start_ms);
         self.last_stop_ms = self.last_stop_ms.max(other.last_stop_ms);
         self.starts_without_shutdown += other.starts_without_shutdown;
@@ -211,6 +228,7 @@ impl Details {
         self.large_reads.add(other.large_reads);
         if self.fatal_message.is_none() {
             self.fatal_message.clone_from(&other.fatal_message);
+            self.is_fatal_undated = other.is_fatal_undated;
         }
         if self.defragmented_by.is_none() {
             self.defragmented_by.clone_from(&other.defragmented_by);
@@ -221,6 +239,14 @@ impl Details {
             && read.key == call.key
         {
             read.client.clone_from(&call.client);
+        }
+    }
+}
+
+fn add_peers(known: &mut Vec<u64>, others: &[u64]) {
+    for peer in others {
+        if !known.contains(peer) && known.len() < PEERS_MAX {
+            known.push(*peer);
         }
     }
 }

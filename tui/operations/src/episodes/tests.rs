@@ -112,6 +112,66 @@ fn each_recorded_fault_is_found_with_its_time_and_member_and_no_cause_is_invente
     }
 }
 
+fn every(seconds: std::ops::Range<u64>, step: usize, message: &str, fields: &str) -> String {
+    seconds.step_by(step).map(|second| line(second, message, fields)).collect()
+}
+
+#[test]
+fn an_outage_is_one_episode_for_as_long_as_it_lasts() {
+    let probe = ("prober detected unhealthy status", r#","remote-peer-id":"b2""#);
+    let refusal = ("failed to apply request", r#","error":"etcdserver: no space""#);
+    for ((message, fields), said) in [
+        (("a1 is starting a new election at term 5", ""), "cp1 had no leader, and stood for"),
+        (probe, "cp1 could not reach member b2"),
+        (refusal, "the alarm NOSPACE blocked 721 writes"),
+    ] {
+        let past = past_of(&[&every(0..3_601, 5, message, fields)]);
+        let [episode] = &past.episodes[..] else { panic!("{past:?}") };
+        assert!(episode.text.starts_with(said), "{episode:?}");
+        assert_eq!(episode.ends_unix_ms - episode.begins_unix_ms, 3_600_000);
+    }
+    let stop = line(0, "received signal; shutting down", r#","local-member-id":"b2""#);
+    let past = past_of(&[&every(5..3_600, 5, probe.0, probe.1), &stop]);
+    assert_eq!(sentences(&past), ["cp2 stopped on a signal", "cp2 was down"]);
+}
+
+#[test]
+fn a_crash_is_an_exit_and_a_shutdown_without_a_signal_is_none() {
+    let first = line(0, "compact tree index", "");
+    let panic = past_of(&[&format!("{first}panic: runtime error\n")]);
+    assert_eq!(sentences(&panic), ["cp1 exited then or later with \"panic: runtime error\""]);
+    let foreign = past_of(&[&format!("{first}Jan  2 01:00:00 h1 kubelet[7]: panic: its own\n")]);
+    assert_eq!(foreign.episodes, []);
+    let of_systemd = |said: &str| format!("Jan  2 00:08:20 h1 systemd[1]: k3s.service: {said}\n");
+    for (end, kind) in [
+        (line(500, "closing etcd server", ""), Kind::Restart),
+        (of_systemd("Deactivated successfully."), Kind::Restart),
+        (of_systemd(etcd_facts::event::KILLED_FOR_MEMORY), Kind::Exit),
+    ] {
+        let log = format!("{first}{end}{}", line(503, "starting an etcd server", ""));
+        assert_eq!(past_of(&[&log]).episodes[0].kind, kind, "{end}");
+    }
+}
+
+#[test]
+fn work_that_only_coincides_with_an_election_is_not_its_cause() {
+    let election = line(4, "raft.node: a1 lost leader b2 at term 5", "")
+        + &line(6, "raft.node: a1 elected leader c3 at term 6", "");
+    let read = r#","took":"3s","prefix":"read-only range ","request":"key:\"/a\"","response":"range_response_count:9 size:16000000""#;
+    for work in [
+        line(5, "finished defragmenting directory", r#","took":"30ms""#),
+        line(6, "apply request took too long", read),
+    ] {
+        assert_eq!(past_of(&[&(election.clone() + &work)]).episodes[0].kind, Kind::Unexplained);
+    }
+}
+
+#[test]
+fn a_job_that_causes_two_episodes_has_its_period() {
+    let stalls = (0..6).map(|hour| stall(hour * 3_600) + &stall(hour * 3_600 + 25));
+    assert_eq!(past_of(&[&String::from_iter(stalls)]).recurrences[0].every_s, Some(3_600));
+}
+
 #[test]
 fn each_recorded_log_tells_whose_it_is() {
     for version in VERSIONS {

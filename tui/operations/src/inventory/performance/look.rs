@@ -310,6 +310,10 @@ async fn recent_log(
             EventKind::SlowRequest(_) | EventKind::RequestStats(_) => &mut requests,
             EventKind::LateHeartbeat { .. }
             | EventKind::LateReadIndex
+            | EventKind::Campaign
+            | EventKind::Closing
+            | EventKind::RefusedForSpace
+            | EventKind::PeerUnreachable { .. }
             | EventKind::PeerInactive { .. } => return false,
             _ => &mut others,
         };
