@@ -7,6 +7,7 @@ import collections
 import json
 import os
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -123,11 +124,13 @@ class Run:
     def move_leader(self, result, before):
         """Follows that advice, and says what it has done for the clients of the other members."""
         steps = filter(None, [result["next"], *result["clusters"][0].get("later", [])])
-        words = next((step["command"] for step in steps if any("leader" in word for word in step.get("command") or [])), None)
-        if not words:
+        offer = re.search(r"`etcdctl --endpoints=(\S+) move-leader (\w+)`", " ".join(step.get("manual") or "" for step in steps))
+        if not offer:
             return ""
-        old = self.lab.leader()
-        if self.tui(*words, "--yes").returncode != 0:
+        old = next(host for host in self.lab.hosts if host.url(2379) == offer[1])
+        if self.lab.leader() is not old:
+            return "; the leader has changed by itself"
+        if not self.lab.world.etcdctl(old, "move-leader", offer[2], seconds=20):
             return f"; {BAD_MOVE}: the command has failed"
         # A write that the move has dropped must time out first.
         time.sleep(TIMEOUT_S + 0.5)

@@ -4,7 +4,7 @@
 //! forgets a closed one.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use text::order::Order as _;
@@ -18,6 +18,7 @@ const CLIENTS_MAX: usize = 4;
 
 /// All connections between a member and one address.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Traffic {
     pub address: String,
     pub connections: u64,
@@ -34,10 +35,14 @@ pub struct Traffic {
     pub stuck: u64,
     /// Those of them that wait for a segment of the full size.
     pub stuck_on_large: u64,
+    /// Open connections that were stuck before, and have not tried again since. The link may work by now.
+    pub backing_off: u64,
     /// Connections that have delivered data, and never had to send it again.
     pub flawless: u64,
     /// Connections that have delivered data after sending some of it again.
     pub recovered: u64,
+    /// Connections that were open before, and are gone.
+    pub closed: u64,
     /// Attempts to connect that get no response.
     pub unanswered: u64,
 }
@@ -45,6 +50,8 @@ pub struct Traffic {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Socket {
     is_connecting: bool,
+    /// The kernel goes on sending what a closed connection has left.
+    is_open: bool,
     queued: u64,
     local: String,
     remote: String,
@@ -77,6 +84,7 @@ pub fn parse(lines: &[&str]) -> Vec<Socket> {
         {
             sockets.push(Socket {
                 is_connecting: state == "SYN-SENT",
+                is_open: state == "ESTAB",
                 queued,
                 local: local.to_owned(),
                 remote: remote.to_owned(),
@@ -152,7 +160,9 @@ pub fn traffic(before: &[Socket], after: &[Socket], is_whole: bool) -> Vec<Traff
         traffic.segments_sent += segments;
         traffic.segments_received += socket.segments_received.saturating_sub(old.segments_received);
         traffic.segments_resent += resent;
-        if socket.is_stuck() {
+        if socket.is_stuck() && old.is_stuck() && socket.segments_resent == old.segments_resent {
+            traffic.backing_off += u64::from(socket.is_open);
+        } else if socket.is_stuck() {
             traffic.stuck += 1;
             traffic.stuck_on_large += u64::from(socket.queued >= socket.segment_bytes);
         } else if segments > 0 && delivered > 1 {
@@ -162,6 +172,14 @@ pub fn traffic(before: &[Socket], after: &[Socket], is_whole: bool) -> Vec<Traff
         if segments >= SEGMENTS_MIN.max(*most_segments) && delivered > 1 {
             *most_segments = segments;
             traffic.round_trip_us = socket.round_trip_us;
+        }
+    }
+    let later: HashSet<_> = after.iter().map(|socket| (&socket.local, &socket.remote)).collect();
+    for socket in before.iter().filter(|socket| socket.is_open && is_whole) {
+        if !later.contains(&(&socket.local, &socket.remote))
+            && let Some((traffic, _)) = all.get_mut(&socket.remote_address())
+        {
+            traffic.closed += 1;
         }
     }
     all.into_iter().map(|(address, (traffic, _))| Traffic { address, ..traffic }).collect()
@@ -210,6 +228,22 @@ mod tests {
         assert_eq!((&*busy.address, busy.sent, busy.segments_resent), ("10.0.0.2", 2000, 2));
         assert_eq!((busy.round_trip_us, quiet.round_trip_us), (Some(250_500), None));
         assert_eq!(traffic(&[], &after, false)[0].sent, 0);
+        let replaced = sockets("ESTAB 0 0 10.0.0.1:6 10.0.0.3:2380");
+        assert_eq!((quiet.closed, traffic(&before, &replaced, true)[0].closed), (0, 1));
+    }
+
+    #[test]
+    fn a_connection_that_has_not_tried_again_says_nothing_about_the_link() {
+        let stuck = |resent| {
+            sockets(&format!(
+                "ESTAB 0 90000 10.0.0.1:2380 10.0.0.3:1\n\t cubic backoff:7 mss:1448 unacked:3 retrans:1/{resent}"
+            ))
+        };
+        let counts = |resent| {
+            let link = traffic(&stuck(7), &stuck(resent), true).remove(0);
+            (link.stuck_on_large, link.backing_off)
+        };
+        assert_eq!([counts(7), counts(8)], [(0, 1), (1, 0)]);
     }
 
     #[test]

@@ -86,10 +86,20 @@ fn a_quick_look_at_a_large_database_advises_no_other_repair() {
             comparison.basis = Default::default();
             comparison.sides.iter_mut().for_each(|side| side.keys = None);
         }
-        if let Some(Fault { remedy: repair @ Remedy::Run(_), .. }) =
+        if let Some(Fault { remedy: Remedy::Run(repair), cause, .. }) =
             assess(&inventory).faults.into_iter().next()
         {
-            assert_eq!(Some(repair), full.map(|fault| fault.remedy), "{name}");
+            let of_full = match full.map(|fault| fault.remedy) {
+                Some(Remedy::Run(repair)) => Some(repair),
+                // Only a longer look sees that a member comes and goes, and what to do about that first.
+                Some(Remedy::Manual(_, then))
+                    if [Cause::Paused, Cause::Stopped].contains(&cause) =>
+                {
+                    then
+                }
+                _ => None,
+            };
+            assert_eq!(Some(repair), of_full, "{name}");
         }
     }
 }

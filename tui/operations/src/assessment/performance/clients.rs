@@ -132,10 +132,10 @@ fn heaviest(
 }
 
 /// Whether the member works hard, or is kept from it.
-fn shows_load(scene: &Scene<'_>, member: &MemberPerformance) -> bool {
+fn shows_load(scene: &Scene<'_>, member: &MemberPerformance, load: Load) -> bool {
     let is_busy = member.activity.known().is_some_and(|activity| {
         activity.cpu_ms.is_some_and(|ms| ms * 5 >= activity.period_ms)
-            || activity.commits.mean_us().is_some_and(|us| us >= 25_000)
+            || load == Load::Writes && activity.commits.mean_us().is_some_and(|us| us >= 25_000)
     });
     let is_held = member
         .usage
@@ -161,7 +161,7 @@ pub fn heavy(scene: &Scene<'_>, member: &MemberPerformance) -> Option<Suspect> {
         Load::Reads => (
             format!("reads {} from {name}", text::rate(rate)),
             read_prefix(scene, member),
-            "read less: in pages, or once and then by a watch",
+            "read less: in pages, once and then by a watch, or with fewer watches",
         ),
         Load::Writes => (
             format!("writes {} to {name}", text::rate(rate)),
@@ -184,8 +184,10 @@ pub fn heavy(scene: &Scene<'_>, member: &MemberPerformance) -> Option<Suspect> {
         None => String::new(),
     };
     let why = format!("{client} {work}{keys}");
-    let explains_us = if shows_load(scene, member) { u64::MAX } else { 0 };
+    let explains_us = if shows_load(scene, member, load) { u64::MAX } else { 0 };
     let suspect =
         Suspect::new(Cause::HeavyClient, from_ref(name), why, &step).explaining(explains_us);
-    Some(Suspect { reaches_all: load == Load::Writes, ..suspect })
+    // Writes that harm others harm the member that takes them, too.
+    let reaches_all = load == Load::Writes && scene.delay_us(name).is_some();
+    Some(Suspect { reaches_all, ..suspect })
 }

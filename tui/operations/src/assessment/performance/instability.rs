@@ -82,38 +82,58 @@ pub fn restarts(scene: &Scene<'_>, member: &MemberPerformance) -> Option<Suspect
         .find(|event| matches!(event.kind, EventKind::Stopping | EventKind::Fatal { .. }));
     let last_end = last_end
         .filter(|event| starts.iter().rev().nth(1).is_some_and(|start| event.unix_ms > *start));
-    let owner = scene.owner(member);
-    let (cause, step) = match last_end.map(|event| &event.kind) {
-        _ if is_out_of_memory => {
-            why += ", because the kernel kills it for lack of memory";
-            (Cause::MemoryShortage, format!("raise the memory limit of {owner}"))
-        }
-        Some(EventKind::Fatal { message }) => {
-            why += &format!("; it has exited with \"{}\"", text::printable(message));
-            (Cause::Restarts, format!("correct what that message names; `logs {name}` shows more"))
-        }
-        Some(_) => {
-            why += "; a signal has told it to stop";
-            (
-                Cause::Restarts,
-                format!(
-                    "find what restarts {owner}, such as a liveness probe, a watchdog or a deployment"
-                ),
-            )
-        }
-        None => (
-            Cause::Restarts,
-            format!(
-                "find what ends {owner}: read its log, and look for the OOM killer in the kernel's log"
-            ),
-        ),
-    };
+    let last_end = last_end.map(|event| &event.kind);
+    let (cause, reason, step) = why_it_ends(scene, member, last_end, is_out_of_memory);
+    why += &reason;
     let suspect = Suspect::new(cause, from_ref(name), why, &step).explaining(if has_ended {
         u64::MAX
     } else {
         0
     });
     Some(Suspect { urgency: is_series.then(|| format!("{name} keeps restarting")), ..suspect })
+}
+
+/// The cause, a clause to append, and the step. `last_end` is what it has logged before its last exit.
+fn why_it_ends(
+    scene: &Scene<'_>,
+    member: &MemberPerformance,
+    last_end: Option<&EventKind>,
+    is_out_of_memory: bool,
+) -> (Cause, String, String) {
+    let owner = scene.owner(member);
+    match last_end {
+        _ if is_out_of_memory => (
+            Cause::MemoryShortage,
+            ", because the kernel kills it for lack of memory".to_owned(),
+            format!("raise the memory limit of {owner}"),
+        ),
+        Some(kind) if kind.is_exit_for_files() => (
+            Cause::FileDescriptors,
+            ", because it has run out of file descriptors".to_owned(),
+            format!(
+                "find the client that keeps many connections open, or raise the limit of open files of {owner}"
+            ),
+        ),
+        Some(EventKind::Fatal { message }) => (
+            Cause::Restarts,
+            format!("; it has exited with \"{}\"", text::printable(message)),
+            format!("correct what that message names; `logs {}` shows more", member.name),
+        ),
+        Some(_) => (
+            Cause::Restarts,
+            "; a signal has told it to stop".to_owned(),
+            format!(
+                "find what restarts {owner}, such as a liveness probe, a watchdog or a deployment"
+            ),
+        ),
+        None => (
+            Cause::Restarts,
+            String::new(),
+            format!(
+                "find what ends {owner}: read its log, and look for the OOM killer in the kernel's log"
+            ),
+        ),
+    }
 }
 
 /// Stalls that the period may have missed.
@@ -169,9 +189,16 @@ fn unplanned_elections(scene: &Scene<'_>) -> Vec<u64> {
     times
 }
 
-pub fn elections(scene: &Scene<'_>) -> Option<Suspect> {
+/// Those that most members have seen. One that loses the leader and finds it again counts a change too.
+fn leader_changes(scene: &Scene<'_>) -> usize {
     let activities = scene.members.iter().filter_map(|member| member.activity.known());
-    let changes = activities.map(|activity| activity.leader_changes as usize).max().unwrap_or(0);
+    let mut counts = Vec::from_iter(activities.map(|activity| activity.leader_changes as usize));
+    counts.sort_unstable();
+    counts.get(counts.len().saturating_sub(1) / 2).copied().unwrap_or(0)
+}
+
+pub fn elections(scene: &Scene<'_>) -> Option<Suspect> {
+    let changes = leader_changes(scene);
     let logged = unplanned_elections(scene);
     let why = if logged.len() > changes.max(1) {
         format!("a new leader was elected {}", how_often(scene, &logged))

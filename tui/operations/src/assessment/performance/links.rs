@@ -15,6 +15,8 @@ const SLOW_ROUND_TRIP_US: u64 = 45_000;
 /// A write at a follower goes to the leader and back, to a majority and back, and may wait for the one before.
 const ROUND_TRIPS_OF_A_WRITE: u64 = 5;
 const LOSSY_PERCENT: u64 = 3;
+/// Two members keep four streams open, and close a spare connection now and then.
+const MANY_CLOSED: u64 = 3;
 
 /// The most telling comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +26,7 @@ enum Flaw {
     Blocked,
     OneWay,
     Slow { round_trip_us: u64 },
+    Interrupted,
 }
 
 struct Link<'a> {
@@ -64,9 +67,11 @@ fn flaw_of(traffic: &Traffic) -> Option<Flaw> {
         Some(Flaw::Lossy { resent, sent })
     } else if traffic.unanswered > 0 {
         Some(Flaw::OneWay)
-    } else {
-        let round_trip_us = traffic.round_trip_us.filter(|us| *us >= SLOW_ROUND_TRIP_US)?;
+    } else if let Some(round_trip_us) = traffic.round_trip_us.filter(|us| *us >= SLOW_ROUND_TRIP_US)
+    {
         Some(Flaw::Slow { round_trip_us })
+    } else {
+        (traffic.backing_off > 0).then_some(Flaw::Interrupted)
     }
 }
 
@@ -110,10 +115,17 @@ fn flawed<'a>(scene: &'a Scene<'_>) -> Vec<Link<'a>> {
     links
 }
 
+/// Two members whose connections were closed, and how many. A connection that was reset leaves no other trace.
+pub fn closed<'a>(scene: &'a Scene<'_>) -> Option<(&'a str, &'a str, u64)> {
+    let counts = pairs(scene)
+        .filter_map(|(from, to)| Some((&*from.name, &*to.name, traffic(scene, from, to)?.closed)));
+    counts.filter(|(.., count)| *count >= MANY_CLOSED).max_by_key(|(.., count)| *count)
+}
+
 /// The longest round trip, if the kernel has measured the links and none has a flaw.
 pub fn sound_round_trip_us(scene: &Scene<'_>) -> Option<u64> {
     let trips = pairs(scene).filter_map(|(from, to)| traffic(scene, from, to)?.round_trip_us);
-    trips.max().filter(|_| flawed(scene).is_empty())
+    trips.max().filter(|_| flawed(scene).is_empty() && closed(scene).is_none())
 }
 
 pub fn are_measured(scene: &Scene<'_>) -> bool {
@@ -162,6 +174,13 @@ fn suspect(scene: &Scene<'_>, members: &[String], links: &[Link<'_>]) -> Suspect
             "packets are slow",
             format!("a round trip from {from} to {to} takes {}", latency(round_trip_us)),
             "look for congestion or a detour in the network",
+        ),
+        Flaw::Interrupted => (
+            "connections are still stuck after an interruption",
+            format!(
+                "{from} waits before it sends to {to} again, which TCP does for up to two minutes"
+            ),
+            "check again in two minutes. If it recurs, look for interruptions in the network",
         ),
     };
     let place = match members {

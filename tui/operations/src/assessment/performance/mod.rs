@@ -88,7 +88,14 @@ pub fn judge(inventory: &Inventory, diagnosed: &[Fault]) -> Option<Speed> {
     let (mut causes, mut notes): (Vec<Suspect>, Vec<String>) = Default::default();
     for suspect in suspects(&scene) {
         if !suspect.is_cause(&scene) {
-            notes.push(suspect.fault.why);
+            // etcd measures a sync in wall-clock time.
+            let is_prolonged = |cause: &Suspect| {
+                (suspect.fault.cause, cause.fault.cause) == (Cause::SlowDisk, Cause::CpuShortage)
+                    && suspect.shares_member_with(cause)
+            };
+            if !causes.iter().any(is_prolonged) {
+                notes.push(suspect.fault.why);
+            }
         } else if !causes.iter().any(|cause| suspect.is_symptom_of(cause)) {
             causes.push(suspect);
         } else if suspect.fault.cause == Cause::Elections {
@@ -114,6 +121,7 @@ pub fn judge(inventory: &Inventory, diagnosed: &[Fault]) -> Option<Speed> {
         first.why += &wording::ruled_out(&scene, first.cause);
         offer_other_leader(&scene, first);
     }
+    faults.iter_mut().for_each(|fault| keep_repair(&scene, fault, diagnosed));
     faults.extend(unexplained);
     Some(Speed { summary, faults, notes, gaps: wording::gaps(&scene) })
 }
@@ -135,6 +143,17 @@ fn suspects(scene: &Scene<'_>) -> Vec<Suspect> {
     all.extend(of_each(clients::heavy));
     all.extend(instability::elections(scene));
     all
+}
+
+/// A member that comes and goes may stay as it was last seen. So the repair that a quicker look advises for that
+/// moment follows the step.
+fn keep_repair(scene: &Scene<'_>, fault: &mut Fault, diagnosed: &[Fault]) {
+    let moment = diagnosed.iter().find(|old| scene.outdates(old) && old.members == fault.members);
+    if let (Some(Remedy::Run(repair)), Remedy::Manual(_, then)) =
+        (moment.map(|old| &old.remedy), &mut fault.remedy)
+    {
+        *then = Some(repair.clone());
+    }
 }
 
 /// One fault for each cause and step.
@@ -208,9 +227,12 @@ fn offer_other_leader(scene: &Scene<'_>, fault: &mut Fault) {
     {
         let (name, id) = (&sound[0].name, sound[0].member.id);
         *step += &format!(
-            ". Until then, make {name} the leader, which helps the clients of the other members at once: `etcdctl --endpoints={} move-leader {id:x}`",
+            ". Until then, make {name} the leader, which helps the clients of the other members at once. Choose that in the terminal UI, or run `etcdctl --endpoints={} move-leader {id:x}` with the rights of etcd's root, on a host that reaches that URL",
             text::shell::quote(url)
         );
+        if url.starts_with("https:") {
+            *step += ". It needs --cacert, --cert and --key";
+        }
         fault.choices.push(Choice::MoveLeader(name.clone()));
     }
 }
@@ -240,8 +262,19 @@ impl Speed {
         let can_wait = |old: &Fault| {
             matches!(old.cause, Cause::Learner | Cause::TooFewVoters | Cause::CertificateExpiring)
         };
-        let at =
-            faults.iter().position(|old| is_replaced(old) || can_wait(old)).unwrap_or(faults.len());
+        // If the leader suffers too, a member that fails its reads may only be a victim.
+        let is_symptom = |old: &Fault| {
+            let has_leader = |fault: &Fault| fault.members.iter().any(|name| scene.has_led(name));
+            let serves_some = |member: &MemberPerformance| {
+                performance.delay(member).is_some_and(|delay| delay.failed < delay.requests)
+            };
+            let mut named = performance.members.iter().filter(|it| old.members.contains(&it.name));
+            old.cause == Cause::Unknown
+                && named.all(serves_some)
+                && self.faults.iter().any(has_leader)
+        };
+        let comes_later = |old: &Fault| is_replaced(old) || can_wait(old) || is_symptom(old);
+        let at = faults.iter().position(comes_later).unwrap_or(faults.len());
         faults.retain(|old| !is_replaced(old));
         faults.splice(at..at, self.faults.iter().cloned());
     }

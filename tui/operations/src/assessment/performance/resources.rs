@@ -13,13 +13,17 @@ use super::{Scene, Suspect};
 use crate::inventory::{MemberPerformance, STALL_US};
 
 /// etcd's documentation advises 10 ms for 99 of 100 syncs. A mean of this is worth a note.
-const SLOW_SYNC_US: u64 = 25_000;
+pub const SLOW_SYNC_US: u64 = 25_000;
+/// Four times what etcd's documentation advises for 99 of 100 commits.
+pub const SLOW_COMMIT_US: u64 = 100_000;
 /// From here on a busy member falls behind, so its delay has no bound.
 const SATURATING_SYNC_US: u64 = 200_000;
 /// A write waits for the sync that is under way and for its own, at the leader and at its member, and for a commit.
 const SYNCS_OF_A_WRITE: u64 = 6;
 /// etcd accepts only this many connections less than its limit: `reservedInternalFDNum` in `embed/etcd.go`.
 const RESERVED_DESCRIPTORS: u64 = 150;
+/// Of one processor. The threads of a member that uses so much may wait for each other.
+const BUSY_PERCENT: u64 = 40;
 /// In a second.
 const MANY_MAJOR_FAULTS: u64 = 20;
 
@@ -199,21 +203,33 @@ pub fn cpu_withheld(scene: &Scene<'_>, member: &MemberPerformance) -> Option<Sus
         .then(|| Suspect::new(Cause::CpuShortage, names, why, &raise).explaining(explains_us))
 }
 
-/// Other programs have the processors. Threads wait on any busy host, so this is no note.
+/// The processors are busy. Threads wait on any busy host, so this is no note.
 pub fn cpu_contended(scene: &Scene<'_>, member: &MemberPerformance) -> Option<Suspect> {
     let (usage, delay_us) = (member.usage.known()?, scene.delay_us(&member.name)?);
     let waiting_ms = usage.waiting_ms.filter(|ms| ms * 2 >= usage.period_ms)?;
     let late_us = scene.lateness_us(member).filter(|late_us| late_us * 6 >= delay_us)?;
-    let why = format!(
+    let mut why = format!(
         "{} its threads have waited {} for a processor, and it takes {} to respond at all",
         scene.subject(member),
         latency(waiting_ms * 1_000),
         latency(late_us)
     );
-    let step = format!(
-        "move other load off {}, or give etcd processors of its own",
-        scene.site(member)?.host()
-    );
+    let host = scene.site(member)?.host();
+    let own_percent = member
+        .activity
+        .known()
+        .and_then(|activity| Some(activity.per_second(activity.cpu_ms?) / 10))
+        .filter(|percent| *percent >= BUSY_PERCENT);
+    let step = match own_percent {
+        Some(percent) => {
+            why += &format!(", while it uses {percent} % of a processor itself");
+            format!(
+                "look for expensive requests with `logs {}`, or give etcd on {host} more processors",
+                member.name
+            )
+        }
+        None => format!("move other load off {host}, or give etcd processors of its own"),
+    };
     Some(Suspect::new(Cause::CpuShortage, from_ref(&member.name), why, &step))
 }
 
@@ -259,11 +275,22 @@ pub fn disk(scene: &Scene<'_>, member: &MemberPerformance) -> Option<Suspect> {
             ),
             u64::MAX,
         )
+    } else if let Some(commit_us) = commits.mean_us().filter(|us| *us >= SLOW_COMMIT_US)
+        && looks.syncing > 0
+        && looks.syncing * 3 >= looks.all
+    {
+        // The log may be on another disk.
+        (format!("its disk takes {} for a commit of its database", latency(commit_us)), u64::MAX)
     } else {
         return None;
     };
     let delays = scene.delay_us(&member.name).zip(scene.lateness_us(member));
     if delays.is_some_and(|(delay_us, late_us)| late_us * 3 > delay_us) {
+        return None;
+    }
+    // Without its host, nothing tells a slow sync from one that a CPU limit has interrupted.
+    let is_late = |late_us: u64| late_us >= SLOW_SYNC_US && late_us * 5 >= mean_us;
+    if member.usage.known().is_none() && scene.lateness_us(member).is_some_and(is_late) {
         return None;
     }
     let why = format!("{} {evidence}", scene.subject(member));

@@ -185,6 +185,34 @@ fn one_member_is_named_only_if_two_of_its_links_have_a_flaw() {
 }
 
 #[test]
+fn a_link_whose_connections_are_closed_is_not_ruled_out() {
+    let mut lab = Lab::new();
+    lab.suffer(&[2], 300);
+    lab.link(0, 2).closed = 4;
+    let why = lab.speed().faults.remove(0).why;
+    assert!(why.contains("between n1 and n3 were closed") && !why.contains("links"), "{why}");
+}
+
+#[test]
+fn without_hosts_syncs_that_are_as_late_as_the_process_prove_no_slow_disk() {
+    let mut lab = Lab::new();
+    ALL.into_iter().for_each(|index| lab.member(index).usage = Fact::NotAsked);
+    lab.suffer(&[1], 900);
+    lab.activity(1).syncs.total_us = 20_000_000;
+    assert_eq!(lab.causes(), ["SlowDisk n2"]);
+    lab.member(1).timings.echoes[1..].fill(Some(70_000));
+    assert_eq!(lab.causes(), ["Slow n2"]);
+}
+
+#[test]
+fn a_link_that_was_just_repaired_is_not_said_to_drop_large_packets() {
+    let mut lab = Lab::new();
+    lab.suffer(&[2], 3_000);
+    (lab.link(2, 0).backing_off, lab.link(2, 0).flawless) = (1, 1);
+    assert!(lab.speed().faults[0].why.contains("after an interruption"));
+}
+
+#[test]
 fn without_hosts_a_late_process_is_blamed_on_neither_disk_nor_link() {
     let mut lab = Lab::new();
     ALL.into_iter().for_each(|index| lab.member(index).usage = Fact::NotAsked);
@@ -219,6 +247,45 @@ fn a_heavy_client_is_a_cause_only_if_its_member_shows_the_load() {
 }
 
 #[test]
+fn a_heavy_client_is_not_blamed_for_a_slow_disk() {
+    let client = |sent, received| {
+        Some(vec![Traffic { address: "10.0.0.7".into(), sent, received, ..Traffic::default() }])
+    };
+    let mut lab = Lab::new();
+    lab.suffer(&[1], 500);
+    lab.activity(1).syncs = DiskWrites { count: 50, total_us: 8_000_000, slow: 50, long: 0 };
+    lab.activity(1).commits = DiskWrites { count: 20, total_us: 6_000_000, slow: 20, long: 0 };
+    lab.usage(0).clients = client(0, 7_000_000);
+    lab.activity(0).cpu_ms = Some(3_000);
+    lab.usage(1).clients = client(30_000_000, 0);
+    assert_eq!(lab.causes(), ["SlowDisk n2"]);
+    assert_eq!(lab.speed().notes.len(), 2);
+}
+
+#[test]
+fn quick_syncs_of_the_log_do_not_rule_out_the_disk_of_the_database() {
+    let mut lab = Lab::new();
+    lab.suffer(&[1], 200);
+    lab.activity(1).commits = DiskWrites { count: 20, total_us: 6_000_000, slow: 20, long: 0 };
+    let why = lab.speed().faults.remove(0).why;
+    assert!(why.contains("of n2 takes 300 ms") && !why.contains("Disk syncs"), "{why}");
+    lab.usage(1).looks.syncing = 30;
+    assert_eq!(lab.causes(), ["SlowDisk n2"]);
+}
+
+#[test]
+fn a_member_that_keeps_the_processors_busy_itself_is_not_told_to_move_other_load() {
+    let mut lab = Lab::new();
+    lab.suffer(&[1], 450);
+    lab.member(1).timings.echoes[1..].fill(Some(200_000));
+    lab.usage(1).waiting_ms = Some(7_000);
+    let step = |lab: &Lab| format!("{:?}", lab.speed().faults[0].remedy);
+    assert!(step(&lab).contains("move other load"));
+    lab.activity(1).cpu_ms = Some(9_000);
+    assert!(step(&lab).contains("expensive requests"));
+}
+
+#[test]
 fn a_memory_limit_that_only_the_page_cache_reaches_is_no_shortage() {
     let mut lab = Lab::new();
     lab.suffer(&[1], 300);
@@ -236,6 +303,24 @@ fn a_member_without_descriptors_is_a_fault_although_old_connections_work() {
     assert_eq!((lab.causes().len(), lab.speed().notes.len()), (0, 1));
     lab.member(1).activity = Fact::Failed(client::Failure::local("no response"));
     assert_eq!(lab.causes(), ["FileDescriptors n2"]);
+}
+
+#[test]
+fn an_exit_for_lack_of_descriptors_is_named_as_that() {
+    let mut lab = Lab::new();
+    let message = "failed to purge wal file: open /data/member/wal: too many open files";
+    lab.log(1, &[110, 80, 50, 20], |_| EventKind::Started);
+    lab.log(1, &[21], |_| EventKind::Fatal { message: message.into() });
+    assert_eq!(lab.causes(), ["FileDescriptors n2"]);
+}
+
+#[test]
+fn a_member_that_finds_the_same_leader_again_has_seen_no_election() {
+    let mut lab = Lab::new();
+    lab.activity(2).leader_changes = 3;
+    assert_eq!((lab.causes().len(), lab.speed().notes.len()), (0, 0));
+    lab.activity(1).leader_changes = 3;
+    assert_eq!(lab.causes(), ["Elections "]);
 }
 
 #[test]

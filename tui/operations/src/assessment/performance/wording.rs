@@ -5,6 +5,7 @@
 use text::{latency, listed};
 
 use super::super::Cause;
+use super::resources::{SLOW_COMMIT_US, SLOW_SYNC_US};
 use super::{Scene, links};
 use crate::inventory::{Delay, Fact, MemberPerformance};
 
@@ -82,11 +83,16 @@ pub fn times(scene: &Scene<'_>) -> String {
     }
 }
 
+fn slow_commit_us(member: &MemberPerformance) -> Option<u64> {
+    member.activity.known()?.commits.mean_us().filter(|us| *us >= SLOW_COMMIT_US)
+}
+
 /// The longest mean time of a sync, if it is short and every member has reported one.
 fn quick_sync_us(scene: &Scene<'_>) -> Option<u64> {
     let mean = |member: &&MemberPerformance| {
         let syncs = member.activity.known()?.syncs;
-        syncs.mean_us().filter(|us| *us < 25_000 && syncs.long == 0)
+        let is_quick = syncs.long == 0 && slow_commit_us(member).is_none();
+        syncs.mean_us().filter(|us| *us < 25_000 && is_quick)
     };
     scene.members.iter().map(mean).collect::<Option<Vec<u64>>>()?.into_iter().max()
 }
@@ -121,10 +127,26 @@ pub fn unexplained(scene: &Scene<'_>, names: &[String]) -> String {
     if !absent.is_empty() {
         why += &format!(". Nothing that was measured of {} accounts for it", listed(&absent));
     }
+    for member in scene.members.iter().filter(|member| names.contains(&member.name)) {
+        if let Some(commit_us) = slow_commit_us(member) {
+            why += &format!(
+                ". A commit of the database of {} takes {}, which a slow disk or a lack of CPU can cause",
+                member.name,
+                latency(commit_us)
+            );
+        }
+    }
+    if let Some((one, other, count)) = links::closed(scene) {
+        why += &format!(
+            ". {count} connections between {one} and {other} were closed meanwhile, which a firewall or a proxy can cause"
+        );
+    }
     let is_late = |member: &&&MemberPerformance| {
         let delays = scene.delay_us(&member.name).zip(scene.lateness_us(member));
         names.contains(&member.name)
-            && delays.is_some_and(|(delay_us, late_us)| late_us * 3 > delay_us)
+            && delays.is_some_and(|(delay_us, late_us)| {
+                late_us * 3 > delay_us || late_us >= SLOW_SYNC_US
+            })
     };
     if let Some(member) = scene.members.iter().find(is_late) {
         why += &format!(

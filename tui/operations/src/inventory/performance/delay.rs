@@ -60,7 +60,11 @@ impl Performance {
         let excess = |other: &MemberPerformance, round: usize| {
             Some((*other.timings.echoes.get(round)?)? - other.quickest_echo()?)
         };
-        let common = |round| self.members.iter().filter_map(|other| excess(other, round)).min();
+        let common = |round| {
+            let all = Vec::from_iter(self.members.iter().filter_map(|other| excess(other, round)));
+            // What delays a single member may be the member itself.
+            if all.len() < 2 { None } else { all.into_iter().min() }
+        };
         let rounds = 0..member.timings.echoes.len();
         Some(rounds.map(|round| quickest + common(round).unwrap_or(0)).collect())
     }
@@ -127,5 +131,6 @@ mod tests {
         let found = delays(&[([1; 5], [4; 5]), frozen]);
         assert_eq!(Vec::from_iter(found.iter().map(Delay::is_harmful)), [false, true]);
         assert_eq!((found[1].stalled, found[1].failed), (3, 1));
+        assert_eq!(delays(&[frozen])[0], found[1], "a cluster of one member");
     }
 }

@@ -382,9 +382,7 @@ impl Found {
         losses.splice(..0, recovery.foreign_origin().or(recovery.doubt.clone()));
         losses.extend(self.login.iter().filter_map(|login| login.consequence.clone()));
         let (source, lacks) = chosen;
-        if recovery.snapshot.is_none() {
-            losses.extend(self.doubt_from_alarm(&source));
-        }
+        losses.extend(self.doubt_from_alarm(&source).filter(|_| recovery.snapshot.is_none()));
         if let (Some(why), None) = (cause(&self.unexamined, &source), &recovery.snapshot) {
             losses.push(format!("whether the database of {source} is intact is unknown ({why})"));
         }
