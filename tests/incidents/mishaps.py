@@ -79,18 +79,20 @@ def revoked_certificate(incident):
     """etcd closes the connections of the certificate that was found on the host, so no member seems to respond."""
     world, operator = incident.world, incident.operator
     Path("ca.cnf").write_text("[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=30\n"
-                              "certificate=ca.crt\nprivate_key=ca.key\nunique_subject=no\n")
+                              "certificate=ca.crt\nprivate_key=ca.key\ncrlnumber=number\nunique_subject=no\n")
 
     def publish_list():
         shell("openssl ca -config ca.cnf -gencrl | openssl crl -outform der -out revoked.crl")
         for host in world.hosts:
-            shell(f"install -m 644 revoked.crl {host.pki}")
+            # The host's overlay would not show a file that is replaced.
+            shell(f"cat revoked.crl >{host.pki}/revoked.crl; chmod 644 {host.pki}/revoked.crl")
 
-    shell("touch index")
+    shell("touch index; echo 01 >number")
     publish_list()
     for host in world.hosts:
         host.configure(client_crl_file="/opt/pki/revoked.crl")
-        host.run("systemctl restart etcd.service")
+        host.run("systemctl stop etcd.service")
+        host.start()
         world.must(host, "get", "marker")
     for host in world.hosts:
         shell(f"openssl ca -config ca.cnf -revoke {host.pki}/client.crt")
