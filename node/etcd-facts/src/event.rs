@@ -156,10 +156,10 @@ fn is_out_of_files(text: &str) -> bool {
     text.contains("too many open files") || text.contains("Too many open files")
 }
 
-/// What systemd says about a unit of etcd or k3s.
+/// What systemd says about a unit of etcd or k3s. Jobs such as `etcd-backup` write into the same syslog.
 fn about_unit(text: &str) -> Option<&str> {
     let (unit, said) = text.split_once(".service: ")?;
-    (unit.starts_with("etcd") || unit == "k3s").then_some(said)
+    (["etcd", "k3s"].contains(&unit) || unit.starts_with("etcd@")).then_some(said)
 }
 
 impl EventKind {
@@ -453,6 +453,14 @@ mod tests {
             ..RequestStats::default()
         };
         assert_eq!(kind(line), Some(EventKind::RequestStats(call)));
+    }
+
+    #[test]
+    fn the_end_of_a_job_beside_etcd_is_not_that_of_the_member() {
+        let end =
+            |unit| EventKind::of_foreign_line(&format!("{unit}.service: {KILLED_FOR_MEMORY}"));
+        assert!(end("etcd").is_some() && end("etcd@a").is_some());
+        assert_eq!(end("etcd-backup"), None);
     }
 
     #[test]
