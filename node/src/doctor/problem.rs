@@ -96,7 +96,9 @@ pub enum Problem {
     Start(bootstrap::Error),
     #[error("the cluster has removed this member: add it again, with an empty data directory")]
     Removed,
-    #[error("the cluster has raised the alarm CORRUPT for this member: {REPLACE}")]
+    #[error(
+        "the cluster has raised the alarm CORRUPT for this member, as etcd also does for an intact follower of a corrupt leader: keep its data until `check` has compared the members"
+    )]
     CorruptAlarm,
     #[error("the alarm NOSPACE is raised: the cluster refuses writes until its space is freed")]
     SpaceAlarm,
@@ -184,5 +186,16 @@ impl From<backup::Error> for Problem {
             }
             error => Self::Database(error),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_alarm_corrupt_alone_is_no_reason_to_give_up_data() {
+        let advice = Problem::CorruptAlarm.to_string();
+        assert!(!advice.contains(REPLACE) && advice.contains("`check`"), "{advice}");
     }
 }
