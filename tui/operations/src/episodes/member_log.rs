@@ -11,8 +11,8 @@ use text::order::Order as _;
 
 use super::tally::Tally;
 
-/// About 5 MiB for a member.
-const SLOTS_MAX: usize = 20_000;
+/// With the episodes that are made of them, they take up to 30 MiB for a member.
+const SLOTS_MAX: usize = 15_000;
 /// They only add a remark to an episode.
 const COMPACTIONS_MAX: usize = 10_000;
 /// A process logs its flags and variables for less than this before it logs its start.
@@ -33,6 +33,8 @@ pub struct Coverage {
     /// Seconds east of UTC that were assumed for times without a zone.
     pub assumed_utc_offset_s: Option<i32>,
     pub is_year_assumed: bool,
+    /// How many seconds one sum covers, if the log has too many events for a sum of each second.
+    pub summed_over_s: Option<u64>,
     /// Why it was not read, or not all of it.
     pub error: Option<String>,
 }
@@ -73,6 +75,8 @@ impl MemberLog {
         }
         if self.slots.len() > SLOTS_MAX {
             self.doublings += 1;
+            let width_s = Some(1 << self.doublings);
+            self.coverage.summed_over_s = self.coverage.summed_over_s.max(width_s);
             std::mem::take(&mut self.slots).into_values().for_each(|tally| self.add(tally));
         }
     }
@@ -104,6 +108,7 @@ impl MemberLog {
         own.unreadable_lines += other.unreadable_lines;
         own.assumed_utc_offset_s = own.assumed_utc_offset_s.or(other.assumed_utc_offset_s);
         own.is_year_assumed |= other.is_year_assumed;
+        own.summed_over_s = own.summed_over_s.max(other.summed_over_s);
         own.error = own.error.take().or(other.error);
     }
 

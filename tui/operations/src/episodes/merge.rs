@@ -12,7 +12,7 @@ use super::member_log::MemberLog;
 use super::tally::{Tally, Times};
 
 /// A pause of this length ends an episode.
-const PAUSE_MS: u64 = 10_000;
+pub const PAUSE_MS: u64 = 10_000;
 /// The same for mild warnings, which an idle cluster logs only when a request happens to come.
 const MILD_PAUSE_MS: u64 = 20_000;
 /// Mild warnings beside a grave event belong to it, unless they go on for longer than this.

@@ -9,6 +9,7 @@ use jiff::tz::TimeZone;
 use text::order::Order as _;
 
 use super::episode::{Episode, span};
+use super::merge::PAUSE_MS;
 use super::{Coverage, Past, recurrence};
 use crate::time::date_and_second;
 
@@ -109,6 +110,14 @@ impl Past {
         let yearless = names(&|log| log.is_year_assumed);
         if !yearless.is_empty() {
             lines.push(format!("The times of {yearless} have no year, so the latest was assumed."));
+        }
+        if let Some(seconds) = self.logs.iter().filter_map(|log| log.summed_over_s).max()
+            && seconds * 1_000 > PAUSE_MS
+        {
+            lines.push(format!(
+                "The logs have so many events that episodes less than {} apart may be joined: a shorter --since tells them apart.",
+                text::duration(seconds)
+            ));
         }
         lines
     }

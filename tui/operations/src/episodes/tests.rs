@@ -278,8 +278,20 @@ fn a_member_that_was_stopped_last_is_not_said_to_have_started_after_that() {
 #[test]
 fn a_log_of_endless_warnings_keeps_their_number_in_limited_room() {
     let log = log_of("cp1", &String::from_iter((0..25_000).map(|second| slow(second + 1, 150))));
-    assert!(log.slots.len() <= 20_000);
+    assert!(log.slots.len() <= 15_000);
     assert_eq!(Past::of(&[log], None).episodes[0].evidence[0].tally.slow_requests.count, 25_000);
+}
+
+#[test]
+fn a_log_with_too_many_events_says_that_episodes_may_be_joined() {
+    let says_so = |seconds: std::ops::Range<u64>| {
+        let mut part = MemberLog::default();
+        seconds.for_each(|second| part.add(Tally::at(second * 1_000)));
+        let mut log = MemberLog::named("cp1", None);
+        log.absorb(part);
+        Past::of(&[log], None).limits(&TimeZone::UTC, NOON_MS).concat().contains("less than 16s")
+    };
+    assert!(!says_so(0..100_000) && says_so(0..200_000));
 }
 
 #[test]
