@@ -85,6 +85,19 @@ impl Lab {
         said
     }
 
+    /// Asserts that `check --since` reads the whole log of this member, and finds its start there.
+    pub fn assert_past_has_start_of(&self, cluster: &str, member: &str) {
+        let words = format!("check {cluster} --skip metrics --since 2h --json");
+        let output = self.command(&words).output().unwrap();
+        let document: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        let past = &document["clusters"][0]["past"];
+        let all = |list: &serde_json::Value| list.as_array().unwrap().clone();
+        let log = all(&past["logs"]).into_iter().find(|log| log["member"] == member).unwrap();
+        assert!(log["error"].is_null() && log["unreadable_lines"] == 0, "{past}");
+        let mut evidence = all(&past["episodes"]).into_iter().flat_map(|it| all(&it["evidence"]));
+        assert!(evidence.any(|it| it["member"] == member && it["starts"] != 0), "{past}");
+    }
+
     /// Runs a command, and kills it with SIGKILL when it has printed this.
     pub fn crash(&self, words: &str, text: &str) {
         let mut plan = self.command(words).stdout(Stdio::piped()).spawn().unwrap();

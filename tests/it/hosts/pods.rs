@@ -113,6 +113,8 @@ fn write(tools: &Tools, seen: &Weak<Mutex<Seen>>) {
 
 struct StatefulSet {
     lab: Lab,
+    /// The flag that names it. Without hosts, all contexts of one name share a lock on this machine.
+    context: String,
     tools: Tools,
     seen: Arc<Mutex<Seen>>,
     /// The data directory inside a volume.
@@ -140,8 +142,11 @@ impl StatefulSet {
         tools.kubectl(&format!("apply -f {ROOT}/docs/how-to/kubernetes-roles.yaml"));
         tools.kubectl("create rolebinding read --role=etcd-tui-read --user=reader --user=repairer");
         tools.kubectl("create rolebinding repair --role=etcd-tui-repair --user=repairer");
+        let directory = lab.directory.path().file_name().unwrap().to_str().unwrap();
+        let context = format!("prod-{}", directory.trim_start_matches('.').to_lowercase());
         let set = Self {
             lab,
+            context: format!("--context {context}"),
             tools: tools.clone(),
             seen: Arc::default(),
             data,
@@ -150,7 +155,8 @@ impl StatefulSet {
         let seen = Arc::downgrade(&set.seen);
         std::thread::spawn(move || write(&tools, &seen));
         set.assert_whole();
-        set.lab.says(0, "context add prod --kube repairer/default --read-key --utility-image localhost/busybox:1", "saved prod");
+        let route = "--kube repairer/default --read-key --utility-image localhost/busybox:1";
+        set.lab.says(0, &format!("context add {context} {route}"), "saved prod");
         set
     }
 
@@ -199,7 +205,7 @@ impl StatefulSet {
 
     fn says(&self, status: i32, words: &str, text: &str) {
         let began = Instant::now();
-        let said = self.lab.says(status, &format!("{words} --context prod --write"), text);
+        let said = self.lab.says(status, &format!("{words} {} --write", self.context), text);
         println!("$ {words}  # {} s\n{said}", began.elapsed().as_secs());
     }
 
@@ -267,14 +273,14 @@ impl StatefulSet {
     fn deleted_claim(&self) {
         self.tools.kubectl("delete pvc data-etcd-2 --wait=false");
         self.says(1, "restart etcd-2", "is being deleted");
-        let command = self.advice("--context prod", "data-etcd-2 is being deleted");
+        let command = self.advice(&self.context, "data-etcd-2 is being deleted");
         if self.is_scripted {
             self.tools.run(LATE_KUBECTL).unwrap();
         }
-        self.lab.crash(&format!("{command} --context prod --write --force"), "as a learner");
+        self.lab.crash(&format!("{command} {} --write --force", self.context), "as a learner");
         self.tools.run("rm -f bin/kubectl").unwrap();
-        assert_eq!(self.advice("--context prod", "has not finished"), command);
-        let said = self.lab.says(0, &format!("{command} --context prod --write"), "writes work");
+        assert_eq!(self.advice(&self.context, "has not finished"), command);
+        let said = self.lab.says(0, &format!("{command} {} --write", self.context), "writes work");
         assert!(!said.contains("its old data is in"), "{said}");
         self.assert_whole();
     }
@@ -282,10 +288,10 @@ impl StatefulSet {
     /// The plan is killed once.
     fn backup(&self) {
         let (file, saved) = (self.tools.lab.join("backup.db"), self.count());
-        self.lab.says(0, &format!("snapshot save {} --context prod", file.display()), "");
+        self.lab.says(0, &format!("snapshot save {} {}", file.display(), self.context), "");
         self.says(0, "put later x", "OK");
         let command = format!("restore {} --force", file.display());
-        self.lab.crash(&format!("{command} --context prod --write"), "make a new cluster");
+        self.lab.crash(&format!("{command} {} --write", self.context), "make a new cluster");
         self.seen.lock().unwrap().acknowledged.truncate(saved);
         self.says(0, &command, "writes work");
         assert_eq!(self.tools.etcdctl(&self.assert_whole()[0].1, "get later").unwrap(), "");
@@ -299,7 +305,7 @@ impl StatefulSet {
         }
         // The writer has reached both, so the choice is the operator's.
         within(BOOT, "two clusters", || {
-            let output = self.lab.command("check --context prod").output().unwrap();
+            let output = self.lab.command(&format!("check {}", self.context)).output().unwrap();
             let said = String::from_utf8_lossy(&output.stdout).into_owned();
             if said.contains("two clusters") && said.contains("etcd-1 and etcd-2 have") {
                 Ok(())
@@ -312,7 +318,7 @@ impl StatefulSet {
         let mut since = self.seen.lock().unwrap().acknowledged.split_off(before);
         since.retain(|(_, pod)| pod == "etcd-0");
         self.seen.lock().unwrap().acknowledged.extend(since);
-        let command = self.advice("--context prod", "there is no quorum");
+        let command = self.advice(&self.context, "there is no quorum");
         self.says(0, &format!("{command} --force"), "etcd-0 has the newest data");
         self.assert_whole();
     }
@@ -323,7 +329,7 @@ impl StatefulSet {
             .kubectl("delete pvc/data-etcd-1 pvc/data-etcd-2 pod/etcd-1 pod/etcd-2 --wait=false");
         self.tools.kubectl("wait pod/etcd-0 --for=condition=Ready=false --timeout=9m");
         let command =
-            self.advice("--context prod", "the data of etcd-1 is gone; the data of etcd-2 is gone");
+            self.advice(&self.context, "the data of etcd-1 is gone; the data of etcd-2 is gone");
         assert_eq!(command, "recover");
         self.says(0, "recover --force", "etcd-0 has the newest data");
         self.assert_whole();
@@ -335,7 +341,7 @@ impl StatefulSet {
         self.tools
             .kubectl("delete pvc/data-etcd-0 pvc/data-etcd-1 pod/etcd-0 pod/etcd-1 --wait=false");
         within(BOOT, "two clusters", || {
-            let output = self.lab.command("check --context prod").output().unwrap();
+            let output = self.lab.command(&format!("check {}", self.context)).output().unwrap();
             let said = String::from_utf8_lossy(&output.stdout).into_owned();
             println!("{said}");
             assert!(!said.contains("etcd-tui restart etcd-2"), "{said}");
@@ -343,7 +349,7 @@ impl StatefulSet {
         });
         self.says(0, "wipe etcd-0,etcd-1 --force", "etcd-1 is stopped");
         self.seen.lock().unwrap().acknowledged = kept;
-        let command = self.advice("--context prod", "there is no quorum");
+        let command = self.advice(&self.context, "there is no quorum");
         self.says(0, &format!("{command} --force"), "etcd-2 has the newest data");
         self.assert_whole();
     }
@@ -352,13 +358,13 @@ impl StatefulSet {
     fn restore_after_fresh_install(&self, announced: &str) {
         let kept = self.seen.lock().unwrap().acknowledged.clone();
         let file = self.tools.lab.join("backup.db").display().to_string();
-        self.lab.says(0, &format!("snapshot save {file} --context prod"), "");
+        self.lab.says(0, &format!("snapshot save {file} {}", self.context), "");
         self.tools.kubectl("delete -f chart.yaml --cascade=foreground");
         self.tools.kubectl("delete pvc,secrets --all");
         self.seen.lock().unwrap().acknowledged.clear();
         self.tools.install();
         self.assert_whole();
-        self.lab.says(2, "check prod", "`restore` a backup");
+        self.lab.says(2, &format!("check {}", self.context), "`restore` a backup");
         self.says(1, &format!("restore {file}"), announced);
         for pod in ["etcd-0", "etcd-1", "etcd-2"] {
             assert_eq!(self.on_volume(pod, "find . -name 'etcd-tui*'"), "");
@@ -380,7 +386,7 @@ impl StatefulSet {
             self.tools.kubectl(&format!("delete pod {pod}"));
             assert_eq!(members(), before);
         }
-        self.lab.says(0, "check prod --skip metrics", "3 of 3 voters serve");
+        self.lab.says(0, &format!("check {} --skip metrics", self.context), "3 of 3 voters serve");
     }
 
     /// The annotation of a stopped pod has a command that starts it.
@@ -393,7 +399,7 @@ impl StatefulSet {
         self.tools.run(note.split_once("alone: ").unwrap().1.split(". ").next().unwrap()).unwrap();
         self.tools.kubectl("wait pod/etcd-1 --for=condition=Ready --timeout=5m");
         self.says(0, "stop etcd-1", "etcd-1 is stopped");
-        self.says(0, &self.advice("--context prod", "etcd-1 is stopped"), "etcd-1 is ready");
+        self.says(0, &self.advice(&self.context, "etcd-1 is stopped"), "etcd-1 is ready");
         self.assert_whole();
     }
 }
@@ -408,6 +414,7 @@ fn plain_one_member() {
     set.rolling_restart("");
     set.damaged_volume();
     set.deleted_claim();
+    set.lab.assert_past_has_start_of(&set.context, "etcd-2");
 }
 
 #[test(Hosts)]

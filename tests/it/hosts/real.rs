@@ -165,6 +165,7 @@ impl Matrix {
         self.on_machine("! systemctl cat dependent || systemctl is-active dependent");
         self.reboot();
         self.assert_whole();
+        lab.assert_past_has_start_of("--context prod", "cp1");
         drop(self.lab);
         self.writer.wait().unwrap();
     }
