@@ -11,7 +11,7 @@ use text::order::Order as _;
 
 use super::tally::Tally;
 
-/// With the episodes that are made of them, they take up to 30 MiB for a member.
+/// With the episodes that are made of them, they take about 30 MiB for a member.
 const SLOTS_MAX: usize = 15_000;
 /// They only add a remark to an episode.
 const COMPACTIONS_MAX: usize = 10_000;
