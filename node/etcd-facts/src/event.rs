@@ -156,20 +156,25 @@ fn is_out_of_files(text: &str) -> bool {
     text.contains("too many open files") || text.contains("Too many open files")
 }
 
-/// What systemd says about a unit of etcd or k3s. Jobs such as `etcd-backup` write into the same syslog.
-fn about_unit(text: &str) -> Option<&str> {
+/// What systemd says about the member's unit. If that is unknown, only the usual names count, because jobs
+/// such as `etcd-backup` write into the same syslog.
+fn about_unit<'a>(text: &'a str, own_unit: Option<&str>) -> Option<&'a str> {
+    if let Some(unit) = own_unit {
+        return text.strip_prefix(unit)?.strip_prefix(": ");
+    }
+    if !text.starts_with("etcd") && !text.starts_with("k3s") {
+        return None;
+    }
     let (unit, said) = text.split_once(".service: ")?;
     (["etcd", "k3s"].contains(&unit) || unit.starts_with("etcd@")).then_some(said)
 }
 
 impl EventKind {
     /// The end of the process, if Go's runtime or systemd reports it in a line that is not in etcd's format.
-    pub fn of_foreign_line(text: &str) -> Option<Self> {
+    /// `own_unit` is the full name of the member's unit, such as `etcd.service`.
+    pub fn of_foreign_line(text: &str, own_unit: Option<&str>) -> Option<Self> {
         let is_crash = text.starts_with("panic: ") || text.starts_with("fatal error: ");
-        if !is_crash && !text.starts_with("etcd") && !text.starts_with("k3s") {
-            return None;
-        }
-        match about_unit(text) {
+        match about_unit(text, own_unit) {
             Some("Deactivated successfully." | "Succeeded.") => Some(Self::Closing),
             said if is_crash || said == Some(KILLED_FOR_MEMORY) => {
                 Some(Self::Fatal { message: text.to_owned() })
@@ -457,10 +462,13 @@ mod tests {
 
     #[test]
     fn the_end_of_a_job_beside_etcd_is_not_that_of_the_member() {
-        let end =
-            |unit| EventKind::of_foreign_line(&format!("{unit}.service: {KILLED_FOR_MEMORY}"));
-        assert!(end("etcd").is_some() && end("etcd@a").is_some());
-        assert_eq!(end("etcd-backup"), None);
+        let end = |unit, own_unit| {
+            EventKind::of_foreign_line(&format!("{unit}.service: {KILLED_FOR_MEMORY}"), own_unit)
+        };
+        assert!(end("etcd", None).is_some() && end("etcd@a", None).is_some());
+        assert_eq!(end("etcd-backup", None), None);
+        assert!(end("etcd-member", Some("etcd-member.service")).is_some());
+        assert_eq!(end("etcd", Some("etcd-events.service")), None);
     }
 
     #[test]

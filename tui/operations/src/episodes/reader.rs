@@ -46,6 +46,8 @@ pub struct Reader {
     period: RangeInclusive<u64>,
     calendar: Calendar,
     secrets: Environment,
+    /// The member's unit of systemd, if it is known.
+    unit: Option<String>,
     /// The beginning of a line whose end has not come yet.
     unfinished: Vec<u8>,
     /// The same of a line that a container runtime has split.
@@ -83,6 +85,7 @@ impl Reader {
             period,
             calendar: Calendar { zone, known_offset: None, written_ms, previous: None },
             secrets: Environment::default(),
+            unit: None,
             unfinished: Vec::new(),
             pieces: String::new(),
             log: MemberLog::default(),
@@ -98,6 +101,10 @@ impl Reader {
 
     pub fn hiding(self, secrets: Environment) -> Self {
         Self { secrets, ..self }
+    }
+
+    pub fn of_unit(self, unit: Option<String>) -> Self {
+        Self { unit, ..self }
     }
 
     /// Makes it keep the first lines of the period.
@@ -147,7 +154,7 @@ impl Reader {
             envelope.text = std::mem::take(&mut self.pieces).into();
         }
         if !envelope.is_of_other_program
-            && let Some(end) = EventKind::of_foreign_line(&envelope.text)
+            && let Some(end) = EventKind::of_foreign_line(&envelope.text, self.unit.as_deref())
         {
             return self.take_end(end, &envelope);
         }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
-use hosts::{Environment, Fleet, LogSink, Site};
+use hosts::{Environment, Fleet, LogSink, Runs, Site};
 use jiff::tz::{Offset, TimeZone};
 use tokio::io::AsyncReadExt as _;
 
@@ -68,6 +68,7 @@ async fn read_one(source: &Source, wanted: &Wanted) -> (MemberLog, Vec<TimedLine
         wanted,
         began_ms: crate::time::unix_ms(),
         secrets: Environment::default(),
+        unit: None,
         log: MemberLog::default(),
         lines: Vec::new(),
         reader: None,
@@ -81,6 +82,9 @@ async fn read_one(source: &Source, wanted: &Wanted) -> (MemberLog, Vec<TimedLine
         Source::Remote { fleet, site } => {
             parts.log = MemberLog::named(&site.name, Some(site.member.id).filter(|id| *id != 0));
             parts.secrets = site.launch.variables.clone();
+            if let Some(Runs::Systemd { unit }) = &site.runs {
+                parts.unit = Some(unit.clone());
+            }
             let outcome =
                 fleet.read_log_since(site, wanted.period.start() / 1_000, &mut parts).await;
             outcome.map_err(|error| error.to_string())
@@ -120,6 +124,7 @@ struct Parts<'a> {
     wanted: &'a Wanted,
     began_ms: u64,
     secrets: Environment,
+    unit: Option<String>,
     log: MemberLog,
     lines: Vec<TimedLine>,
     reader: Option<Reader>,
@@ -140,7 +145,7 @@ impl LogSink for Parts<'_> {
         let offset = utc_offset_s.and_then(|seconds| Offset::from_seconds(seconds).ok());
         let zone = offset.map_or_else(TimeZone::system, TimeZone::fixed);
         let reader = Reader::new(self.wanted.period.clone(), zone, self.began_ms);
-        let reader = reader.hiding(self.secrets.clone());
+        let reader = reader.hiding(self.secrets.clone()).of_unit(self.unit.clone());
         self.reader = Some(if self.wanted.keeps_lines { reader.keeping_lines() } else { reader });
     }
 

@@ -154,6 +154,17 @@ fn a_crash_is_an_exit_and_a_shutdown_without_a_signal_is_none() {
 }
 
 #[test]
+fn a_kill_for_memory_is_found_whatever_the_unit_is_called() {
+    let said = format!("store.service: {}", etcd_facts::event::KILLED_FOR_MEMORY);
+    let mut reader = reader().of_unit(Some("store.service".to_owned()));
+    reader.push(line(0, "compact tree index", "").as_bytes());
+    reader.take_line(&format!("Jan  2 00:08:20 h1 systemd[1]: {said}"));
+    let mut log = MemberLog::named("cp1", None);
+    log.absorb(reader.finish().0);
+    assert_eq!(sentences(&Past::of(&[log], None)), [format!("cp1 exited with \"{said}\"")]);
+}
+
+#[test]
 fn work_that_only_coincides_with_an_election_is_not_its_cause() {
     let election = line(4, "raft.node: a1 lost leader b2 at term 5", "")
         + &line(6, "raft.node: a1 elected leader c3 at term 6", "");
