@@ -111,15 +111,19 @@ impl Past {
         if !yearless.is_empty() {
             lines.push(format!("The times of {yearless} have no year, so the latest was assumed."));
         }
-        if let Some(seconds) = self.logs.iter().filter_map(|log| log.summed_over_s).max()
-            && seconds * 1_000 > PAUSE_MS
-        {
+        if let Some(seconds) = self.joins_within_s() {
             lines.push(format!(
                 "The logs have so many events that episodes less than {} apart may be joined: a shorter --since tells them apart.",
                 text::duration(seconds)
             ));
         }
         lines
+    }
+
+    /// Episodes that are less than this apart may be listed as one, because a log has too many events.
+    pub fn joins_within_s(&self) -> Option<u64> {
+        let widest_s = self.logs.iter().filter_map(|log| log.summed_over_s).max();
+        widest_s.filter(|seconds| seconds * 1_000 > PAUSE_MS)
     }
 
     fn heading(&self, listed: &[&Episode], times: &Times<'_>) -> String {

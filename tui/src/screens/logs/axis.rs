@@ -58,6 +58,9 @@ fn title(pane: &PastPane) -> Vec<Piece> {
     if !unread.is_empty() {
         title.push((Tone::Warn, format!(" not read: {}", text::listed(&unread))));
     }
+    if let Some(seconds) = pane.past.joins_within_s() {
+        title.push((Tone::Warn, format!(" joined within {}", text::duration(seconds))));
+    }
     title
 }
 

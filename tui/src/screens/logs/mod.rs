@@ -275,6 +275,15 @@ mod tests {
     }
 
     #[test]
+    fn the_title_says_if_a_crowded_log_joins_episodes() {
+        let mut scene = Scene::local(2);
+        scene.press(&["7"]).answer_logs(&troubled_night());
+        assert!(!scene.text().contains("joined"));
+        scene.model.screens.logs.past.past.logs[0].summed_over_s = Some(32);
+        assert!(scene.text().contains("joined within 32s"), "{}", scene.text());
+    }
+
+    #[test]
     fn log_files_are_followed_once_the_logs_are_shown_and_kept_in_step() {
         let mut scene = Scene::local(2);
         scene.press(&["7"]);
