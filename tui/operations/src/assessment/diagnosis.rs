@@ -53,7 +53,9 @@ fn of_members(inventory: &Inventory) -> Vec<Fault> {
     if faults.iter().all(|fault| fault.cause != Cause::UnfinishedPlan) {
         faults.extend(pods::of_serving(inventory));
     }
-    faults.extend(members::broken_link(inventory));
+    // Peers call a member that has moved at its old address, which is no fault of the network.
+    let has_moved = |name: &String| inventory.evidence.named(name).is_some_and(|it| it.has_moved);
+    faults.extend(members::broken_link(inventory).filter(|it| !it.members.iter().any(has_moved)));
     faults.extend(data::stale_alarm(inventory));
     faults.extend(unfinished::restart(inventory));
     faults.extend(data::nearly_full(inventory));

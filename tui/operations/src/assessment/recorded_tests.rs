@@ -147,6 +147,22 @@ fn no_voter_may_fail_while_two_followers_have_no_link() {
 }
 
 #[test]
+fn the_network_is_not_blamed_for_the_missing_link_of_a_member_that_has_moved() {
+    let mut inventory = healthy();
+    let hub = inventory.evidence.named("cp1").unwrap().member.id;
+    for name in ["cp2", "cp3"] {
+        let Some(Fact::Known(metrics)) = inventory.metrics.get_mut(name) else { panic!() };
+        metrics.connected_peers = [hub].into();
+    }
+    let causes =
+        |inventory: &Inventory| Vec::from_iter(assess(inventory).faults.iter().map(|it| it.cause));
+    assert_eq!(causes(&inventory), [Cause::Network]);
+    inventory.evidence.witnesses.iter_mut().find(|it| it.name == "cp2").unwrap().has_moved = true;
+    assert_eq!(causes(&inventory), [Cause::AddressChanged]);
+    assert!(assess(&inventory).headline().contains("one more loss may stop writes"));
+}
+
+#[test]
 fn a_member_that_was_forced_out_is_not_simply_replaced() {
     let mut inventory = healthy();
     inventory.voters_before = 3;
