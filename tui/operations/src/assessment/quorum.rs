@@ -103,8 +103,7 @@ fn as_far_as_seen(inventory: &Inventory) -> Fault {
             .map(|(member, _)| member.name.clone())
             .collect()
     };
-    let states: Vec<String> = voters.iter().map(|(member, state)| state.describe(member)).collect();
-    let why = format!("there is no quorum: {}", states.join("; "));
+    let why = without_quorum(&voters);
     if voters.iter().all(|(member, _)| member.host().is_none()) {
         return without_hosts(inventory, why);
     }
@@ -157,6 +156,22 @@ fn as_far_as_seen(inventory: &Inventory) -> Fault {
         Some((member, state)) => Fault { why, ..members::obstacle(inventory, member, state) },
         None => without_hosts(inventory, why),
     }
+}
+
+/// Voters that cannot be seen from here may be a quorum, and serve other clients.
+fn without_quorum(voters: &[(&Witness, State)]) -> String {
+    let unseen = voters.iter().filter(|(member, state)| {
+        matches!(state, State::Unknown | State::HostDown(_))
+            && member.contact != Contact::Leaderless
+            && member.status.is_none()
+    });
+    let verdict = if unseen.count() >= health::quorum(voters.len()) {
+        "no quorum can be seen from here"
+    } else {
+        "there is no quorum"
+    };
+    let states = Vec::from_iter(voters.iter().map(|(member, state)| state.describe(member)));
+    format!("{verdict}: {}", states.join("; "))
 }
 
 /// For a cluster of which no voter has its data.

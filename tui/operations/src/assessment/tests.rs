@@ -22,6 +22,7 @@ pub(super) fn inventory(states: &str) -> Inventory {
             "serves" => Contact::Serves,
             "learner" => Contact::Learner,
             "runs" | "moved" => Contact::Leaderless,
+            "silent" => Contact::Silent,
             _ => Contact::Closed,
         };
         let launch = Launch { program: "etcd".into(), ..Launch::default() };
@@ -89,6 +90,19 @@ fn what_loses_nothing_comes_first() {
         ("wiped damaged gone", "AllDataLost"),
     ] {
         assert_eq!(advice(&inventory(states)), expected, "{states}");
+    }
+}
+
+#[test]
+fn a_quorum_is_not_denied_while_enough_voters_cannot_be_seen() {
+    for (states, verdict) in [
+        ("silent silent gone", "no quorum can be seen from here:"),
+        ("runs gone gone", "no quorum can be seen from here:"),
+        ("runs runs silent", "there is no quorum:"),
+        ("silent wiped damaged", "there is no quorum:"),
+    ] {
+        let why = &diagnosis::diagnose(&inventory(states))[0].why;
+        assert!(why.starts_with(verdict), "{states}: {why}");
     }
 }
 
