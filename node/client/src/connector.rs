@@ -191,6 +191,10 @@ fn explain(url: &Url, error: DialError) -> DialFailure {
             format!("name lookup: {host} has no address ({cause}); check the spelling"),
         ),
         DialStep::Connect => (FailureKind::Refused, format!("TCP: {}", connect_error(url, cause))),
+        DialStep::Tls if cause.kind() == ErrorKind::TimedOut => (
+            FailureKind::LateHandshake,
+            "TLS: no handshake in time; the member may be overloaded, or wait for a quorum".into(),
+        ),
         DialStep::Tls => (FailureKind::Tls, format!("TLS: {}", tls_error(host, cause))),
     };
     DialFailure { failure: Failure::new(kind, text), source: Some(error.cause) }
@@ -257,6 +261,16 @@ mod tests {
     #[test]
     fn a_handshake_that_ends_without_an_answer_suggests_plain_text() {
         assert!(tls_error("h", &ErrorKind::UnexpectedEof.into()).contains("write http://"));
+    }
+
+    #[test]
+    fn a_handshake_that_times_out_is_no_refusal() {
+        let url = Url::parse("https://db.example:2379").unwrap();
+        let kind = |cause: ErrorKind| {
+            explain(&url, DialError { step: DialStep::Tls, cause: cause.into() }).failure.kind
+        };
+        assert_eq!(kind(ErrorKind::TimedOut), FailureKind::LateHandshake);
+        assert_eq!(kind(ErrorKind::UnexpectedEof), FailureKind::Tls);
     }
 
     #[tokio::test]

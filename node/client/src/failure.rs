@@ -29,6 +29,8 @@ pub enum FailureKind {
     Refused,
     /// One side does not accept the TLS settings of the other.
     Tls,
+    /// The port is open, and the TLS handshake gets no response. That says nothing about certificates.
+    LateHandshake,
     /// The connection broke, or the member stopped.
     Broken,
     /// No answer in time.
@@ -97,7 +99,12 @@ impl FailureKind {
         self.is_about_connection()
             || matches!(
                 self,
-                Self::Route | Self::Timeout | Self::NoLeader | Self::LeaderChanged | Self::Busy
+                Self::Route
+                    | Self::LateHandshake
+                    | Self::Timeout
+                    | Self::NoLeader
+                    | Self::LeaderChanged
+                    | Self::Busy
             )
     }
 

@@ -102,11 +102,14 @@ impl Identity {
 
 /// The id in an answer, and none in a refusal. It is an error if no member has answered.
 fn answered(answer: Result<Option<ResponseHeader>, Failure>) -> Result<Option<u64>, Failure> {
-    use FailureKind::{Address, Broken, Refused, Route, Timeout, Tls};
+    use FailureKind::{Address, Broken, LateHandshake, Refused, Route, Timeout, Tls};
     match answer {
         Ok(header) => Ok(header.map(|header| header.cluster_id).filter(|id| *id != 0)),
         Err(failure)
-            if matches!(failure.kind, Address | Broken | Refused | Route | Timeout | Tls) =>
+            if matches!(
+                failure.kind,
+                Address | Broken | LateHandshake | Refused | Route | Timeout | Tls
+            ) =>
         {
             Err(failure)
         }

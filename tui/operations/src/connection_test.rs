@@ -130,7 +130,7 @@ async fn connect(pool: &Pool, endpoint: &str, wire: Wire) -> Result<(), Failed> 
     let step = match failure.kind {
         FailureKind::Address => RESOLVE,
         FailureKind::Refused => TCP,
-        FailureKind::Tls => TLS,
+        FailureKind::Tls | FailureKind::LateHandshake => TLS,
         // The member has answered.
         kind if kind.is_about_rights() => return Ok(()),
         FailureKind::Timeout => {

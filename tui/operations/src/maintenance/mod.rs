@@ -126,7 +126,7 @@ fn local(error: impl std::error::Error) -> Failure {
 async fn listens(pool: &Pool, url: &str) -> Result<bool, Failure> {
     match pool.credentials().connector.presented(url).await {
         Err(failure) if failure.kind == FailureKind::Route => Err(failure),
-        Err(failure) => Ok(failure.kind == FailureKind::Tls),
+        Err(failure) => Ok(matches!(failure.kind, FailureKind::Tls | FailureKind::LateHandshake)),
         Ok(_) => Ok(true),
     }
 }

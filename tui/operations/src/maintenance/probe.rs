@@ -85,7 +85,11 @@ async fn has_moved(pool: &Pool, witness: &Witness, all: &[Witness]) -> bool {
             continue;
         }
         match connector.presented(url).await {
-            Err(failure) if !matches!(failure.kind, FailureKind::Tls | FailureKind::Route) => {}
+            Err(failure)
+                if !matches!(
+                    failure.kind,
+                    FailureKind::Tls | FailureKind::LateHandshake | FailureKind::Route
+                ) => {}
             _ => return false,
         }
     }
@@ -182,6 +186,7 @@ pub async fn probe(connector: &Connector, url: &str, limit: Duration) -> Probed 
         FailureKind::Address | FailureKind::Route | FailureKind::Refused | FailureKind::Broken => {
             Contact::Closed
         }
+        // Also after a late handshake: no read was tried, so the member may be part of a quorum.
         _ => Contact::Rejected(failure.text),
     });
     (contact, status.and_then(member_status).ok())
