@@ -341,9 +341,12 @@ impl Pod {
         }
     }
 
-    /// The API server writes such a quantity as `500m` or `2`.
+    /// The API server writes such a quantity as `500m` or `2`. While a resize is pending, only the status has
+    /// the limit that is in force.
     fn cpu_limit_millis(&self) -> Option<u64> {
-        let limit = self.container["resources"]["limits"]["cpu"].as_str()?;
+        let resources =
+            self.container_status().get("resources").unwrap_or(&self.container["resources"]);
+        let limit = resources["limits"]["cpu"].as_str()?;
         match limit.strip_suffix('m') {
             Some(millis) => millis.parse().ok(),
             None => limit.parse::<u64>().ok()?.checked_mul(1_000),

@@ -72,6 +72,18 @@ fn a_pod_of_a_chart_names_its_own_url_and_its_secrets() {
 }
 
 #[test]
+fn a_cpu_limit_counts_once_the_kubelet_has_applied_it() {
+    let limit_of = |object: &Value| {
+        Pod::of(object, &mut Referents::default()).unwrap().state().cpu_limit_millis
+    };
+    let mut object = chart();
+    object["spec"]["containers"][0]["resources"] = json!({"limits": {"cpu": "20m"}});
+    assert_eq!(limit_of(&object), Some(20));
+    object["status"]["containerStatuses"][0]["resources"] = json!({"limits": {"cpu": "2"}});
+    assert_eq!(limit_of(&object), Some(2_000));
+}
+
+#[test]
 fn a_sidecar_is_not_taken_for_the_member() {
     let main = chart()["spec"]["containers"][0].clone();
     for command in [

@@ -178,7 +178,8 @@ pub fn cpu_withheld(scene: &Scene<'_>, member: &MemberPerformance) -> Option<Sus
         let activity = member.activity.known()?;
         let used = activity.per_second(activity.cpu_ms?);
         let why = format!("{subject} its process uses {used}m of its CPU limit of {limit}m");
-        return (used * 10 >= limit * 8)
+        // A process far above its limit shows that the kubelet does not enforce it.
+        return (used * 10 >= limit * 8 && used * 2 <= limit * 3)
             .then(|| Suspect::new(Cause::CpuShortage, names, why, &raise).explaining(explains_us));
     };
     if usage.looks.stopped > 0 && usage.looks.stopped * 20 >= usage.looks.all {

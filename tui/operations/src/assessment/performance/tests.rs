@@ -389,3 +389,17 @@ fn a_member_that_is_down_keeps_its_own_advice() {
     lab.log(2, &[5], |_| EventKind::Started);
     assert_eq!(lab.causes(), ["Restarts n3"]);
 }
+
+#[test]
+fn the_cpu_limit_of_a_pod_is_a_cause_only_if_it_holds_the_process() {
+    for (limit, is_blamed) in [(500, false), (100, true), (30, false)] {
+        let mut lab = Lab::new();
+        let site = lab.0.evidence.witnesses[0].site.as_mut().unwrap();
+        site.pod.insert(hosts::PodState::default()).cpu_limit_millis = Some(limit);
+        lab.member(0).usage = Fact::default();
+        lab.member(0).timings.echoes[10..].fill(Some(200_000));
+        lab.activity(0).cpu_ms = Some(1_000);
+        lab.suffer(&ALL, 400);
+        assert_eq!(lab.causes() == ["CpuShortage n1"], is_blamed, "{limit}: {:?}", lab.causes());
+    }
+}
