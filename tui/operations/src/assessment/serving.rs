@@ -135,6 +135,10 @@ pub fn finding(inventory: &Inventory, health: &Health) -> Finding {
                     format!("etcd runs, but no member responds to this client: {failure}"),
                 )
             }
+            // Without the hosts, the fault may as well be on this client's route.
+            FailureKind::LateHandshake => {
+                problem(Severity::Unknown, format!("no member responds to this client: {failure}"))
+            }
             _ => problem(Severity::Critical, format!("no member responds: {failure}")),
         };
     }

@@ -106,6 +106,15 @@ fn a_quorum_is_not_denied_while_enough_voters_cannot_be_seen() {
     }
 }
 
+#[test]
+fn a_late_handshake_without_hosts_is_unknown_and_no_refusal() {
+    let mut found = Inventory { depth: Depth::Full, ..Inventory::default() };
+    found.polls.unreachable = Some(client::Failure::new(client::FailureKind::LateHandshake, ""));
+    let assessment = assess(&found);
+    assert_eq!(assessment.status(), Severity::Unknown);
+    assert!(assessment.faults.iter().all(|fault| fault.cause != Cause::NoAccess));
+}
+
 /// Each side is its members, and after `<` those that have all its keys.
 fn sides(text: &str) -> Vec<Side> {
     let names = |list: &str| list.split_terminator(',').map(String::from).collect();
